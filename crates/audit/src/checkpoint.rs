@@ -9,24 +9,24 @@ use crate::{Invalid, LogKey, MAX_MESSAGE, Origin, PublicKey, text};
 
 const MAX_SIGNATURES: usize = 64;
 
-/// The size and root of a log, with signatures that nobody has checked yet.
+/// The size and root hash of a log, with unverified signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     origin: Origin,
     size: u64,
     root: Hash,
-    lines: Vec<Line>,
+    lines: Vec<SignatureLine>,
 }
 
 /// One signature of a note.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Line {
+struct SignatureLine {
     name: String,
     id: [u8; 4],
     signature: Vec<u8>,
 }
 
-impl Line {
+impl SignatureLine {
     fn parse(line: &str) -> Option<Self> {
         let (name, bytes) = line.strip_prefix("\u{2014} ")?.split_once(' ')?;
         let bytes: Vec<u8> = text::from_base64(bytes)?;
@@ -44,7 +44,7 @@ impl Checkpoint {
     pub(crate) fn sign(key: &LogKey, origin: Origin, size: u64, root: Hash) -> Self {
         let name = origin.to_string();
         let mut checkpoint = Self { origin, size, root, lines: Vec::new() };
-        checkpoint.lines.push(Line {
+        checkpoint.lines.push(SignatureLine {
             id: key.public().id(&name, ED25519),
             signature: key.sign(&checkpoint.body()).to_vec(),
             name,
@@ -52,19 +52,19 @@ impl Checkpoint {
         checkpoint
     }
 
-    /// The log.
+    /// The log's origin.
     #[must_use]
     pub const fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// How many entries it covers.
+    /// The number of entries it covers.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// The root of their tree.
+    /// The Merkle root of those entries.
     #[must_use]
     pub const fn root(&self) -> &[u8; 32] {
         &self.root
@@ -79,16 +79,16 @@ impl Checkpoint {
         format!("{}\n{}\n{root}\n", self.origin, self.size)
     }
 
-    fn line(&self, key: &PublicKey, name: &str, signature_type: u8) -> Option<&Line> {
+    fn line(&self, key: &PublicKey, name: &str, signature_type: u8) -> Option<&SignatureLine> {
         let id = key.id(name, signature_type);
         let mut lines = self.lines.iter();
         lines.find(|line| line.name == name && line.id == id)
     }
 
-    /// Checks the log's own signature, and gives the checkpoint with no other.
+    /// Verifies the log's own signature and returns the checkpoint with only that signature.
     ///
     /// # Errors
-    /// `key` is not of the party that the origin names, or has not signed.
+    /// `key` does not belong to the origin's party, or its signature is missing or invalid.
     pub fn signed_by(&self, key: &PublicKey) -> Result<Self, Invalid> {
         let name = self.origin.to_string();
         let line = self.line(key, &name, ED25519).filter(|line| {
@@ -108,7 +108,7 @@ impl Checkpoint {
     pub(crate) fn cosign(&mut self, key: &LogKey, at_s: u64) {
         let name = key.public().name.to_string();
         let signature = key.sign(&self.cosigned_message(at_s));
-        self.lines.push(Line {
+        self.lines.push(SignatureLine {
             id: key.public().id(&name, COSIGNATURE),
             signature: [at_s.to_be_bytes().as_slice(), &signature].concat(),
             name,
@@ -122,7 +122,7 @@ impl Checkpoint {
         Some((u64::from_be_bytes(*time), signature))
     }
 
-    /// When `key` cosigned.
+    /// Verifies `key`'s cosignature and returns its time.
     pub(crate) fn cosigned_by(&self, key: &PublicKey) -> Result<u64, Invalid> {
         let valid = self.cosignature(key).filter(|&(at_s, signature)| {
             i64::try_from(at_s).is_ok() && key.verifies(&self.cosigned_message(at_s), signature)
@@ -131,7 +131,8 @@ impl Checkpoint {
         Ok(at_s)
     }
 
-    /// Takes `key`'s cosignature from another copy, in place of any under the same name.
+    /// Copies `key`'s cosignature from another copy of the checkpoint, replacing any with the same
+    /// name.
     pub(crate) fn adopt(&mut self, other: &Self, key: &PublicKey) {
         let name = key.name.to_string();
         self.lines.retain(|line| line.name != name);
@@ -145,7 +146,7 @@ impl Checkpoint {
         let size = text::number(lines.next()?)?;
         let root = text::from_base64(lines.next()?)?;
         lines.next().filter(|line| line.is_empty())?;
-        let lines: Vec<Line> = lines.map(Line::parse).collect::<Option<_>>()?;
+        let lines: Vec<SignatureLine> = lines.map(SignatureLine::parse).collect::<Option<_>>()?;
         let possible = size > 0 || root == merkle::root(&[]);
         (possible && (1..=MAX_SIGNATURES).contains(&lines.len())).then_some(Self {
             origin,

@@ -1,4 +1,4 @@
-//! Cosignatures, and which of them a log keeps.
+//! Cosignatures and their storage.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Checkpoint, Error, Invalid, Party, PublicKey, Trust, disk, text};
 
-/// Three checkpoints for each of 32 nodes, each cosigned by all, take a third of this.
+/// The maximum file size. Three checkpoints for each of 32 nodes, each cosigned by all, take a
+/// third of it.
 const MAX_FILE: u64 = 4 << 20;
-/// Of each witness, so that a late cosignature still finds those of the others.
+/// The number of checkpoints kept per witness, so that a late cosignature can still join those of
+/// the others.
 const RECENT: usize = 2;
 
 /// A node that has cosigned.
@@ -18,13 +20,13 @@ const RECENT: usize = 2;
 pub struct Cosigner {
     /// Its index.
     pub node: u16,
-    /// How many entries it vouches for.
+    /// The number of entries it cosigned.
     pub size: u64,
-    /// When, in Unix seconds by its own clock.
+    /// The time of the cosignature, in Unix seconds by the node's clock.
     pub at_s: u64,
 }
 
-/// The answer of a witness.
+/// A witness's cosignature of a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cosignature {
     pub(crate) key: PublicKey,
@@ -32,13 +34,13 @@ pub struct Cosignature {
 }
 
 impl Cosignature {
-    /// What was cosigned, and what the witness holds now.
+    /// The cosigned checkpoint, which is now the witness's latest.
     #[must_use]
     pub const fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
-    /// Whose it claims to be.
+    /// The claimed witness, unverified.
     #[must_use]
     pub const fn witness(&self) -> Party {
         self.key.party()
@@ -60,16 +62,17 @@ impl Cosigned {
         Self { checkpoint, key, witnesses: Vec::new() }
     }
 
-    /// What was signed.
+    /// The signed checkpoint.
     #[must_use]
     pub const fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
-    /// Checks the log's key and signature, and names the other nodes of the cluster that have cosigned, each once.
+    /// Verifies the log's key and signature, and returns the other nodes of the cluster that
+    /// cosigned, each once.
     ///
     /// # Errors
-    /// The cluster does not know the log's key, or a signature by a key that it knows is wrong.
+    /// The log's key is not trusted, or a signature by a trusted key is invalid.
     pub fn verify(&self, trust: &Trust) -> Result<Vec<Cosigner>, Invalid> {
         trust.admit(&self.key)?;
         self.checkpoint.signed_by(&self.key)?;
@@ -86,7 +89,7 @@ impl Cosigned {
         Ok(cosigners.into_values().collect())
     }
 
-    /// Who has cosigned, unchecked.
+    /// Returns the claimed cosigners, unverified.
     fn claimed(&self) -> impl Iterator<Item = Cosigner> {
         self.witnesses.iter().filter_map(|key| {
             let Party::Node(node) = key.party() else {
@@ -99,13 +102,13 @@ impl Cosigned {
     }
 }
 
-/// The cosigned checkpoints of one log, the smallest first.
+/// The stored cosigned checkpoints of one log, in ascending size.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct CosignedCheckpoints {
     pub(crate) checkpoints: Vec<Cosigned>,
 }
 
-impl Kept {
+impl CosignedCheckpoints {
     pub(crate) fn read(dir: &Path) -> Result<Self, Error> {
         let path = dir.join(disk::COSIGNED);
         let Some(bytes) = disk::read(&path, MAX_FILE)? else {
@@ -137,7 +140,7 @@ impl Kept {
             kept.witnesses.retain(|key| key.name != new.key.name);
             kept.witnesses.push(new.key.clone());
         }
-        // However often one witness cosigns, it displaces nothing of the others.
+        // One witness cannot displace the others' cosignatures, however often it cosigns.
         let (mut most, mut seen) = (0, BTreeMap::<Party, usize>::new());
         all.reverse();
         all.retain(|kept| {

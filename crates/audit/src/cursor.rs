@@ -1,4 +1,4 @@
-//! A place in a log from which to go on.
+//! Cursors for resuming a read.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,8 @@ use std::str::FromStr;
 use crate::keys::prefix;
 use crate::{Invalid, Origin, Record, merkle, text};
 
-/// The place behind an entry. It names the log and the entry's hash, so it fits no other log, nor one that was rewritten there.
+/// The position after an entry. It includes the log's id and the entry's hash, so it matches
+/// neither another log nor a rewritten one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
     pub(crate) log: [u8; 16],
@@ -15,7 +16,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// The place behind `record`.
+    /// Returns the position after `record`.
     #[must_use]
     pub fn after(origin: &Origin, record: &Record) -> Self {
         Self { log: origin.id(), index: record.index, leaf: prefix(&merkle::leaf(&record.bytes)) }

@@ -18,7 +18,8 @@ pub(crate) const KEY: &str = "key.pub";
 pub(crate) const TILES: &str = "tile";
 pub(crate) const WITNESS: &str = "witness";
 
-/// Opens a file to read, if it is there. In a folder from somebody else, a pipe must not hold the reader.
+/// Opens a file for reading if it exists. It does not block on a named pipe, since the folder may
+/// be untrusted.
 pub(crate) fn open(path: &Path) -> Result<Option<File>, Error> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()).map_err(io::Error::from) {
@@ -53,7 +54,8 @@ pub(crate) fn parse<T: FromStr<Err = Invalid>>(path: &Path) -> Result<Option<T>,
     parsed.transpose().map_err(damaged)
 }
 
-/// The group may read: auditors need not be the service's user. A symbolic link is refused.
+/// Returns options for writing. Files are group-readable, so that auditors need not be the
+/// service's user. Symbolic links are refused.
 pub(crate) fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).create(true).mode(0o640);
@@ -68,7 +70,7 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> io::Result<File> {
     Ok(file)
 }
 
-/// Replaces a file at once. The new name is durable when its folder has been synced.
+/// Replaces a file atomically. The rename is durable only once the folder is synced.
 pub(crate) fn swap(path: &Path, bytes: &[u8]) -> Result<File, Error> {
     let draft = path.with_extension("new");
     let swapped = write(&draft, bytes).and_then(|file| {
@@ -77,13 +79,13 @@ pub(crate) fn swap(path: &Path, bytes: &[u8]) -> Result<File, Error> {
         Ok(file)
     });
     if swapped.is_err() {
-        // It takes room on a disk that may be full.
+        // Free the space, since the disk may be full.
         let _ = fs::remove_file(&draft);
     }
     swapped.map_err(Error::io(path))
 }
 
-/// Replaces a file at once and durably.
+/// Replaces a file atomically and durably.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<File, Error> {
     let file = swap(path, bytes)?;
     sync_parent(path)?;

@@ -1,4 +1,4 @@
-//! What a log holds.
+//! Audit log entries and their encoding.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,18 +9,20 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{Invalid, text};
 
-/// The most bytes of an entry: a bundle gives its length in 16 bits.
+/// The maximum size of an entry in bytes. A bundle stores the length in 16 bits.
 pub const MAX_ENTRY: usize = u16::MAX as usize;
 /// The version of the format.
 const VERSION: u32 = 1;
-/// What the details of an entry that is cut may take, with their notes; the rest is for kind and actor.
-const ROOM: usize = 56_000;
-/// The characters that stay of what is cut. JSON may spend six bytes on each.
-const STUMP: usize = 512;
-/// Readers of JSON give up on deep nests.
+/// The byte budget for the details of a truncated entry, including their truncation notes. The rest
+/// is for kind and actor.
+const DETAILS_BUDGET: usize = 56_000;
+/// The number of characters kept of a truncated value. Each can take six bytes in JSON.
+const TRUNCATED_CHARS: usize = 512;
+/// The maximum nesting depth, because JSON parsers reject deep nesting.
 const MAX_DEPTH: usize = 32;
 
-/// What an entry is about. The list is open: a later version may write kinds that this one only shows.
+/// The kind of an entry. The set is open: later versions may write kinds that this one can only
+/// display.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Kind(Cow<'static, str>);
 
@@ -37,27 +39,27 @@ macro_rules! kinds {
 kinds! {
     /// The service has started.
     START = "start";
-    /// It has stopped in good order.
+    /// The service stopped cleanly.
     STOP = "stop";
-    /// A request came, or changed its state.
+    /// A request arrived or changed state.
     REQUEST = "request";
-    /// The policy has decided.
+    /// The policy was evaluated.
     VERDICT = "verdict";
-    /// Somebody has approved, rejected or vetoed.
+    /// An approver approved, rejected or vetoed.
     APPROVAL = "approval";
-    /// An amount was booked against limits.
+    /// An amount was reserved against limits.
     BOOKING = "booking";
-    /// A node gave its share of a signature.
+    /// A node released its signature share.
     SHARE = "share";
     /// A signature was released.
     SIGNATURE = "signature";
-    /// An order was given or carried out.
+    /// A governance action or key operation was submitted or executed.
     ORDER = "order";
-    /// A key was made, refreshed, reshared, imported or exported.
+    /// A key was generated, refreshed, reshared, imported or exported.
     CEREMONY = "ceremony";
     /// A policy was proposed or took effect.
     POLICY = "policy";
-    /// Signing was frozen or thawed.
+    /// Signing was frozen or unfrozen.
     FREEZE = "freeze";
     /// Somebody signed in, or tried to.
     SIGN_IN = "sign-in";
@@ -65,15 +67,15 @@ kinds! {
     CERTIFICATE = "certificate";
     /// A seal of the store was added, removed or lost.
     SEAL = "seal";
-    /// The clock was found to be wrong, or right again.
+    /// A clock fault began or ended.
     CLOCK = "clock";
     /// A store was opened or archived.
     STORE = "store";
     /// A backup was made or restored.
     BACKUP = "backup";
-    /// A party has shown itself to be faulty.
+    /// Evidence shows that a party is faulty.
     EVIDENCE = "evidence";
-    /// Another party shows a new log, or another key.
+    /// Another party presented a new log or a different key.
     WITNESS = "witness";
     /// The risk gate has answered.
     RISK = "risk";
@@ -81,12 +83,12 @@ kinds! {
     BLOCK_LIST = "block-list";
     /// An incident was recorded.
     INCIDENT = "incident";
-    /// Entries did not reach the disk.
+    /// Entries were lost before they reached the disk.
     LOSS = "loss";
 }
 
 impl Kind {
-    /// The kind of this name.
+    /// Creates a kind from its name.
     #[must_use]
     pub fn new(word: &str) -> Self {
         Self(Cow::Owned(word.to_owned()))
@@ -105,26 +107,27 @@ impl fmt::Display for Kind {
     }
 }
 
-/// One thing that has happened. It never holds a secret.
+/// One event in an audit log. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
-    /// What it is about.
+    /// The kind of event.
     pub kind: Kind,
-    /// When, in Unix milliseconds by the writer's clock. The order of a log is that of its indices.
+    /// The time in Unix milliseconds, by the writer's clock. Entries are ordered by index, not by
+    /// time.
     pub at_ms: u64,
     /// The request that it belongs to.
     pub request: Option<[u8; 32]>,
-    /// Who did it.
+    /// The party or person that acted.
     pub actor: Option<String>,
-    /// All else.
+    /// All other fields.
     pub details: Map<String, Value>,
-    /// Length and SHA-256 of the JSON of each part that was too large and has been cut.
+    /// The length and SHA-256 of the JSON of each part that was truncated.
     pub cut: Map<String, Value>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored<'a> {
+struct StoredEntry<'a> {
     v: u32,
     at_ms: u64,
     kind: Cow<'a, str>,
@@ -145,14 +148,14 @@ impl Entry {
         Self { kind, at_ms, request: None, actor: None, details: Map::new(), cut: Map::new() }
     }
 
-    /// Names the request.
+    /// Sets the request.
     #[must_use]
     pub fn request(mut self, id: [u8; 32]) -> Self {
         self.request = Some(id);
         self
     }
 
-    /// Names who did it.
+    /// Sets the actor.
     #[must_use]
     pub fn actor(mut self, actor: impl Into<String>) -> Self {
         self.actor = Some(actor.into());
@@ -169,25 +172,26 @@ impl Entry {
         self
     }
 
-    /// A detail that is text.
+    /// Returns a detail if it is a string.
     #[must_use]
     pub fn text(&self, key: &str) -> Option<&str> {
         self.details.get(key)?.as_str()
     }
 
-    /// One JSON object of at most [`MAX_ENTRY`] bytes. What does not fit is cut, and named in `cut`.
+    /// Encodes the entry as one JSON object of at most [`MAX_ENTRY`] bytes. Parts that do not fit
+    /// are truncated and listed in `cut`.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let bytes = self.whole();
+        let bytes = self.encode();
         if bytes.len() <= MAX_ENTRY && self.details.values().all(|v| is_flat(v, MAX_DEPTH)) {
             bytes
         } else {
-            self.shortened().whole()
+            self.shortened().encode()
         }
     }
 
-    fn whole(&self) -> Vec<u8> {
-        let stored = Stored {
+    fn encode(&self) -> Vec<u8> {
+        let stored = StoredEntry {
             v: VERSION,
             at_ms: self.at_ms,
             kind: Cow::Borrowed(self.kind.as_str()),
@@ -196,15 +200,15 @@ impl Entry {
             details: Cow::Borrowed(&self.details),
             cut: self.cut.clone(),
         };
-        // Only maps with keys other than text fail.
+        // Serialisation fails only for maps with non-string keys.
         serde_json::to_vec(&stored).unwrap_or_default()
     }
 
-    /// Keeps the smallest details whole, and a stump of the others while there is room.
+    /// Keeps the smallest details whole, and a prefix of the others while the budget lasts.
     fn shortened(&self) -> Self {
         let mut cut = Map::new();
         let mut word = |name: &str, whole: &str| {
-            let short = stump(whole);
+            let short = truncate(whole);
             if short.len() < whole.len() {
                 cut.insert(name.to_owned(), note(&json!(whole).to_string()));
             }
@@ -217,7 +221,7 @@ impl Entry {
         let size = |key: &str, value: &Value| json!([key, value]).to_string().len();
         let mut details: Vec<_> = self.details.iter().collect();
         details.sort_by_cached_key(|(key, value)| size(key, value));
-        let (mut room, mut dropped) = (ROOM, Map::new());
+        let (mut room, mut dropped) = (DETAILS_BUDGET, Map::new());
         for (key, value) in details {
             let left = room.checked_sub(size(key, value));
             if let Some(left) = left.filter(|_| is_flat(value, MAX_DEPTH)) {
@@ -226,7 +230,7 @@ impl Entry {
                 continue;
             }
             let whole = value.to_string();
-            let short = Value::from(stump(value.as_str().unwrap_or(&whole)));
+            let short = Value::from(truncate(value.as_str().unwrap_or(&whole)));
             let (name, note) = (format!("details.{key}"), note(&whole));
             if let Some(left) =
                 room.checked_sub(size(key, &short).saturating_add(size(&name, &note)))
@@ -245,16 +249,16 @@ impl Entry {
         entry
     }
 
-    /// Reads an entry, of a later version too as far as it has the same fields.
+    /// Parses an entry. Entries of later versions are accepted, and their unknown fields ignored.
     ///
     /// # Errors
-    /// It is no JSON object with version, time and kind.
+    /// The bytes are not a JSON object with a version, time and kind.
     pub fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
         const WRONG: Invalid = Invalid::Malformed("an entry");
         if bytes.len() > MAX_ENTRY || !bytes.starts_with(b"{") {
             return Err(WRONG);
         }
-        let stored: Stored<'_> = serde_json::from_slice(bytes).map_err(|_| WRONG)?;
+        let stored: StoredEntry<'_> = serde_json::from_slice(bytes).map_err(|_| WRONG)?;
         let request = stored.request.map(|id| text::from_hex(&id).ok_or(WRONG));
         Ok(Self {
             kind: Kind(Cow::Owned(stored.kind.into_owned())),
@@ -267,8 +271,8 @@ impl Entry {
     }
 }
 
-fn stump(text: &str) -> String {
-    text.chars().take(STUMP).collect()
+fn truncate(text: &str) -> String {
+    text.chars().take(TRUNCATED_CHARS).collect()
 }
 
 fn note(whole: &str) -> Value {
@@ -284,15 +288,16 @@ fn is_flat(value: &Value, depth: usize) -> bool {
     }
 }
 
-/// An entry at its place in a log.
+/// An entry with its index in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Record {
-    /// Its place, from 0.
+    /// The index, from 0.
     pub index: u64,
-    /// What it says. What this version cannot read has the kind `unreadable`, and its bytes as the detail `text`.
+    /// The parsed entry. One that cannot be parsed has the kind `unreadable`, with its bytes in the
+    /// detail `text`.
     pub entry: Entry,
-    /// What was hashed.
+    /// The raw bytes that were hashed.
     pub bytes: Vec<u8>,
 }
 

@@ -1,41 +1,42 @@
-//! What goes wrong.
+//! Error types.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A text is not what it should be, or does not prove what it claims.
+/// A parse or verification error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
-    /// It cannot be read as the named thing.
+    /// The input cannot be parsed as the named type.
     #[error("this is not {0}")]
     Malformed(&'static str),
     /// A signature of the named party is missing or wrong.
     #[error("the signature of {0} is missing or wrong")]
     Signature(String),
-    /// The key is of another cluster, or no identity key of the cluster vouches for it.
+    /// The key belongs to another cluster, or none of the cluster's identity keys endorses it.
     #[error("the cluster does not know the log key of {0}")]
     Untrusted(String),
-    /// Anybody can make a log that calls itself a coordinator's.
+    /// A coordinator's checkpoint has no cosignature. Without one, anyone could have created the
+    /// log.
     #[error("no node has cosigned this checkpoint of a coordinator's log")]
     Unwitnessed,
-    /// The hashes do not lead from the entry to the checkpoint.
+    /// The inclusion proof does not match the checkpoint.
     #[error("the entry is not in the tree that the checkpoint signs")]
     NotIncluded,
 }
 
-/// A log cannot be opened, written or read.
+/// An error in opening, writing or reading a log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The system refused.
+    /// An I/O error.
     #[error("{}: {cause}", path.display())]
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// The kind of refusal.
+        /// The kind of error.
         kind: io::ErrorKind,
-        /// The system's words.
+        /// The operating system's message.
         cause: String,
     },
     /// Another process writes this log.
@@ -44,38 +45,39 @@ pub enum Error {
     /// The folder has no checkpoint, and no other trace of a log.
     #[error("there is no log in {}", .0.display())]
     NoLog(PathBuf),
-    /// A file was cut, edited or removed.
+    /// A file was truncated, edited or removed.
     #[error("the log was cut or edited: {}: {problem}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The first entry that is wrong, if the fault is in one.
+        /// The first invalid entry, if the fault is in an entry.
         entry: Option<u64>,
-        /// What is wrong.
+        /// A description of the fault.
         problem: String,
     },
-    /// The log is another party's, or was begun with another key.
-    #[error("the log in {} is signed with another key; move the folder away and keep it, and a new log begins", .0.display())]
+    /// The log belongs to another party, or was created with another key.
+    #[error("the log in {} is signed with another key; move the folder away and keep it to start a new log", .0.display())]
     OtherKey(PathBuf),
-    /// A cursor or checkpoint is of another log, or of this one before it was cut or rewritten.
+    /// A cursor or checkpoint belongs to another log, or to this one before it was truncated or
+    /// rewritten.
     #[error("this belongs to another log, or the log has been cut or rewritten since")]
     OtherLog,
-    /// The disk has not taken what waits for it.
-    #[error("too many entries wait for the disk")]
+    /// The write queue is full.
+    #[error("the audit log's write queue is full")]
     Full,
-    /// The entry stays in the queue.
-    #[error("the disk has not taken the entry in time")]
+    /// The write timed out. The entry stays in the queue.
+    #[error("timed out writing the audit log entry")]
     Late,
     /// The log has been closed.
     #[error("the log is closed")]
     Closed,
-    /// The checkpoint does not reach that far.
+    /// The index or size is beyond the checkpoint.
     #[error("the log has only {size} entries")]
     Beyond {
         /// The size of the log.
         size: u64,
     },
-    /// What was handed in is not valid.
+    /// The input is invalid.
     #[error(transparent)]
     Invalid(#[from] Invalid),
 }

@@ -14,7 +14,7 @@ const COLUMNS: [&str; 12] = [
     "cut", "cursor",
 ];
 
-/// The form of one entry as a line.
+/// An export format with one line per entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Format {
@@ -22,18 +22,18 @@ pub enum Format {
     Json,
     /// [`ocsf`].
     Ocsf,
-    /// RFC 4180, with no cell that a spreadsheet would run.
+    /// RFC 4180, with spreadsheet formulas escaped.
     Csv,
 }
 
 impl Format {
-    /// The line before all others, if the format has one.
+    /// Returns the header line, if the format has one.
     #[must_use]
     pub fn header(self) -> Option<String> {
         (self == Self::Csv).then(|| COLUMNS.join(","))
     }
 
-    /// One entry, with no line break in it or behind it.
+    /// Formats one entry as a single line without a terminator.
     #[must_use]
     pub fn line(self, origin: &Origin, record: &Record) -> String {
         match self {
@@ -57,7 +57,7 @@ impl FromStr for Format {
     }
 }
 
-/// JSON in which every character that steers a terminal or the order of a line, or that nobody sees, is an escape.
+/// Serialises JSON with all control, bidirectional and invisible characters escaped.
 #[must_use]
 pub fn printable(value: &Value) -> String {
     let text = value.to_string();
@@ -65,7 +65,7 @@ pub fn printable(value: &Value) -> String {
         return text;
     }
     let mut escaped = String::with_capacity(text.len());
-    // Such a character can only stand within a string.
+    // Such characters can occur only inside strings.
     for c in text.chars() {
         if is_hidden(c) {
             let mut units = [0; 2];
@@ -82,7 +82,7 @@ fn is_hidden(c: char) -> bool {
     c.is_control() || (!c.is_ascii() && c.escape_debug().len() > 1)
 }
 
-/// The time of an entry as RFC 3339 writes it, in UTC; beyond the year 9999 the bare milliseconds.
+/// Formats an entry's time as RFC 3339 in UTC, or as plain milliseconds after the year 9999.
 #[must_use]
 pub fn time(entry: &Entry) -> String {
     let ms = i64::try_from(entry.at_ms).ok();
@@ -90,13 +90,13 @@ pub fn time(entry: &Entry) -> String {
     time.map_or_else(|| entry.at_ms.to_string(), |time| format!("{time:.3}"))
 }
 
-/// Whether the entry tells of something that was refused or has failed.
+/// Returns whether the entry's outcome is refused, failed or denied.
 #[must_use]
 pub fn is_failure(entry: &Entry) -> bool {
     matches!(entry.text("outcome"), Some("refused" | "failed" | "denied"))
 }
 
-/// An entry with its log, index and cursor. Every field is always there.
+/// Converts an entry to JSON with its log, index and cursor. Every field is always present.
 #[must_use]
 pub fn json(origin: &Origin, record: &Record) -> Value {
     let entry = &record.entry;
@@ -127,7 +127,8 @@ fn csv(origin: &Origin, record: &Record) -> String {
     cells.join(",")
 }
 
-/// Puts an apostrophe before what a spreadsheet would run. In many countries it also begins a cell at each semicolon.
+/// Escapes spreadsheet formulas with an apostrophe. This also applies after each semicolon, which
+/// separates cells in many locales.
 #[must_use]
 pub fn inert(cell: &str) -> String {
     let pieces = cell.split_inclusive(';').flat_map(|piece| {

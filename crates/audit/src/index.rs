@@ -1,6 +1,7 @@
-//! The side index: for each entry four bytes of its request and its time in seconds.
+//! The side index: four bytes of the request id and the time in seconds, for each entry.
 //!
-//! It only spares work. Where it is short, or has zeros after a crash, the entries themselves are read.
+//! It is only an optimisation. Where it is too short, or zeroed after a crash, searches read the
+//! entries themselves.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -18,13 +19,13 @@ fn seconds(ms: u64) -> u32 {
     (ms / 1000).try_into().unwrap_or(u32::MAX)
 }
 
-/// Zeros stand for no request. An id that begins with them must not match all those entries.
-fn mark(id: &[u8; 32]) -> [u8; 4] {
+/// Returns the id's prefix, but never zero, which means "no request".
+fn request_prefix(id: &[u8; 32]) -> [u8; 4] {
     u32::from_be_bytes(prefix(id)).max(1).to_be_bytes()
 }
 
 pub(crate) fn row(entry: &Entry) -> Row {
-    let request = entry.request.as_ref().map_or([0; 4], mark);
+    let request = entry.request.as_ref().map_or([0; 4], request_prefix);
     [request, seconds(entry.at_ms).to_be_bytes()]
 }
 
@@ -32,12 +33,12 @@ pub(crate) fn may_match(row: Row, query: &Query) -> bool {
     let [request, time] = row;
     let time = u32::from_be_bytes(time);
     row == UNKNOWN
-        || (query.request.is_none_or(|id| mark(&id) == request)
+        || (query.request.is_none_or(|id| request_prefix(&id) == request)
             && query.since_ms.is_none_or(|since| time >= seconds(since))
             && query.until_ms.is_none_or(|until| time <= seconds(until)))
 }
 
-/// The index as one search reads it.
+/// A reader of the side index for one search.
 pub(crate) struct Rows {
     pub(crate) path: PathBuf,
     file: Option<File>,

@@ -1,4 +1,4 @@
-//! The keys of logs, and whose keys to trust.
+//! Log signing keys and the trust anchors for verifying them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +15,8 @@ use crate::{Invalid, Origin, Party, text};
 pub(crate) const ED25519: u8 = 0x01;
 pub(crate) const COSIGNATURE: u8 = 0x04;
 
-/// The secret with which a party signs its own checkpoints and cosigns those of others. It stays the same for the life of a log.
+/// The secret key with which a party signs its checkpoints and cosigns others. It is fixed for the
+/// life of a log.
 pub struct LogKey {
     signing: SigningKey,
     journal: Zeroizing<[u8; 32]>,
@@ -26,7 +27,7 @@ impl LogKey {
     /// The key of a node, endorsed by its identity key. The key is derived from `seed`, which may have other uses.
     ///
     /// # Errors
-    /// `cluster` is no name of a cluster.
+    /// `cluster` is not a valid cluster name.
     pub fn node(
         seed: &[u8; 32],
         cluster: &str,
@@ -40,10 +41,11 @@ impl LogKey {
         Ok(key)
     }
 
-    /// The key of a coordinator. Only the cosignatures of nodes make its log worth anything.
+    /// Derives a coordinator's key. It has no endorsement, so its log is trustworthy only with the
+    /// nodes' cosignatures.
     ///
     /// # Errors
-    /// `cluster` is no name of a cluster.
+    /// `cluster` is not a valid cluster name.
     pub fn coordinator(seed: &[u8; 32], cluster: &str) -> Result<Arc<Self>, Invalid> {
         Self::derive(seed, cluster, Party::Coordinator)
     }
@@ -73,8 +75,8 @@ impl LogKey {
         self.signing.sign(message.as_bytes()).to_bytes()
     }
 
-    /// Authenticates a record of the journal: what is found there after a crash gets signed. The digest is cut in half, so it
-    /// cannot be extended.
+    /// Computes the MAC of a journal record. Records need one because those found after a crash get
+    /// signed. Truncating the digest prevents length extension.
     pub(crate) fn tag(&self, parts: &[&[u8]]) -> [u8; 16] {
         let keyed = Sha256::new_with_prefix(self.journal.as_slice());
         let hash = parts.iter().fold(keyed, |hash, part| hash.chain_update(part));
@@ -103,7 +105,7 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// Whose it claims to be.
+    /// The party that it claims to belong to.
     #[must_use]
     pub const fn party(&self) -> Party {
         self.name.party
@@ -127,7 +129,7 @@ impl PublicKey {
         verifies(&self.key, message.as_bytes(), signature)
     }
 
-    /// What the identity key signs.
+    /// Returns the digest that the identity key signs to endorse this key.
     fn digest(&self) -> [u8; 32] {
         let hash = Sha256::new_with_prefix(format!("quorate/log-key/v1\n{}\n", self.name));
         hash.chain_update(self.key).finalize().into()
@@ -171,7 +173,7 @@ impl FromStr for PublicKey {
 
 text::serde_as_text!(PublicKey);
 
-/// All that a verifier must know beforehand: the cluster's name and its nodes' identity keys.
+/// A verifier's trust anchors: the cluster's name and its nodes' identity keys.
 #[derive(Clone, Debug)]
 pub struct Trust {
     cluster: String,
@@ -179,13 +181,15 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// `nodes` are indices with identity keys. An index may come again, for a node that has been replaced.
+    /// Creates trust anchors from node indices and identity keys. An index may repeat if its node
+    /// was replaced.
     #[must_use]
     pub fn new(cluster: &str, nodes: impl IntoIterator<Item = (u16, [u8; 32])>) -> Self {
         Self { cluster: cluster.to_owned(), nodes: nodes.into_iter().collect() }
     }
 
-    /// Whether a log of the cluster may have this key. A coordinator's may have any.
+    /// Checks that a key belongs to the cluster and, for a node, is endorsed. A coordinator's key
+    /// needs no endorsement.
     pub(crate) fn admit(&self, key: &PublicKey) -> Result<(), Invalid> {
         let endorsed = |&(index, identity): &(u16, [u8; 32])| {
             let signed = |signature: [u8; 64]| verifies(&identity, &key.digest(), &signature);

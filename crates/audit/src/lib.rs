@@ -1,8 +1,9 @@
-//! An append-only log in tiles, with signed checkpoints that others cosign.
+//! An append-only audit log with signed checkpoints that witnesses cosign.
 //!
-//! A [`Log`] takes [`Entry`]s and lays them out as [tlog-tiles](https://c2sp.org/tlog-tiles). A [`Witness`] cosigns the
-//! [`Checkpoint`]s of other logs as long as those only grow. A [`Reader`] searches a log's folder and makes [`Proof`]s, which
-//! whoever has the nodes' identity keys, a [`Trust`], can check.
+//! A [`Log`] stores each [`Entry`] in [tlog-tiles](https://c2sp.org/tlog-tiles). A [`Witness`]
+//! cosigns the [`Checkpoint`]s of other logs as long as they are append-only. A [`Reader`] searches
+//! a log's folder and builds [`Proof`]s, which anyone can verify with the nodes' identity keys
+//! ([`Trust`]).
 #![forbid(unsafe_code)]
 
 mod checkpoint;
@@ -40,7 +41,7 @@ pub use witness::{Held, Refusal, Witness};
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// No lock of this crate is held across anything that panics.
+/// Locks a mutex and ignores poisoning. No lock in this crate is held across code that panics.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -18,22 +18,23 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use self::queue::{Room, Shared, Stage};
-use crate::cosigned::Kept;
+use self::queue::{Overflow, Shared, Stage};
+use crate::cosigned::CosignedCheckpoints;
 use crate::{
     Checkpoint, Cosignature, Cosigned, Cosigner, Entry, Error, Invalid, LogKey, Offer, Origin,
     Reader, Trust, lock,
 };
 
-/// How a log is written.
+/// Options for writing a log.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// The time between two checkpoints, while entries come. At least a millisecond, at most a day.
+    /// The interval between checkpoints while entries arrive, from 1 ms to one day.
     pub interval: Duration,
-    /// How long [`Ticket::durable`] and [`Log::flush`] wait.
+    /// The timeout of [`Ticket::durable`] and [`Log::flush`].
     pub patience: Duration,
-    /// How much may wait for a checkpoint before entries are lost. At least 256 KiB, at most 256 MiB.
+    /// The size of the queue of unpublished entries, from 256 KiB to 256 MiB. Entries beyond it are
+    /// lost.
     pub queue_bytes: usize,
 }
 
@@ -47,43 +48,44 @@ impl Default for Options {
     }
 }
 
-/// The figures of a log. Counters begin when it is opened.
+/// The metrics of a log. Counters start at zero when it is opened.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Statistics {
-    /// Its size, with the entries that wait.
+    /// The number of entries, including queued ones.
     pub entries: u64,
-    /// How many of them are on disk.
+    /// The number of entries on disk.
     pub durable: u64,
-    /// How many of them the checkpoint covers.
+    /// The number of entries that the checkpoint covers.
     pub published: u64,
-    /// Entries taken.
+    /// The number of entries appended.
     pub appended: u64,
-    /// Their bytes.
+    /// Their total size in bytes.
     pub bytes: u64,
-    /// Entries for which there was no room.
+    /// The number of entries lost because the queue was full.
     pub lost: u64,
-    /// Attempts to write that have failed.
+    /// The number of failed write attempts.
     pub failures: u64,
-    /// Why the last attempt failed, until one succeeds.
+    /// The error of the last write attempt, until one succeeds.
     pub failing: Option<String>,
     /// Groups of entries that were written to the journal and synced.
     pub commits: u64,
-    /// The time that they took together.
+    /// The total duration of those commits.
     pub commit_time: Duration,
     /// The last cosignature of each witness.
     pub witnesses: Vec<Cosigner>,
 }
 
-/// A handle of an open log. When the last is dropped, the log is closed.
+/// A handle to an open log. Dropping the last handle closes the log.
 #[derive(Clone)]
 pub struct Log(Arc<Handle>);
 
 struct Handle {
     shared: Arc<Shared>,
     writer: Mutex<Option<JoinHandle<Result<(), Error>>>>,
-    /// Held while their file is written; who only counts takes `witnesses`.
-    kept: Mutex<Kept>,
+    /// Locked while the cosignature file is written. Statistics use `witnesses` instead, to avoid
+    /// waiting.
+    kept: Mutex<CosignedCheckpoints>,
     witnesses: Mutex<Vec<Cosigner>>,
     witnessing: AtomicBool,
 }
@@ -106,12 +108,14 @@ impl Drop for Handle {
 }
 
 impl Log {
-    /// Opens the log in `dir`, or begins one. It blocks, for a time that does not depend on the log's size.
+    /// Opens or creates the log in `dir`. This blocks, for a time independent of the log's size.
     ///
-    /// A log that exists opens on a full or read-only disk too, and is written when the disk allows it.
+    /// An existing log also opens on a full or read-only disk, and is written once the disk allows
+    /// it.
     ///
     /// # Errors
-    /// Another process has it, it is another party's, its head was cut or edited, or a new one cannot be written.
+    /// Another process has it open, it belongs to another party, its head was truncated or edited,
+    /// or a new log cannot be written.
     pub fn open(dir: &Path, key: Arc<LogKey>, options: Options) -> Result<Self, Error> {
         let (mut writer, kept) = open::open(dir, key, options)?;
         writer.recover();
@@ -127,20 +131,22 @@ impl Log {
         })))
     }
 
-    /// Queues an entry, and never waits for the disk. If there is no room the entry is lost, and a later entry says so.
+    /// Queues an entry without waiting for the disk. If the queue is full, the entry is lost and a
+    /// later entry records the loss.
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: Entry) -> Ticket {
-        self.ticket(self.0.shared.push(&entry, None, Room::OrLose))
+        self.ticket(self.0.shared.push(&entry, None, Overflow::Drop))
     }
 
-    /// Queues an entry with a mark that survives a crash exactly if the entry does: how far a source has been copied.
+    /// Queues an entry with a mark, which survives a crash if and only if the entry does. Use the
+    /// mark to record how far a source has been copied.
     ///
     /// # Errors
-    /// [`Error::Full`], which is no loss: the caller tries the same entry again.
+    /// [`Error::Full`]. This does not count as a loss; retry the same entry.
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     pub fn append_marked(&self, entry: Entry, mark: u128) -> Result<Ticket, Error> {
-        let index = self.0.shared.push(&entry, Some(mark), Room::OrRefuse)?;
+        let index = self.0.shared.push(&entry, Some(mark), Overflow::Reject)?;
         Ok(self.ticket(Ok(index)))
     }
 
@@ -155,20 +161,20 @@ impl Log {
         lock(&self.0.shared.queue).mark
     }
 
-    /// Publishes all that has been appended, now.
+    /// Publishes all appended entries now.
     ///
     /// # Errors
-    /// The disk fails or is late; the entries stay in the queue.
+    /// The write failed or timed out. The entries stay in the queue.
     pub async fn flush(&self) -> Result<Checkpoint, Error> {
-        let size = lock(&self.0.shared.queue).figures.entries;
+        let size = lock(&self.0.shared.queue).statistics.entries;
         self.0.shared.reach(Stage::Published, size).await?;
         Ok(self.checkpoint())
     }
 
-    /// Publishes what waits, and frees the folder. It blocks.
+    /// Publishes the queued entries and unlocks the folder. This blocks.
     ///
     /// # Errors
-    /// The disk has not taken everything.
+    /// Some entries could not be written.
     pub fn close(&self) -> Result<(), Error> {
         self.0.close()
     }
@@ -185,13 +191,13 @@ impl Log {
         &self.0.shared.dir
     }
 
-    /// How many entries are on disk.
+    /// Watches the number of entries on disk.
     #[must_use]
     pub fn durable(&self) -> watch::Receiver<u64> {
         self.0.shared.durable.subscribe()
     }
 
-    /// How many entries the checkpoint covers, and a [`Reader`] sees.
+    /// Watches the number of entries that the checkpoint covers, which a [`Reader`] sees.
     #[must_use]
     pub fn published(&self) -> watch::Receiver<u64> {
         self.0.shared.published.subscribe()
@@ -203,7 +209,7 @@ impl Log {
         lock(&self.0.shared.checkpoint).clone()
     }
 
-    /// The log at its latest checkpoint. It blocks.
+    /// Opens a reader at the latest checkpoint. This blocks.
     ///
     /// # Errors
     /// Its last tiles are damaged.
@@ -211,18 +217,20 @@ impl Log {
         self.0.shared.reader()
     }
 
-    /// Has `observer` called with each entry that is appended, lost ones too, on the thread that appends.
+    /// Registers a callback for every appended entry, including lost ones. It runs on the appending
+    /// thread.
     pub fn observe(&self, observer: impl Fn(&Entry) + Send + Sync + 'static) {
         self.0.shared.observe(Arc::new(observer));
     }
 
-    /// The figures, without waiting for the disk.
+    /// Returns the metrics without waiting for the disk.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
-        Statistics { witnesses: lock(&self.0.witnesses).clone(), ..self.0.shared.figures() }
+        Statistics { witnesses: lock(&self.0.witnesses).clone(), ..self.0.shared.statistics() }
     }
 
-    /// Offers `checkpoint` to a witness that holds `held`; the latest, if the witness is further already. It blocks.
+    /// Builds an offer of `checkpoint` for a witness whose latest is `held`. If the witness is
+    /// already past it, offers the log's latest checkpoint instead. This blocks.
     ///
     /// # Errors
     /// This log has not signed both checkpoints, or a tile is damaged.
@@ -231,7 +239,8 @@ impl Log {
         checkpoint: &Checkpoint,
         held: Option<&Checkpoint>,
     ) -> Result<Offer, Error> {
-        // A size that a relay has made up must not get signed: the offer would later pass for a shrink.
+        // Never sign a size that a relay made up, or the offer could later be used as evidence of a
+        // rollback.
         let old = held.map(|held| self.own(held)).transpose()?;
         let old = old.map_or(0, |held| held.size());
         let (reader, mut new) = (self.reader()?, self.own(checkpoint)?);
@@ -242,10 +251,10 @@ impl Log {
         Ok(Offer::sign(self.key(), new, old, &proof))
     }
 
-    /// Checks the cosignature of another node and keeps it for proofs. It blocks.
+    /// Verifies another node's cosignature and stores it for proofs. This blocks.
     ///
     /// # Errors
-    /// It is not that of another node of the cluster, not of this log, or cannot be written.
+    /// It is not from another node of the cluster, is not for this log, or cannot be written.
     pub fn cosigned(&self, cosignature: &Cosignature, trust: &Trust) -> Result<(), Error> {
         self.check_open()?;
         let bare = self.own(&cosignature.checkpoint)?;
@@ -283,7 +292,7 @@ impl Log {
         if closing { Err(Error::Closed) } else { Ok(()) }
     }
 
-    /// Gives what it was before.
+    /// Sets whether the log has a witness, and returns the previous value.
     pub(crate) fn set_witnessing(&self, witnessing: bool) -> bool {
         self.0.witnessing.swap(witnessing, Ordering::SeqCst)
     }
@@ -295,23 +304,25 @@ impl fmt::Debug for Log {
     }
 }
 
-/// For an entry that was appended. Dropping it changes nothing.
+/// A handle to an appended entry. Dropping it has no effect.
 pub struct Ticket {
     shared: Arc<Shared>,
     index: Result<u64, Error>,
 }
 
 impl Ticket {
-    /// The place of the entry, unless it was lost. A crash before it is durable gives the place to another.
+    /// The entry's index, unless it was lost. After a crash, the index of an entry that was not yet
+    /// durable is reused.
     #[must_use]
     pub fn index(&self) -> Option<u64> {
         self.index.as_ref().ok().copied()
     }
 
-    /// Has the entry written now, with all others that wait, and gives its place once it is on disk.
+    /// Writes all queued entries now, and returns this entry's index once it is on disk.
     ///
     /// # Errors
-    /// It was lost, or the disk fails or is late. While the disk fails, the answer comes at once.
+    /// The entry was lost, or the write failed or timed out. While the disk is failing, this
+    /// returns immediately.
     pub async fn durable(self) -> Result<u64, Error> {
         let index = self.index?;
         self.shared.reach(Stage::Durable, index.saturating_add(1)).await?;

@@ -18,7 +18,7 @@ pub(crate) fn node(left: &Hash, right: &Hash) -> Hash {
     hash.chain_update(right).finalize().into()
 }
 
-/// The root above hashes of one height.
+/// Computes the root over hashes of the same height.
 pub(crate) fn root(hashes: &[Hash]) -> Hash {
     match hashes {
         [] => Sha256::digest([]).into(),
@@ -30,7 +30,7 @@ pub(crate) fn root(hashes: &[Hash]) -> Hash {
     }
 }
 
-/// Where the right subtree of two leaves or more begins.
+/// Returns the start of the right subtree of a range of at least two leaves.
 pub(crate) fn middle(range: &Range<u64>) -> u64 {
     let last = range.end.saturating_sub(range.start).saturating_sub(1);
     let left = 2_u64.saturating_pow(last.checked_ilog2().unwrap_or(0));
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proofs_hold_for_what_they_were_made_for_and_nothing_else() {
+    fn valid_proofs_verify_and_tampered_ones_do_not() {
         let leaves: Vec<Hash> = (0..20_u8).map(|n| leaf(&[n])).collect();
         let at = |n: u64| usize::try_from(n).unwrap();
         let hash = |range: Range<u64>| root(&leaves[at(range.start)..at(range.end)]);

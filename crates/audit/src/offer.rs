@@ -1,13 +1,13 @@
-//! What a log asks a witness to cosign.
+//! A log's request for a cosignature.
 
 use serde::{Deserialize, Serialize};
 
 use crate::merkle::{self, Hash};
 use crate::{Checkpoint, Invalid, LogKey, PublicKey, Trust, text};
 
-/// A checkpoint with the proof that it extends an older one.
+/// A checkpoint with a consistency proof from an older one.
 ///
-/// The log signs the whole: a relay that spoils the proof cannot make the log look forked.
+/// The log signs the whole offer, so a relay cannot corrupt the proof to make the log look forked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     pub(crate) key: PublicKey,
@@ -26,13 +26,14 @@ impl Offer {
         offer
     }
 
-    /// What is to be cosigned. Its origin says whose log the offer claims to be of.
+    /// The checkpoint to cosign. Its origin names the log that the offer claims to come from.
     #[must_use]
     pub const fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
-    /// Its first line is no origin, so this cannot pass for a checkpoint.
+    /// Returns the signed message. Its first line is not an origin, so it cannot be mistaken for a
+    /// checkpoint.
     fn message(&self) -> String {
         let (body, proof) = (self.checkpoint.body(), self.proof.join(" "));
         format!("quorate/offer/v1\n{body}{}\n{proof}\n", self.old)
@@ -43,7 +44,8 @@ impl Offer {
         hashes.map(|hash| text::from_base64(hash)).collect()
     }
 
-    /// Checks all but the proof, and gives the checkpoint with the log's signature alone.
+    /// Verifies everything except the proof, and returns the checkpoint with only the log's
+    /// signature.
     pub(crate) fn verify(&self, trust: &Trust) -> Result<Checkpoint, Invalid> {
         // Otherwise two hashes could be joined into one word under the same signature.
         self.hashes().ok_or(Invalid::Malformed("an offer"))?;

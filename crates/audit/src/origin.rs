@@ -1,11 +1,11 @@
-//! Whose log it is.
+//! The identity of a log and of its owner.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::{Invalid, text};
 
-/// Who keeps a log. Several coordinators differ by the [`Origin`]s of their logs.
+/// The owner of a log. Several coordinators are distinguished by the [`Origin`]s of their logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Party {
@@ -60,7 +60,8 @@ impl fmt::Display for Name {
     }
 }
 
-/// The name of one log: `quorate/<cluster>/<party>/<id>`. The id is random, so a log that is begun anew is another log.
+/// The name of one log: `quorate/<cluster>/<party>/<id>`. The id is random, so a recreated log has
+/// a new origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin {
     pub(crate) name: Name,
@@ -74,13 +75,13 @@ impl Origin {
         &self.name.cluster
     }
 
-    /// Who keeps the log.
+    /// The log's owner.
     #[must_use]
     pub const fn party(&self) -> Party {
         self.name.party
     }
 
-    /// What tells this log from the party's others.
+    /// The id that distinguishes this log from the party's others.
     #[must_use]
     pub const fn id(&self) -> [u8; 16] {
         self.id

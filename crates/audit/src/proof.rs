@@ -12,10 +12,10 @@ use crate::{
 
 const HEADER: &str = "c2sp.org/tlog-proof@v1";
 const MAX_KEYS: usize = 64;
-/// The most bytes of a proof as text.
+/// The maximum size of a proof as text, in bytes.
 pub const MAX_PROOF: usize = 256 * 1024;
 
-/// An entry with all that shows it to be in a log. Entry and keys are the proof's extra data.
+/// An entry with its inclusion proof. The entry and the keys are the proof's extra data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
     pub(crate) entry: String,
@@ -27,11 +27,11 @@ pub struct Proof {
 #[derive(Serialize, Deserialize)]
 struct Extra {
     entry: String,
-    /// The log's first.
+    /// The log's key, followed by the witnesses' keys.
     keys: Vec<PublicKey>,
 }
 
-/// What a proof has shown.
+/// The result of verifying a proof.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Proven {
@@ -46,7 +46,7 @@ pub struct Proven {
 }
 
 impl Proof {
-    /// The place of the entry.
+    /// The entry's index.
     #[must_use]
     pub const fn index(&self) -> u64 {
         self.index
@@ -58,13 +58,13 @@ impl Proof {
         self.cosigned.checkpoint()
     }
 
-    /// How many cosignatures it claims to have.
+    /// The number of cosignatures, unverified.
     #[must_use]
     pub const fn cosignatures(&self) -> usize {
         self.cosigned.witnesses.len()
     }
 
-    /// Checks signatures and hashes. How many cosigners are enough is for the caller to say.
+    /// Verifies the signatures and hashes. The caller decides how many cosigners are enough.
     ///
     /// # Errors
     /// A key is unknown, a signature or hash is wrong, or the log is a coordinator's and no node has cosigned.

@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use crate::cosigned::Kept;
+use crate::cosigned::CosignedCheckpoints;
 use crate::index::{self, Rows};
 use crate::tiles::{Tiles, WIDTH};
 use crate::{
     Checkpoint, Cosigned, Cursor, Error, Invalid, Kind, Origin, Proof, PublicKey, Record, disk,
 };
 
-/// The most entries that [`Reader::request`] gives.
+/// The maximum number of entries that [`Reader::request`] returns.
 const MAX_OF_REQUEST: usize = 1024;
 
-/// Which entries are wanted: those that meet all conditions.
+/// A search filter. An entry must meet all conditions.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Query {
@@ -26,18 +26,18 @@ pub struct Query {
     pub since_ms: Option<u64>,
     /// Before this time.
     pub until_ms: Option<u64>,
-    /// Of one of these kinds; of any if there are none.
+    /// Of one of these kinds; empty for any.
     pub kinds: Vec<Kind>,
     /// By this actor.
     pub actor: Option<String>,
-    /// With this text anywhere, in either case.
+    /// Containing this text, ignoring case.
     pub text: Option<String>,
 }
 
 impl Query {
     fn matches(&self, Record { entry, bytes, .. }: &Record) -> bool {
         let holds = |text: &String| {
-            // As it would stand in the entry's JSON.
+            // Escape the text as it would appear in the entry's JSON.
             let quoted = serde_json::Value::from(text.to_lowercase()).to_string();
             let inner = quoted.strip_prefix('"').and_then(|t| t.strip_suffix('"'));
             let all = String::from_utf8_lossy(bytes).to_lowercase();
@@ -52,9 +52,11 @@ impl Query {
     }
 }
 
-/// A log at one checkpoint. It writes nothing, and checks all that it gives against the checkpoint's root.
+/// A read-only view of a log at one checkpoint. Everything it returns is verified against the
+/// checkpoint's root.
 ///
-/// The checkpoint is checked against the key in the same folder; whose key that is, [`Cosigned::verify`] tells.
+/// The checkpoint is verified only with the key in the same folder. Use [`Cosigned::verify`] to
+/// authenticate that key.
 #[derive(Debug)]
 pub struct Reader {
     dir: PathBuf,
@@ -84,7 +86,7 @@ impl Reader {
         })
     }
 
-    /// Moves on to the latest checkpoint.
+    /// Advances to the latest checkpoint.
     ///
     /// # Errors
     /// As [`Self::open`]; [`Error::OtherLog`] if the folder no longer continues what has been read.
@@ -109,7 +111,7 @@ impl Reader {
         self.checkpoint().origin()
     }
 
-    /// How many entries it has.
+    /// The number of entries.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.checkpoint().size()
@@ -131,7 +133,8 @@ impl Reader {
         &self.tiles
     }
 
-    /// Whether this log is that of `earlier`, with nothing but entries added. Signatures are not looked at.
+    /// Returns whether this log is an append-only extension of `earlier`. Signatures are not
+    /// checked.
     ///
     /// # Errors
     /// A tile is damaged.
@@ -141,12 +144,13 @@ impl Reader {
             && self.tiles.hash(0..earlier.size())? == *earlier.root())
     }
 
-    /// The cosigned checkpoints that the log keeps, unchecked, and last the one at which it is read.
+    /// Returns the stored cosigned checkpoints, unverified, followed by the reader's own
+    /// checkpoint.
     ///
     /// # Errors
     /// Their file cannot be read.
     pub fn cosigned(&self) -> Result<Vec<Cosigned>, Error> {
-        let mut all = Kept::read(&self.dir)?.checkpoints;
+        let mut all = CosignedCheckpoints::read(&self.dir)?.checkpoints;
         all.push(self.signed.clone());
         Ok(all)
     }
@@ -170,12 +174,13 @@ impl Reader {
         Ok(records.filter(|record| query.matches(record)).collect())
     }
 
-    /// The entries from an index on. Nothing follows an error.
+    /// Iterates over the entries from an index. Iteration ends after an error.
     pub fn entries(&self, from: u64) -> impl Iterator<Item = Result<Record, Error>> + '_ {
         self.search(Query { from, ..Query::default() })
     }
 
-    /// The entries that are asked for, in their order. Request and time are looked up in the side index. Nothing follows an error.
+    /// Iterates over the matching entries in order, using the side index for request and time.
+    /// Iteration ends after an error.
     pub fn search(&self, query: Query) -> impl Iterator<Item = Result<Record, Error>> + '_ {
         let (rows, mut bundles) = (Rows::open(&self.dir), self.bundles(query.from));
         let mut found = Vec::new().into_iter();
@@ -195,7 +200,8 @@ impl Reader {
         })
     }
 
-    /// The index from which on `query` has `count` matches, or all that it has.
+    /// Returns the index at which the last `count` matches of `query` start, or the first match if
+    /// there are fewer.
     ///
     /// # Errors
     /// A tile or bundle is damaged.
@@ -253,7 +259,7 @@ impl Reader {
         Err(Error::Beyond { size: self.size() })
     }
 
-    /// The proof of RFC 6962 that the tree of `new` entries extends that of `old`.
+    /// Returns the RFC 6962 consistency proof from size `old` to size `new`.
     ///
     /// # Errors
     /// The sizes are not in order, or a tile is damaged.
@@ -265,7 +271,7 @@ impl Reader {
         self.hashes(crate::merkle::consistency(old, new))
     }
 
-    /// The index at which to go on.
+    /// Validates a cursor and returns the index at which to resume.
     ///
     /// # Errors
     /// [`Error::OtherLog`] if the entry before the cursor is not in this log.
@@ -276,10 +282,11 @@ impl Reader {
         if fits { Ok(cursor.next()) } else { Err(Error::OtherLog) }
     }
 
-    /// Checks every tile and entry of the checkpoint, and the side index, with one bundle in memory at a time.
+    /// Verifies every tile and entry of the checkpoint, and the side index, with one bundle in
+    /// memory at a time.
     ///
     /// # Errors
-    /// [`Error::Damaged`] names the first file and entry that is wrong.
+    /// [`Error::Damaged`] with the first invalid file and entry.
     pub fn verify(&self) -> Result<(), Error> {
         let rows = Rows::open(&self.dir);
         for n in self.bundles(0) {
@@ -291,7 +298,7 @@ impl Reader {
                         path: rows.path,
                         entry: Some(index),
                         problem: format!(
-                            "it hides entry {index} from searches; remove the file, and the next start makes it anew"
+                            "it hides entry {index} from searches; remove the file, and the next start rebuilds it"
                         ),
                     });
                 }

@@ -1,16 +1,16 @@
-//! What the text forms have in common.
+//! Helpers for the text formats.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// The most bytes of a checkpoint, an offer or a cosignature as text.
+/// The maximum size of a checkpoint, an offer or a cosignature as text, in bytes.
 pub const MAX_MESSAGE: usize = 32 * 1024;
 
 pub(crate) fn base64(bytes: impl AsRef<[u8]>) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Refuses every spelling but the one that [`base64`] gives.
+/// Decodes base64, accepting only the canonical form that [`base64`] produces.
 pub(crate) fn from_base64<T: TryFrom<Vec<u8>>>(text: &str) -> Option<T> {
     STANDARD.decode(text).ok()?.try_into().ok()
 }
@@ -26,7 +26,7 @@ pub(crate) fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|n: &u64| n.to_string() == text)
 }
 
-/// In JSON a type stands as its text.
+/// Implements serde through a type's `Display` and `FromStr`.
 macro_rules! serde_as_text {
     ($name:ty) => {
         impl serde::Serialize for $name {
@@ -45,7 +45,7 @@ macro_rules! serde_as_text {
 }
 pub(crate) use serde_as_text;
 
-/// The text of a message is its JSON.
+/// Implements `Display` and `FromStr` through a type's JSON.
 macro_rules! text_as_json {
     ($name:ty, $what:literal) => {
         impl std::fmt::Display for $name {

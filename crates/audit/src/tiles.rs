@@ -1,4 +1,4 @@
-//! The tiles of c2sp.org/tlog-tiles, read so that nothing comes back which the checkpoint does not sign.
+//! Reads the tiles of c2sp.org/tlog-tiles and verifies them against the checkpoint.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 use crate::merkle::{self, Hash};
 use crate::{Checkpoint, Error, MAX_ENTRY, disk, lock};
 
-/// The hashes of a full tile, and the entries of a full bundle.
+/// The number of hashes in a full tile, and of entries in a full bundle.
 pub(crate) const WIDTH: u64 = 256;
-/// No tree of 64 bits has more.
+/// The number of tile levels in a tree with 64-bit indices.
 pub(crate) const LEVELS: u32 = 8;
 const MAX_BUNDLE: u64 = WIDTH * (MAX_ENTRY as u64 + 2);
 
@@ -34,7 +34,7 @@ impl fmt::Display for Layer {
 }
 
 impl Layer {
-    /// How many entries or hashes it has in a tree of `size`.
+    /// Returns the layer's number of entries or hashes in a tree of `size`.
     pub(crate) fn count(self, size: u64) -> u64 {
         match self {
             Self::Entries => size,
@@ -42,7 +42,7 @@ impl Layer {
         }
     }
 
-    /// How wide tile `n` is in a tree of `size`.
+    /// Returns the width of tile `n` in a tree of `size`.
     fn width(self, n: u64, size: u64) -> u64 {
         let before = n.saturating_mul(WIDTH);
         self.count(size).saturating_sub(before).min(WIDTH)
@@ -93,11 +93,11 @@ impl Bundle {
     }
 }
 
-/// A file as it was found.
-struct Found {
+/// The contents of a tile or bundle file.
+struct TileFile {
     path: PathBuf,
     bytes: Vec<u8>,
-    /// The partial tile is gone, and this is the full one that begins with it.
+    /// The partial tile was removed, and this is the full tile that replaced it.
     grown: bool,
 }
 
@@ -127,7 +127,7 @@ impl Tiles {
         if root_of_edge(tiles.edge.iter().map(|tile| &**tile)) == *checkpoint.root() {
             return Ok(tiles);
         }
-        let problem = "the last tiles do not have its root";
+        let problem = "the last tiles do not match its root";
         let vague = || Error::damaged(&dir.join(disk::CHECKPOINT), problem);
         Err(tiles.blame_edge().err().unwrap_or_else(vague))
     }
@@ -141,7 +141,8 @@ impl Tiles {
         layer.path(&self.dir, n, layer.width(n, self.size))
     }
 
-    /// Names the first tile of a wrong edge that disagrees with what lies below it.
+    /// For an edge that does not match the root, reports the first tile that disagrees with the
+    /// level below.
     fn blame_edge(&self) -> Result<(), Error> {
         for (level, tile) in (0..LEVELS).zip(&self.edge) {
             let first = self.last(level).saturating_mul(WIDTH);
@@ -165,12 +166,12 @@ impl Tiles {
         Ok(())
     }
 
-    fn find(&self, layer: Layer, n: u64, most: u64) -> Result<Found, Error> {
+    fn find(&self, layer: Layer, n: u64, most: u64) -> Result<TileFile, Error> {
         let wanted = self.path(layer, n);
         for path in [wanted.clone(), layer.path(&self.dir, n, WIDTH)] {
             if let Some(bytes) = disk::read(&path, most)? {
                 let grown = path != wanted;
-                return Ok(Found { path, bytes, grown });
+                return Ok(TileFile { path, bytes, grown });
             }
         }
         Err(Error::missing(&wanted))
@@ -192,7 +193,7 @@ impl Tiles {
         Ok(hashes.map(|(hash, _)| *hash).collect())
     }
 
-    /// A tile, checked against the one above it, and so in the end against the edge.
+    /// Returns a tile, verified against the level above and ultimately against the edge.
     fn tile(&self, level: u32, n: u64) -> Result<Tile, Error> {
         if n >= self.last(level) {
             let edge = self.edge.get(level as usize).filter(|_| n == self.last(level));
@@ -211,7 +212,7 @@ impl Tiles {
         Ok(tile)
     }
 
-    /// The root above `count` hashes of one tile, from the level's hash `first` on.
+    /// Returns the root over `count` hashes of one tile, starting at the level's hash `first`.
     fn run(&self, level: u32, first: u64, count: usize) -> Result<Hash, Error> {
         let tile = self.tile(level, first / WIDTH)?;
         let [.., place] = first.to_be_bytes();
@@ -219,7 +220,7 @@ impl Tiles {
         hashes.map(merkle::root).ok_or(Error::Beyond { size: self.size })
     }
 
-    /// The hash of a subtree, as [`merkle`] names them.
+    /// Returns the hash of the subtree over a range of leaves.
     pub(crate) fn hash(&self, range: Range<u64>) -> Result<Hash, Error> {
         let leaves = range.end.saturating_sub(range.start);
         if range.end > self.size {
@@ -243,7 +244,7 @@ impl Tiles {
         if tile.is_empty() {
             return Ok(Bundle(Vec::new()));
         }
-        let Found { path, mut bytes, grown } = self.find(Layer::Entries, n, MAX_BUNDLE)?;
+        let TileFile { path, mut bytes, grown } = self.find(Layer::Entries, n, MAX_BUNDLE)?;
         let mut rest = bytes.as_slice();
         for (hash, index) in tile.iter().zip(n.saturating_mul(WIDTH)..u64::MAX) {
             let problem = match next_entry(&mut rest) {
@@ -255,7 +256,7 @@ impl Tiles {
             return Err(Error::Damaged { path, entry, problem });
         }
         if !grown && !rest.is_empty() {
-            return Err(Error::damaged(&path, "something follows its last entry"));
+            return Err(Error::damaged(&path, "there is data after its last entry"));
         }
         bytes.truncate(bytes.len().saturating_sub(rest.len()));
         Ok(Bundle(bytes))

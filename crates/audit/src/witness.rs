@@ -1,4 +1,4 @@
-//! Cosigning the logs of others.
+//! The witness, which cosigns other parties' logs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,51 +10,52 @@ use crate::{
     disk, lock, text,
 };
 
-/// The most logs of one party. None is ever forgotten to make room: its keeper could then fork it unseen.
+/// The maximum number of logs per party. Logs are never evicted, because their owner could then
+/// fork them undetected.
 const MAX_LOGS: usize = 64;
-/// The checkpoint that was held when the log contradicted it, and the offer that did.
+/// The evidence files of a fork: the witness's checkpoint at the time, and the conflicting offer.
 const FORK_HELD: &str = "fork-held";
 const FORK_OFFER: &str = "fork-offer";
 
-/// Why a witness does not cosign.
+/// The reason that a witness refused to cosign.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Nothing is wrong: the log offers again, from what the witness holds.
+    /// Not a fault: the log must offer again, starting from the witness's checkpoint.
     #[error("the offer does not start from the checkpoint that the witness holds")]
     Stale {
-        /// What it holds of this log.
+        /// The witness's latest checkpoint of this log.
         held: Option<Box<Checkpoint>>,
     },
     /// The log has signed two histories.
     #[error("the log does not continue the checkpoint that was cosigned before")]
     Fork {
-        /// It had not contradicted itself before.
+        /// This is the log's first inconsistency.
         first: bool,
     },
     /// The log has lost entries that it had signed.
     #[error("the log is shorter than the checkpoint that was cosigned before")]
     Shrink {
-        /// It had not contradicted itself before.
+        /// This is the log's first inconsistency.
         first: bool,
     },
-    /// A log has one key for life.
+    /// The log's key has changed, which is never allowed.
     #[error("the log was signed with another key before")]
     OtherKey,
-    /// The party has begun too many logs.
+    /// The party has created too many logs.
     #[error(
         "the witness holds {MAX_LOGS} logs of this party; move those that have ended out of its folder `witness`, and start it again"
     )]
     TooManyLogs,
-    /// The offer is not the log's.
+    /// The offer failed verification.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// The witness could not remember what it would have signed.
+    /// The witness failed to store the checkpoint, so it did not sign.
     #[error(transparent)]
     Disk(#[from] Error),
 }
 
-/// What a witness remembers of one log.
+/// A witness's stored state for one log.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Held {
@@ -64,13 +65,13 @@ pub struct Held {
     pub checkpoint: Checkpoint,
     /// The log has contradicted a checkpoint, and the evidence is in `dir`.
     pub forked: bool,
-    /// Where this is kept.
+    /// The folder of this state.
     pub dir: PathBuf,
     other_key: bool,
 }
 
 impl Held {
-    /// All that the keeper of the log in `dir` remembers of other logs.
+    /// Reads the witness state for all other logs from the log folder `dir`.
     ///
     /// # Errors
     /// A file is damaged or cannot be read.
@@ -109,7 +110,8 @@ impl Held {
     }
 }
 
-/// Cosigns a checkpoint only if it extends the last that it has cosigned of that log. What it notices, it enters in its own log.
+/// Cosigns a checkpoint only if it extends the last one cosigned for that log. New logs, key
+/// changes and forks are recorded in the witness's own log.
 #[derive(Debug)]
 pub struct Witness {
     log: Log,
@@ -117,7 +119,8 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The witness that signs with the key of `log` and keeps its state in that folder.
+    /// Opens the witness that signs with the key of `log` and stores its state in that log's
+    /// folder.
     ///
     /// # Errors
     /// Its state is damaged; [`Error::Locked`] if the log has a witness already.
@@ -130,19 +133,20 @@ impl Witness {
         Ok(Self { log: log.clone(), logs: Mutex::new(logs.collect()) })
     }
 
-    /// Cosigns, after the checkpoint is on disk. It blocks.
+    /// Stores the offered checkpoint durably, then cosigns it. This blocks.
     ///
-    /// Any key may call itself a coordinator's: the caller sees to it that such an offer comes from a coordinator.
+    /// Any key can claim to be a coordinator's, so the caller must check that such an offer comes
+    /// from a coordinator.
     ///
     /// # Errors
-    /// Why not.
+    /// The [`Refusal`] with the reason.
     pub fn cosign(
         &self,
         offer: &Offer,
         trust: &Trust,
         now_ms: u64,
     ) -> Result<Cosignature, Refusal> {
-        // Another process may have the folder by now.
+        // Once the log is closed, another process may own the folder.
         self.log.check_open()?;
         let mut checkpoint = offer.verify(trust)?;
         let mut logs = lock(&self.logs);
@@ -151,7 +155,7 @@ impl Witness {
             None => {
                 let party = checkpoint.origin().party();
                 let others = logs.keys().filter(|log| log.party() == party).count();
-                let held = self.meet(offer, &checkpoint, others, now_ms)?;
+                let held = self.add_log(offer, &checkpoint, others, now_ms)?;
                 logs.insert(checkpoint.origin().clone(), held);
             }
         }
@@ -160,7 +164,7 @@ impl Witness {
         Ok(Cosignature { key, checkpoint })
     }
 
-    fn meet(
+    fn add_log(
         &self,
         offer: &Offer,
         new: &Checkpoint,
@@ -207,7 +211,7 @@ impl Witness {
         if new.tree() == old.tree() {
             return Ok(());
         }
-        // An old offer that a relay plays again ends here, too: it is no evidence.
+        // An old offer replayed by a relay also ends here, and is not evidence of a fork.
         if offer.old != old.size() && new.size() != old.size() {
             let held = Some(Box::new(old.clone()));
             return Err(Refusal::Stale { held });

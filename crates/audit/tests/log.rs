@@ -6,8 +6,8 @@
 mod cosigning;
 #[path = "log/crashes.rs"]
 mod crashes;
-#[path = "log/foreign.rs"]
-mod foreign;
+#[path = "log/interop.rs"]
+mod interop;
 #[path = "log/reading.rs"]
 mod reading;
 
@@ -41,7 +41,7 @@ fn trust() -> Trust {
     Trust::new("c-01", nodes)
 }
 
-/// Checkpoints come only when a test asks for one.
+/// Options under which checkpoints are published only on request.
 fn options() -> Options {
     let mut options = Options::default();
     (options.interval, options.patience) = (Duration::from_secs(3600), PATIENCE);
@@ -73,7 +73,7 @@ async fn fill(log: &Log, range: Range<u64>) {
     log.flush().await.unwrap();
 }
 
-/// Of an open log that is at rest, this is what a crash leaves.
+/// Copies a log's folder. For an open, idle log this simulates a crash.
 fn copy(from: &Path) -> TempDir {
     let to = TempDir::new().unwrap();
     let mut folders = vec![(from.to_owned(), to.path().to_owned())];

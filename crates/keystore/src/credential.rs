@@ -1,7 +1,7 @@
-//! A key in an encrypted credential of systemd: under the host's key, its TPM, or both.
+//! A key in an encrypted systemd credential, protected by the host key, the TPM or both.
 //!
-//! Both are out of reach of a service without privileges, so systemd decrypts the file for it (`LoadCredentialEncrypted=`). Everybody
-//! else asks `systemd-creds`.
+//! An unprivileged service can access neither, so systemd decrypts the file for it
+//! (`LoadCredentialEncrypted=`). Other callers run `systemd-creds`.
 
 use std::{
     io::{self, Write as _},
@@ -23,7 +23,8 @@ use crate::{
 
 const PROGRAM: &str = "systemd-creds";
 
-/// Not `auto`, which does without a TPM where it finds none, nor what does without any key.
+/// The accepted values of `with_key`. This excludes `auto`, which silently works without a TPM, and
+/// the modes that use no key.
 const KEYS: [&str; 3] = ["host+tpm2", "tpm2", "host"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +48,7 @@ impl Credential {
         let name = reader.text(table, "name", Some("quorate-seal"));
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
         if name.as_ref().is_some_and(|name| !name.bytes().all(plain)) {
-            let message = format!("{table}.name has letters, digits, - and _ only");
+            let message = format!("{table}.name may contain only letters, digits, - and _");
             reader.complain(table, "name", message);
         }
         let with_key = reader.text(table, "with_key", Some("host+tpm2"));
@@ -72,7 +73,8 @@ impl Credential {
         found.map_err(|error| files::unusable(&self.path, &error))
     }
 
-    /// A credential that is there is never replaced: something else may be wrapped under it.
+    /// Creates the credential if it is missing. An existing one is never replaced, because other
+    /// data may be wrapped under it.
     pub(crate) fn issue(&self) -> Result<Issued, DeviceError> {
         if matches!(self.path.try_exists(), Ok(false)) {
             let mut command = self.command("encrypt");
@@ -83,9 +85,10 @@ impl Credential {
             let encrypted = self.run(command, random::<32>()?.as_slice())?;
             files::write_private(&self.path, &encrypted)?;
         }
-        // Only the file is there at the next start, whatever this process was handed.
+        // Decrypt the file itself, since that is what the next start will use, whatever systemd
+        // passed to this process.
         let key = self.decrypted()?;
-        if self.handed()?.is_some_and(|handed| handed != key) {
+        if self.passed_by_systemd()?.is_some_and(|handed| handed != key) {
             return Err(Cause::WrongKey.error(format_args!(
                 "systemd has handed over a credential {} that is not the one in {}; give this one another `name`, \
                  or run the command without CREDENTIALS_DIRECTORY",
@@ -98,14 +101,14 @@ impl Credential {
     }
 
     pub(crate) fn recover(&self) -> Result<Key, DeviceError> {
-        self.handed()?.map_or_else(|| self.decrypted(), Ok)
+        self.passed_by_systemd()?.map_or_else(|| self.decrypted(), Ok)
     }
 
     pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
         files::is_same_file(&self.path, &other.path)
     }
 
-    fn handed(&self) -> Result<Option<Key>, DeviceError> {
+    fn passed_by_systemd(&self) -> Result<Option<Key>, DeviceError> {
         let path = files::credentials().map(|folder| folder.join(&self.name));
         let path = path.filter(|path| path.exists());
         path.map(|path| key_of(&files::read(&path)?)).transpose()
@@ -115,45 +118,45 @@ impl Credential {
         key_of(&self.run(self.command("decrypt"), &files::read(&self.path)?)?)
     }
 
-    fn command(&self, verb: &str) -> Command {
+    fn command(&self, subcommand: &str) -> Command {
         let mut command = Command::new(PROGRAM);
-        command.args([verb, "--newline=no", &format!("--name={}", self.name)]);
+        command.args([subcommand, "--newline=no", &format!("--name={}", self.name)]);
         if !self.tpm2_device.is_empty() {
             command.arg(format!("--tpm2-device={}", self.tpm2_device));
         }
         command
     }
 
-    /// What the program makes of the input; both go through pipes.
+    /// Runs the program with `input` on stdin and returns its stdout.
     fn run(&self, mut command: Command, input: &[u8]) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
-        let unrun = |error: io::Error| {
+        let cannot_run = |error: io::Error| {
             Cause::Failed.error(format_args!(
                 "{PROGRAM} cannot be run: {error}; it comes with systemd 250 and later"
             ))
         };
         command.args(["-", "-"]).stdin(Stdio::piped());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(unrun)?;
+        let mut child = command.spawn().map_err(cannot_run)?;
         let (stdin, stdout, stderr) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let (ended, answer, said) = thread::scope(|scope| {
-            // A program that reads nothing says why.
+        let (ended, answer, errors) = thread::scope(|scope| {
+            // Ignore write errors: a program that does not read its input reports why on stderr.
             scope.spawn(|| stdin.map(|mut stdin| stdin.write_all(input)));
             let answer = scope.spawn(|| stdout.map(files::read_all));
-            let said = scope.spawn(|| stderr.map(files::read_all));
-            let ended = end(&mut child, self.timeout);
-            let [answer, said] = [answer, said].map(|read| read.join().ok()??.ok());
-            (ended, answer, said)
+            let errors = scope.spawn(|| stderr.map(files::read_all));
+            let ended = wait_with_timeout(&mut child, self.timeout);
+            let [answer, errors] = [answer, errors].map(|read| read.join().ok()??.ok());
+            (ended, answer, errors)
         });
-        match (ended.map_err(unrun)?, answer) {
+        match (ended.map_err(cannot_run)?, answer) {
             (Some(true), Some(answer)) => Ok(answer),
             (None, _) => Err(Cause::Timeout.error(format_args!(
-                "{PROGRAM} gave no answer in {:?}; look at the TPM, or raise `timeout`",
+                "{PROGRAM} gave no answer in {:?}; check the TPM, or raise `timeout`",
                 self.timeout
             ))),
             _ => Err(Cause::Failed.error(format_args!(
                 "{PROGRAM} says: {}; it needs root or the TPM's group, and a service needs LoadCredentialEncrypted={}:{}",
-                quoted(&String::from_utf8_lossy(&said.unwrap_or_default())),
+                quoted(&String::from_utf8_lossy(&errors.unwrap_or_default())),
                 self.name,
                 self.path.display()
             ))),
@@ -161,8 +164,9 @@ impl Credential {
     }
 }
 
-/// Whether the program succeeded; none if it had to be killed.
-fn end(child: &mut Child, timeout: Duration) -> io::Result<Option<bool>> {
+/// Waits for the program and returns whether it succeeded, or `None` if it was killed at the
+/// timeout.
+fn wait_with_timeout(child: &mut Child, timeout: Duration) -> io::Result<Option<bool>> {
     let begun = Instant::now();
     while begun.elapsed() < timeout {
         if let Some(status) = child.try_wait()? {

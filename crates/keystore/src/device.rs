@@ -1,4 +1,4 @@
-//! A device as a configuration names it.
+//! Devices, as defined in a configuration file.
 
 use std::{
     path::{Path, PathBuf},
@@ -10,18 +10,18 @@ use zeroize::Zeroizing;
 
 use crate::{Cause, DeviceError, credential::Credential, pkcs11::Token, transit::Transit};
 
-/// A key that a device has given; wiped when dropped.
+/// A key from a device. It is wiped on drop.
 pub type Key = Zeroizing<[u8; 32]>;
 
-/// The longest ticket that is shown to a device, in bytes.
+/// The maximum size of a ticket that is passed to a device, in bytes.
 const MAX_TICKET: usize = 4096;
 
-/// A fresh key.
+/// A newly issued key and its ticket.
 #[non_exhaustive]
 pub struct Issued {
     /// The key. Secret.
     pub key: Key,
-    /// What the device gives the key back for.
+    /// The ticket from which the device recovers the key.
     pub ticket: Vec<u8>,
 }
 
@@ -31,7 +31,7 @@ impl core::fmt::Debug for Issued {
     }
 }
 
-/// Where the files of a device are.
+/// The folders for a device's files.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Places<'a> {
     base: Option<&'a Path>,
@@ -39,20 +39,20 @@ pub struct Places<'a> {
 }
 
 impl<'a> Places<'a> {
-    /// Relative paths start at `base`, and refused PINs are noted in `state`. By default there are no relative paths, and the notes lie
-    /// beside the PIN.
+    /// Resolves relative paths against `base`, and records PIN attempts in `state`. By default,
+    /// paths must be absolute and attempts are recorded next to the PIN file.
     #[must_use]
     pub const fn new(base: &'a Path, state: &'a Path) -> Self {
         Self { base: Some(base), state: Some(state) }
     }
 
-    /// A path that must be there.
+    /// Reads a required path.
     pub(crate) fn path(self, reader: &mut Reader<'_>, table: &str, key: &str) -> Option<PathBuf> {
         let text = reader.text(table, key, None)?;
         self.resolve(reader, table, key, &text)
     }
 
-    /// A path that may be left out.
+    /// Reads an optional path.
     pub(crate) fn optional(
         self,
         reader: &mut Reader<'_>,
@@ -82,7 +82,7 @@ impl<'a> Places<'a> {
     }
 }
 
-/// Something that keeps a key to itself.
+/// A device or service that holds a secret key and never reveals it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Device(Kind);
 
@@ -94,10 +94,11 @@ enum Kind {
 }
 
 impl Device {
-    /// What `kind` may be in a table.
+    /// The valid values of `kind`.
     pub const KINDS: [&str; 3] = ["pkcs11", "systemd-creds", "transit"];
 
-    /// Reads a table whose `kind` is one of [`Self::KINDS`]. Looks at no file and asks no device.
+    /// Reads a table whose `kind` is one of [`Self::KINDS`]. It accesses neither files nor the
+    /// device.
     pub fn read(
         reader: &mut Reader<'_>,
         table: &str,
@@ -105,7 +106,7 @@ impl Device {
         places: Places<'_>,
     ) -> Option<Self> {
         let timeout = reader.duration(table, "timeout", 10_000, 100, 60_000);
-        // The other keys are looked at all the same.
+        // Even if the timeout is invalid, read the other keys to report their problems.
         let limit = Duration::from_millis(timeout.unwrap_or_default());
         let kind = match kind {
             "pkcs11" => Kind::Token(Token::read(reader, table, places, limit)?),
@@ -116,7 +117,7 @@ impl Device {
         timeout.map(|_| Self(kind))
     }
 
-    /// Which of [`Self::KINDS`] it is.
+    /// Returns its kind, one of [`Self::KINDS`].
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self.0 {
@@ -126,13 +127,14 @@ impl Device {
         }
     }
 
-    /// Whether somebody can take it away from a process that runs. systemd hands a credential over once.
+    /// Returns whether access can be revoked from a running process. It cannot for a systemd
+    /// credential, which is passed once at startup.
     #[must_use]
     pub const fn can_be_withdrawn(&self) -> bool {
         !matches!(self.0, Kind::Credential(_))
     }
 
-    /// The name under which systemd hands it over, if it is a credential.
+    /// Returns the credential's name, if the device is a systemd credential.
     #[must_use]
     pub fn credential_name(&self) -> Option<&str> {
         match &self.0 {
@@ -141,7 +143,8 @@ impl Device {
         }
     }
 
-    /// Whether both depend on one key or file; none if their settings do not tell. Asks no device.
+    /// Returns whether both depend on the same key or file, or `None` if their settings do not show
+    /// it. It does not contact the devices.
     #[must_use]
     pub fn shares_secret(&self, other: &Self) -> Option<bool> {
         match (&self.0, &other.0) {
@@ -163,7 +166,7 @@ impl Device {
         }
     }
 
-    /// Looks at its files without asking it.
+    /// Checks the device's files without contacting it.
     ///
     /// # Errors
     /// [`Cause::File`].
@@ -175,10 +178,11 @@ impl Device {
         }
     }
 
-    /// A fresh key, which the device has been seen to give back. A token without its own key makes one, and so does systemd.
+    /// Issues a new key and checks that the device can recover it. A missing token key or systemd
+    /// credential is created first.
     ///
     /// # Errors
-    /// What is wrong with the device.
+    /// The device failed.
     pub fn issue(&self) -> Result<Issued, DeviceError> {
         let issued = match &self.0 {
             Kind::Token(token) => token.issue(),
@@ -186,19 +190,20 @@ impl Device {
             Kind::Transit(transit) => transit.issue(),
         }?;
         if self.recover(&issued.ticket)? != issued.key {
-            let message = "the device does not give back the key that it has just issued";
+            let message = "the device failed to recover the key that it just issued";
             return Err(Cause::Failed.error(message));
         }
         Ok(issued)
     }
 
-    /// The key of a ticket. Another device, or another ticket, may give another key instead of an error.
+    /// Recovers the key for a ticket. A wrong device or ticket may yield a different key instead of
+    /// an error.
     ///
     /// # Errors
-    /// What is wrong with the device.
+    /// The device failed.
     pub fn recover(&self, ticket: &[u8]) -> Result<Key, DeviceError> {
         if ticket.len() > MAX_TICKET {
-            return Err(foreign_ticket());
+            return Err(invalid_ticket());
         }
         match &self.0 {
             Kind::Token(token) => token.recover(ticket),
@@ -207,7 +212,8 @@ impl Device {
         }
     }
 
-    /// An operator's word that the PIN is right now: it is tried once more, though it was refused or the try is the last.
+    /// Allows one more PIN attempt on an operator's request, even if the PIN was rejected before or
+    /// the attempt is the last before lockout.
     ///
     /// # Errors
     /// [`Cause::File`], or the token is not found.
@@ -223,18 +229,18 @@ impl Device {
     }
 }
 
-pub(crate) fn foreign_ticket() -> DeviceError {
-    Cause::WrongKey.error("what is stored was not made with this kind of device and mechanism")
+pub(crate) fn invalid_ticket() -> DeviceError {
+    Cause::WrongKey.error("the stored ticket was not made with this kind of device and mechanism")
 }
 
 pub(crate) fn random<const N: usize>() -> Result<Zeroizing<[u8; N]>, DeviceError> {
     let mut bytes = Zeroizing::new([0; N]);
     getrandom::fill(bytes.as_mut_slice())
-        .map_err(|_| Cause::Failed.error("the system gave no randomness"))?;
+        .map_err(|_| Cause::Failed.error("random number generator failed"))?;
     Ok(bytes)
 }
 
-/// The key that a device has answered with.
+/// Converts a device's response to a key.
 pub(crate) fn key_of(answer: &[u8]) -> Result<Key, DeviceError> {
     let mut key = Key::default();
     if answer.len() != key.len() {
@@ -247,17 +253,18 @@ pub(crate) fn key_of(answer: &[u8]) -> Result<Key, DeviceError> {
     Ok(key)
 }
 
-/// Runs a call that waits to its end, whether this thread belongs to a runtime or not.
+/// Runs a future to completion on its own thread, so that it works both inside and outside a
+/// runtime.
 pub(crate) fn wait_for<T: Send>(
     call: impl Future<Output = Result<T, DeviceError>> + Send,
 ) -> Result<T, DeviceError> {
-    let failed = |error: std::io::Error| Cause::Failed.error(format_args!("no thread: {error}"));
+    let failed = |error: std::io::Error| Cause::Failed.error(format_args!("failed to start a thread: {error}"));
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || {
             let mut runtime = tokio::runtime::Builder::new_current_thread();
             let runtime = runtime.enable_all().build().map_err(failed)?;
             let end = runtime.block_on(call);
-            // A lookup of a name that hangs is not waited for.
+            // Do not wait for a DNS lookup that hangs.
             runtime.shutdown_background();
             end
         });

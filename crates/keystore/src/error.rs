@@ -1,20 +1,20 @@
-//! Why a device gave nothing.
+//! Device errors.
 
 use core::fmt;
 
-/// What kind of failure it is, in few enough words for the label of a metric.
+/// The category of a device error. The set is small enough for a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Cause {
-    /// The token is in no slot.
+    /// The token is not in any slot.
     Absent,
-    /// The device does not let this caller in.
+    /// The device denied access.
     Denied,
-    /// Anything else that the device says.
+    /// Any other device error.
     Failed,
     /// A file that the configuration names cannot be used.
     File,
-    /// The PIN is locked or one try from it, or the server is sealed.
+    /// The PIN is locked or has one attempt left, or the server is sealed.
     Locked,
     /// The device has no such key.
     NoKey,
@@ -24,7 +24,7 @@ pub enum Cause {
     Timeout,
     /// The device cannot be reached.
     Unreachable,
-    /// The device has another key than the one that was used.
+    /// The device's key differs from the one originally used.
     WrongKey,
     /// The token has refused the PIN.
     WrongPin,
@@ -46,7 +46,7 @@ impl Cause {
         Self::WrongPin,
     ];
 
-    /// The word for it in JSON and in metrics.
+    /// Returns its name in JSON and in metrics.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -64,30 +64,31 @@ impl Cause {
         }
     }
 
-    /// Whether the same call may work later without anybody changing a file.
+    /// Returns whether the error is transient, so that a retry may succeed without configuration
+    /// changes.
     #[must_use]
     pub const fn may_pass(self) -> bool {
         matches!(self, Self::Absent | Self::Timeout | Self::Unreachable)
     }
 
-    /// A failure of this kind.
+    /// Creates an error with this cause.
     pub fn error(self, message: impl fmt::Display) -> DeviceError {
         DeviceError { cause: self, message: message.to_string() }
     }
 }
 
-/// Why a device gave nothing.
+/// A device error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 #[non_exhaustive]
 pub struct DeviceError {
     /// The kind of failure.
     pub cause: Cause,
-    /// What happened, and what to do.
+    /// A description of the error and the remedy.
     pub message: String,
 }
 
-/// What another program has said, as one short line.
+/// Reduces another program's output to one short line without control characters.
 pub(crate) fn quoted(text: &str) -> String {
     const LONGEST: usize = 300;
     let words: Vec<&str> = text.split_whitespace().collect();

@@ -23,13 +23,13 @@ pub(crate) fn unusable(path: &Path, error: &io::Error) -> DeviceError {
     Cause::File.error(format_args!("{}: {error}", path.display()))
 }
 
-/// Where systemd has put the credentials of this service.
+/// Returns the folder of this service's systemd credentials.
 pub(crate) fn credentials() -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CREDENTIALS_DIRECTORY")?);
     folder.is_absolute().then_some(folder)
 }
 
-/// Reads into a buffer that never moves, so that no copy stays behind.
+/// Reads into a buffer that is never reallocated, so that no copy is left behind.
 pub(crate) fn read_all(source: impl io::Read) -> io::Result<Zeroizing<Vec<u8>>> {
     let room = MAX_BYTES.saturating_add(1);
     let mut bytes = Zeroizing::new(Vec::with_capacity(room.saturating_add(1)));
@@ -49,7 +49,8 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
 pub(crate) struct Origin(Option<UntrustedPath>);
 
 impl Origin {
-    /// Refuses a file by which another user would choose the code that this process runs, or the secret that it sends.
+    /// Rejects a file that another user controls. Such a user could choose the code that this
+    /// process loads or the secret that it sends.
     pub(crate) fn check(&self) -> Result<(), DeviceError> {
         let Some(untrusted) = &self.0 else {
             return Ok(());
@@ -61,9 +62,9 @@ impl Origin {
     }
 }
 
-/// Reads a file, and finds out who could have chosen its bytes.
+/// Reads a file and determines whether another user controls it.
 pub(crate) fn read_owned(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Origin), DeviceError> {
-    // Whoever opens a pipe waits for its other end.
+    // Opening a pipe would block until it has a writer.
     if std::fs::metadata(path).is_ok_and(|found| !found.is_file()) {
         let message = format_args!("{} is not a regular file", path.display());
         return Err(Cause::File.error(message));
@@ -79,7 +80,8 @@ pub(crate) fn read_owned(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Origin), De
     Ok((bytes, Origin(untrusted)))
 }
 
-/// Refuses a secret that others can read. systemd guards credentials by an access list, which looks like a right of the group.
+/// Rejects a secret file that others can read. systemd credentials are exempt, because their ACL
+/// looks like a group permission.
 pub(crate) fn check_secret(path: &Path) -> Result<(), DeviceError> {
     if credentials().is_some_and(|folder| path.parent() == Some(&folder)) {
         return Ok(());
@@ -87,7 +89,8 @@ pub(crate) fn check_secret(path: &Path) -> Result<(), DeviceError> {
     check_secret_file(path).map_err(|message| Cause::File.error(message))
 }
 
-/// The one line of a secret file. What an editor adds is left out: with it a right PIN would cost a try.
+/// Reads the single line of a secret file. A byte order mark and line endings are stripped, since
+/// they would make a correct PIN fail and use up an attempt.
 pub(crate) fn read_line(path: &Path) -> Result<Zeroizing<String>, DeviceError> {
     check_secret(path)?;
     let bytes = read(path)?;
@@ -103,28 +106,29 @@ pub(crate) fn read_line(path: &Path) -> Result<Zeroizing<String>, DeviceError> {
     Ok(Zeroizing::new(line.to_owned()))
 }
 
-/// Whether two paths lead to one file; none if that cannot be found out.
+/// Returns whether two paths lead to the same file, or `None` if that cannot be determined.
 #[must_use]
 pub fn is_same_file(one: &Path, other: &Path) -> Option<bool> {
     let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
     Some(one == other || id(one)? == id(other)?)
 }
 
-/// Makes an empty file, open to read and write, that only the owner of its folder can read: what root makes in the folder of a service is
-/// that service's.
+/// Creates an empty file, open for reading and writing, that only the folder's owner can read. A
+/// file that root creates in a service's folder therefore belongs to the service.
 ///
 /// # Errors
-/// What the system says; a link is a file that exists.
+/// The I/O error. A symbolic link counts as an existing file.
 pub fn create_private(path: &Path) -> io::Result<File> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-    // Held open, so that the folder whose owner gets the file is the one that it is made in.
+    // Keep the folder open, so that the owner is read from the same folder that the file is created
+    // in.
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let folder = rustix::fs::open(path.with_file_name("."), flags, Mode::empty())?;
     let owner = rustix::fs::fstat(&folder)?.st_uid;
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::openat(&folder, name, flags, Mode::RUSR | Mode::WUSR)?);
     if owner != 0 {
-        // Only root may, and only root has to.
+        // Only root can change the owner, and only root needs to.
         let _not_root = fchown(&file, Some(owner), None);
     }
     Ok(file)
@@ -158,16 +162,17 @@ pub fn create_draft(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Opens a file to read and write that is nowhere but at this path. Root writes in the folders of services, whose users can put a link to
-/// any file there.
+/// Opens a regular file for reading and writing, and rejects symbolic and hard links. Root writes
+/// in services' folders, whose users could place a link to any file there.
 ///
 /// # Errors
-/// What the system says; it is a link, has a second name, or is no regular file.
+/// An I/O error, or the file is a link, has a second name, or is not a regular file.
 pub fn open_in_place(path: &Path) -> io::Result<File> {
     let elsewhere =
-        || io::Error::other("it is a link or no regular file, so it is not written; remove it");
+        || io::Error::other("it is a link or not a regular file, so it is not written; remove it");
     let opened = File::options().read(true).write(true).custom_flags(NO_FOLLOW).open(path);
-    // Asked of the name: a second one may have been taken away again since the file was opened.
+    // Check the path, not the descriptor: a hard link may have been removed since the file was
+    // opened.
     let named = path.symlink_metadata()?;
     if !named.is_file() || named.nlink() != 1 {
         return Err(elsewhere());
@@ -178,16 +183,16 @@ pub fn open_in_place(path: &Path) -> io::Result<File> {
     is_it.then_some(file).ok_or_else(elsewhere)
 }
 
-/// Writes a new file that only the owner of its folder can read, and returns once it is on disk.
+/// Durably writes a new file that only the folder's owner can read.
 ///
 /// # Errors
-/// It exists, or cannot be written; no half of a file stays then.
+/// The file exists or cannot be written. No partial file is left behind.
 pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), DeviceError> {
     let mut file = create_private(path).map_err(|error| unusable(path, &error))?;
     let written =
         file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| sync_folder_of(path));
     written.map_err(|error| {
-        // The first error is the one to tell.
+        // Report the write error, not a failure to clean up.
         let _stays = std::fs::remove_file(path);
         unusable(path, &error)
     })
@@ -198,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pin_is_read_as_editors_save_it_or_not_at_all() {
+    fn pin_file_tolerates_bom_and_crlf_and_rejects_other_content() {
         let folder = tempfile::tempdir().unwrap();
         let line = |name: &str, bytes: &[u8]| {
             let path = folder.path().join(name);

@@ -6,7 +6,7 @@ use quorate_policy::initiator::{InitiatorKey, KeyError, Signing};
 
 use crate::{Cause, Curve, DeviceError, KeyFile, Signer};
 
-/// An initiator's key that a device keeps. It signs on the blocking threads of a Tokio runtime.
+/// An initiator's key in a device. It signs on Tokio's blocking threads.
 #[derive(Clone, Debug)]
 pub struct Initiator {
     public: [u8; 32],
@@ -14,15 +14,15 @@ pub struct Initiator {
 }
 
 impl Initiator {
-    /// Asks the device for the key. Blocking.
+    /// Opens the key. This blocks.
     ///
     /// # Errors
-    /// What is wrong with the device, or the key is not one of Ed25519.
+    /// The device failed, or the key is not Ed25519.
     pub fn open(file: &KeyFile) -> Result<Self, DeviceError> {
         let (Curve::Ed25519, Ok(public)) =
             (file.public().curve(), file.public().as_bytes().try_into())
         else {
-            return Err(Cause::File.error("an initiator's key is one of ed25519"));
+            return Err(Cause::File.error("an initiator's key must be ed25519"));
         };
         let signer = Arc::new(file.open()?);
         Ok(Self { public, signer })

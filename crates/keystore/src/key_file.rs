@@ -1,7 +1,8 @@
-//! A file that stands in the place of a private key, and says which device keeps it.
+//! Key files, which replace a private key with a reference to a device.
 //!
-//! It is the `[device]` table that an operator wrote, and a table `[key]`: the public half and, unless a token signs by itself, the
-//! secret wrapped under a key of the device. It names a module to load, so it is guarded like the key that it stands for.
+//! A key file has the operator's `[device]` table and a `[key]` table. That has the public key and,
+//! unless a token signs itself, the secret key wrapped under a key from the device. The file names
+//! a module to load, so it needs the same protection as a private key.
 
 use std::path::Path;
 
@@ -24,7 +25,7 @@ use crate::{
 const DEVICE: &str = "device";
 const KEY: &str = "key";
 
-/// Reads a whole file; `more` reads what it has beside its device.
+/// Parses a whole file. `more` reads the tables other than `[device]`.
 fn parse<T>(
     bytes: &[u8],
     more: impl FnOnce(&mut Reader<'_>, Option<&Device>) -> Option<T>,
@@ -55,7 +56,7 @@ fn cipher(key: &Key) -> XChaCha20Poly1305 {
     XChaCha20Poly1305::new((&**key).into())
 }
 
-/// A file with a `[device]` table, of which key files are made.
+/// A file with a `[device]` table, from which key files are generated.
 #[derive(Debug)]
 pub struct DeviceFile {
     text: String,
@@ -63,10 +64,10 @@ pub struct DeviceFile {
 }
 
 impl DeviceFile {
-    /// Reads it.
+    /// Reads a device file.
     ///
     /// # Errors
-    /// [`Cause::File`] with every problem, or if it belongs neither to root nor to the caller.
+    /// [`Cause::File`] with all problems, or if neither root nor the caller owns the file.
     pub fn read(path: &Path) -> Result<Self, DeviceError> {
         let (bytes, origin) = files::read_owned(path)?;
         origin.check()?;
@@ -82,10 +83,11 @@ impl DeviceFile {
         &self.device
     }
 
-    /// The text of a key file for a new key. A token makes it, unless it has a pair with this label: then that is taken.
+    /// Generates a key and returns the text of its key file. A token that already has a key pair
+    /// with this label reuses it.
     ///
     /// # Errors
-    /// What is wrong with the device; only tokens have P-256.
+    /// The device failed, or P-256 was requested for a device that is not a token.
     pub fn generate(&self, curve: Curve) -> Result<String, DeviceError> {
         match (self.device.token(), curve) {
             (Some(token), _) => self.finish(&token.pair(curve)?, ""),
@@ -96,10 +98,11 @@ impl DeviceFile {
         }
     }
 
-    /// The text of a key file for a key that exists: it is put into a token, and wrapped by any other device.
+    /// Imports a key and returns the text of its key file. A token stores the key; any other device
+    /// wraps it.
     ///
     /// # Errors
-    /// What is wrong with the device.
+    /// The device failed.
     pub fn import(&self, key: &SigningKey) -> Result<String, DeviceError> {
         let public = PublicKey::of(key);
         if let Some(token) = self.device.token() {
@@ -116,7 +119,7 @@ impl DeviceFile {
         self.finish(&public, &lines)
     }
 
-    /// The text, once it has been seen to sign.
+    /// Builds the key file's text and checks that it can sign.
     fn finish(&self, public: &PublicKey, lines: &str) -> Result<String, DeviceError> {
         let (curve, point) = (public.curve(), hex::encode(public.as_bytes()));
         let text =
@@ -126,7 +129,7 @@ impl DeviceFile {
     }
 }
 
-/// A file that stands for a key in a device.
+/// A file that refers to a key in a device.
 #[derive(Debug)]
 pub struct KeyFile {
     device: Device,
@@ -134,12 +137,13 @@ pub struct KeyFile {
     /// Both empty with a token.
     ticket: Vec<u8>,
     wrapped: Vec<u8>,
-    /// None if the caller has brought the bytes.
+    /// `None` if it was parsed from bytes instead of read from a path.
     origin: Option<Origin>,
 }
 
 impl KeyFile {
-    /// Reads the bytes of a key file; none if they are of another kind, such as PEM or a seed. Asks no device.
+    /// Parses a key file without contacting the device. Returns `None` for other formats, such as
+    /// PEM or a seed.
     ///
     /// # Errors
     /// [`Cause::File`] with every problem.
@@ -150,7 +154,7 @@ impl KeyFile {
         is_one.then(|| Self::parse_text(bytes)).transpose()
     }
 
-    /// The same from a file, which must be private to its owner if it is one.
+    /// Like [`Self::parse`], from a path. A key file must be private to its owner.
     ///
     /// # Errors
     /// [`Cause::File`].
@@ -183,13 +187,13 @@ impl KeyFile {
         Ok(Self { device, public, ticket, wrapped, origin: None })
     }
 
-    /// The device, to be looked at. Whoever asks it takes [`Self::trusted_device`].
+    /// Returns the device for inspection only. To contact it, use [`Self::trusted_device`].
     #[must_use]
     pub const fn device(&self) -> &Device {
         &self.device
     }
 
-    /// The device, to be asked.
+    /// Returns the device, after checking the file's ownership.
     ///
     /// # Errors
     /// [`Cause::File`] if the file that was read belongs neither to root nor to the caller.
@@ -198,16 +202,16 @@ impl KeyFile {
         Ok(&self.device)
     }
 
-    /// The public half, as the file says it.
+    /// The public key, as stated in the file.
     #[must_use]
     pub const fn public(&self) -> &PublicKey {
         &self.public
     }
 
-    /// Asks the device for the key, and has it sign once.
+    /// Opens the key and makes a test signature.
     ///
     /// # Errors
-    /// As [`Self::trusted_device`], and what is wrong with the device.
+    /// As [`Self::trusted_device`], or the device failed.
     pub fn open(&self) -> Result<Signer, DeviceError> {
         let secret = match self.trusted_device()?.token() {
             Some(token) => Secret::InToken(Box::new(token.clone())),

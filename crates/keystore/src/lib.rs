@@ -1,10 +1,11 @@
-//! Keys that stay in a device: PKCS#11 tokens, systemd credentials, transit engines.
+//! Keys protected by a device: PKCS#11 tokens, systemd credentials and transit engines.
 //!
-//! Every [`Device`] does one thing: it issues a key of 32 bytes with a ticket that is no secret, and gives the same key back for that
-//! ticket. What is wrapped under the key is the caller's matter. A ticket is only ever data for the device: modules, addresses and PINs
-//! come from the configuration. A [`KeyFile`] stands for a signing key that a device keeps.
+//! A [`Device`] issues a 32-byte key with a non-secret ticket, and later recovers the key from that
+//! ticket. The caller decides what to wrap under the key. A ticket is only input for the device:
+//! modules, addresses and PINs always come from the configuration. A [`KeyFile`] refers to a
+//! signing key in a device.
 //!
-//! All calls block, for no longer than the device's timeout.
+//! All calls block, for at most the device's timeout.
 #![forbid(unsafe_code)]
 
 mod credential;

@@ -1,6 +1,7 @@
 //! A key in a PKCS#11 token.
 //!
-//! The usual mechanism is an HMAC over a random ticket: cloud services that have no standard AES-GCM, no wrapping and no import have that.
+//! The default mechanism is an HMAC over a random ticket, because even cloud HSMs without standard
+//! AES-GCM, wrapping or import support it.
 
 mod module;
 mod pairs;
@@ -20,17 +21,17 @@ use cryptoki::{
 use quorate_proto::settings::{Reader, check_readable};
 use zeroize::Zeroizing;
 
-use self::module::Open;
+use self::module::OpenToken;
 use crate::{
     Cause, DeviceError, Issued, Key, Places,
-    device::{foreign_ticket, key_of, random},
+    device::{invalid_ticket, key_of, random},
     files,
 };
 
-/// Keeps what the token computes here apart from every other use of its key.
+/// The domain separator for this use of the token's key.
 const PURPOSE: &[u8] = b"quorate/device/v1\n";
 
-/// How a token's key makes the key of a ticket.
+/// The mechanism by which the token derives a key from a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scheme {
     /// The ticket is 32 random bytes, the key their HMAC.
@@ -44,7 +45,7 @@ pub(crate) struct Token {
     module: PathBuf,
     label: String,
     key: String,
-    /// The PIN's file, and the folder in which tries are noted.
+    /// The PIN file, and the folder in which attempts are recorded.
     pin: Option<(PathBuf, PathBuf)>,
     scheme: Scheme,
     timeout: Duration,
@@ -57,7 +58,8 @@ impl Token {
         places: Places<'_>,
         timeout: Duration,
     ) -> Option<Self> {
-        // Never relative: a bare name would be looked for wherever the environment says.
+        // The path must be absolute, or the environment's library search path would choose the
+        // module.
         let module = Places::default().path(reader, table, "module");
         let label = reader.text(table, "token", None);
         let key = reader.text(table, "key", None);
@@ -97,7 +99,8 @@ impl Token {
         pin.map_or(Ok(()), |(_, state)| module::allow_pin(self, state.clone()))
     }
 
-    /// Two modules may reach one token, or two with one label.
+    /// Different modules give `None`: they may reach the same token, or two tokens with the same
+    /// label.
     pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
         if (&self.label, &self.key) != (&other.label, &other.key) {
             return Some(false);
@@ -120,7 +123,7 @@ impl Token {
             let encrypted = gcm(&mut iv)
                 .and_then(|mechanism| open.session.encrypt(&mechanism, handle, key.as_slice()));
             let encrypted = encrypted.map_err(|error| token.failed(&error))?;
-            // Read only now: some tokens put their own IV there.
+            // Read the IV only now, because some tokens overwrite it with their own.
             let ticket = [&iv[..], &encrypted].concat();
             Ok(Issued { key, ticket })
         })
@@ -147,19 +150,19 @@ impl Token {
             (Scheme::AesGcm, 60, Some((&(mut iv), encrypted))) => {
                 gcm(&mut iv).and_then(|mechanism| session.decrypt(&mechanism, handle, encrypted))
             }
-            _ => return Err(foreign_ticket()),
+            _ => return Err(invalid_ticket()),
         };
         key_of(&Zeroizing::new(answer.map_err(|error| self.failed(&error))?))
     }
 
-    fn generate(&self, open: &Open<'_>) -> Result<ObjectHandle, DeviceError> {
+    fn generate(&self, open: &OpenToken<'_>) -> Result<ObjectHandle, DeviceError> {
         let is_hmac = self.scheme == Scheme::HmacSha256;
         let (mechanism, kind) = if is_hmac {
             (Mechanism::GenericSecretKeyGen, KeyType::GENERIC_SECRET)
         } else {
             (Mechanism::AesKeyGen, KeyType::AES)
         };
-        let mut template = self.kept(ObjectClass::SECRET_KEY, kind);
+        let mut template = self.secret_template(ObjectClass::SECRET_KEY, kind);
         template.extend([
             Attribute::ValueLen(32.into()),
             Attribute::Sign(is_hmac),
@@ -169,12 +172,12 @@ impl Token {
             Attribute::Unwrap(false),
         ]);
         let made = open.writing().and_then(|session| session.generate_key(&mechanism, &template));
-        made.map_err(|error| self.unmade(&error))?;
+        made.map_err(|error| self.creation_failed(&error))?;
         self.require(open.session, ObjectClass::SECRET_KEY)
     }
 
-    /// The attributes of a secret that stays in the token and never leaves it.
-    fn kept(&self, class: ObjectClass, kind: KeyType) -> Vec<Attribute> {
+    /// Returns the template of a persistent, non-extractable secret.
+    fn secret_template(&self, class: ObjectClass, kind: KeyType) -> Vec<Attribute> {
         vec![
             Attribute::Class(class),
             Attribute::KeyType(kind),
@@ -215,15 +218,16 @@ impl Token {
         })
     }
 
-    fn unmade(&self, error: &Error) -> DeviceError {
+    fn creation_failed(&self, error: &Error) -> DeviceError {
         let failed = self.failed(error);
         failed.cause.error(format_args!(
-            "key {:?} was not made: {failed}; some tokens make keys only through their own tools",
+            "failed to create key {:?}: {failed}; some tokens create keys only through their own tools",
             self.key
         ))
     }
 
-    /// The library's own text for a code is a paragraph of the standard; its name is what vendors' manuals list.
+    /// Converts a PKCS#11 error. It reports the code's name, which vendors' manuals list, instead
+    /// of the library's paragraph from the standard.
     fn failed(&self, error: &Error) -> DeviceError {
         let label = &self.label;
         let Error::Pkcs11(code, function) = error else {
@@ -236,17 +240,17 @@ impl Token {
             RvError::DeviceError
             | RvError::SessionClosed
             | RvError::SessionHandleInvalid
-            | RvError::CryptokiNotInitialized => (Cause::Unreachable, "see whether it runs"),
+            | RvError::CryptokiNotInitialized => (Cause::Unreachable, "check that it is running"),
             RvError::PinLocked => (Cause::Locked, "its security officer must unlock it"),
             RvError::PinExpired => (Cause::Locked, "set a new PIN"),
-            RvError::EncryptedDataInvalid => (Cause::WrongKey, "the key is another one"),
+            RvError::EncryptedDataInvalid => (Cause::WrongKey, "the token has a different key"),
             RvError::KeyTypeInconsistent | RvError::KeyFunctionNotPermitted => {
-                (Cause::Denied, "the key is not one for this use")
+                (Cause::Denied, "the key does not permit this operation")
             }
             RvError::MechanismInvalid | RvError::MechanismParamInvalid => {
                 (Cause::Failed, "the module lacks this mechanism")
             }
-            _ => (Cause::Failed, "look at the module's log"),
+            _ => (Cause::Failed, "check the module's log"),
         };
         cause.error(format_args!("token {label:?} answers {code:?} to {function:?}: {next}"))
     }

@@ -12,7 +12,7 @@ use rustls::{
 
 use crate::{Cause, DeviceError, pkcs11::Token};
 
-/// What a key signs on.
+/// The curve of a signing key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Curve {
@@ -34,7 +34,7 @@ impl Curve {
     pub(crate) fn oid(self) -> Vec<u8> {
         match self {
             Self::Ed25519 => alg_id::ED25519.to_vec(),
-            // It follows the identifier that all keys on such curves have.
+            // The curve's OID follows the generic EC public key OID.
             Self::P256 => match &*alg_id::ECDSA_P256 {
                 [_tag, length, rest @ ..] => rest.iter().skip((*length).into()).copied().collect(),
                 _ => Vec::new(),
@@ -59,7 +59,7 @@ impl fmt::Display for Curve {
     }
 }
 
-/// The public half of a key.
+/// A public key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey {
     curve: Curve,
@@ -92,7 +92,7 @@ impl PublicKey {
         &self.point
     }
 
-    /// As a certificate has it.
+    /// Returns the key as a `SubjectPublicKeyInfo`.
     #[must_use]
     pub fn spki(&self) -> SubjectPublicKeyInfoDer<'static> {
         let algorithm = match self.curve {
@@ -130,24 +130,26 @@ impl fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// Signs once, so that a key that cannot is found now.
+    /// Makes a test signature, so that an unusable key is detected immediately.
     pub(crate) fn new(public: PublicKey, secret: Secret) -> Result<Self, DeviceError> {
         let signer = Self { public, secret };
-        // No handshake begins so, and it is longer than what an initiator signs.
+        // This message cannot be mistaken for a TLS handshake, and is longer than an initiator's
+        // digest.
         signer.sign(b"quorate/device/v1: this key can be used")?;
         Ok(signer)
     }
 
-    /// The public half.
+    /// The public key.
     #[must_use]
     pub const fn public(&self) -> &PublicKey {
         &self.public
     }
 
-    /// A signature that has been verified: 64 bytes for Ed25519, DER for P-256.
+    /// Signs a message and verifies the result. The signature has 64 bytes for Ed25519 and is DER
+    /// for P-256.
     ///
     /// # Errors
-    /// What is wrong with the token.
+    /// The token failed, or signed with another key.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, DeviceError> {
         let signature = match (&self.secret, self.public.curve) {
             (Secret::InMemory(key), _) => Some(key.sign(message).to_bytes().to_vec()),

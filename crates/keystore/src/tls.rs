@@ -18,15 +18,16 @@ use crate::{Cause, Curve, DeviceError, KeyFile, Signer};
 /// The files that may name a device.
 static PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// From now on the key file at `path`, of a channel of this process, may be a [`KeyFile`].
+/// Allows this process's TLS key file at `path` to be a [`KeyFile`].
 ///
-/// Such a file names a module to load, or a secret to send to an address. So this is not for a process that is handed its key file by
-/// somebody whom it trusts less than its own configuration, as nodes and approvers are.
+/// Such a file names a module to load, or a secret to send to an address. Do not call this in a
+/// process, such as a node or an approver's tool, that receives its key file from someone it trusts
+/// less than its own configuration.
 pub fn use_for_tls(path: &Path) {
     PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_path_buf());
     quorate_proto::channel::config::set_key_loader(|bytes| {
         let opened = KeyFile::parse(bytes).transpose()?;
-        let opened = opened.and_then(|file| waiting(|| on_disk(&file)?.open()));
+        let opened = opened.and_then(|file| run_blocking(|| on_disk(&file)?.open()));
         Some(match opened {
             Ok(signer) => Ok(Arc::new(TlsKey(Arc::new(signer)))),
             Err(error) => Err(error.to_string()),
@@ -34,7 +35,7 @@ pub fn use_for_tls(path: &Path) {
     });
 }
 
-/// A channel hands over bytes, which do not say whose they are: so the file is read again, with its owner.
+/// Rereads the key file from its path to check its owner, since the channel passes only its bytes.
 fn on_disk(seen: &KeyFile) -> Result<KeyFile, DeviceError> {
     let paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let mut failure = Cause::File.error("it was changed while it was read; try again");
@@ -50,9 +51,9 @@ fn on_disk(seen: &KeyFile) -> Result<KeyFile, DeviceError> {
     Err(failure)
 }
 
-/// rustls asks for a signature in the middle of a task. Other tasks move to another thread meanwhile, so that connections that are up do
-/// not wait for a slow device.
-fn waiting<T>(call: impl FnOnce() -> T) -> T {
+/// Runs a blocking device call from within a task, as rustls requires. Other tasks move to another
+/// thread meanwhile, so that a slow device does not stall open connections.
+fn run_blocking<T>(call: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
         _ => call(),
@@ -84,7 +85,7 @@ impl SigningKey for TlsKey {
 
 impl sign::Signer for TlsKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
-        let signature = waiting(|| self.0.sign(message));
+        let signature = run_blocking(|| self.0.sign(message));
         signature.map_err(|error| rustls::Error::General(format!("own key: {error}")))
     }
 

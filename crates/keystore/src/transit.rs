@@ -1,4 +1,5 @@
-//! A key from the transit engine of OpenBao or Vault. The engine makes it, so that no request holds a key.
+//! A key from the transit engine of OpenBao or Vault. The engine generates it, so no request
+//! contains a key.
 
 use std::{
     path::{Path, PathBuf},
@@ -13,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::{
     Cause, DeviceError, Issued, Key, Places,
-    device::{foreign_ticket, key_of, wait_for},
+    device::{invalid_ticket, key_of, wait_for},
     error::quoted,
     files,
 };
@@ -30,7 +31,7 @@ pub(crate) struct Transit {
     timeout: Duration,
 }
 
-/// A key that stands in an address or a header: names with slashes between them.
+/// Reads a setting that goes into a URL or header: names separated by slashes.
 fn read_names(
     reader: &mut Reader<'_>,
     table: &str,
@@ -43,7 +44,7 @@ fn read_names(
     if text.is_empty() || text.split('/').all(name) {
         return Some(text);
     }
-    let message = format!("{table}.{key} has names of letters, digits, -, _ and . only");
+    let message = format!("{table}.{key} may contain only names of letters, digits, -, _ and .");
     reader.complain(table, key, message);
     None
 }
@@ -81,7 +82,8 @@ impl Transit {
         })
     }
 
-    /// Two addresses may reach one server, and a namespace may be part of the mount.
+    /// Different settings give `None`: two addresses may reach one server, and a namespace may be
+    /// part of the mount.
     pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
         if self.key != other.key {
             return Some(false);
@@ -103,17 +105,18 @@ impl Transit {
     pub(crate) fn issue(&self) -> Result<Issued, DeviceError> {
         let (key, answer) = self.call(&self.datakey, &json!({"bits": 256}))?;
         let ticket = answer.pointer("/data/ciphertext").and_then(Value::as_str);
-        let ticket = ticket.ok_or_else(|| self.garbage())?.as_bytes().to_vec();
+        let ticket = ticket.ok_or_else(|| self.invalid_response())?.as_bytes().to_vec();
         Ok(Issued { key, ticket })
     }
 
     pub(crate) fn recover(&self, ticket: &[u8]) -> Result<Key, DeviceError> {
-        let ciphertext = core::str::from_utf8(ticket).map_err(|_| foreign_ticket())?;
+        let ciphertext = core::str::from_utf8(ticket).map_err(|_| invalid_ticket())?;
         let (key, _) = self.call(&self.decrypt, &json!({"ciphertext": ciphertext}))?;
         Ok(key)
     }
 
-    /// The key in the answer, and the rest of it. The token is read for every call: an agent may have renewed it.
+    /// Calls the engine and returns the key and the rest of the response. The token is reread for
+    /// every call, because an agent may have renewed it.
     fn call(&self, target: &Target, body: &Value) -> Result<(Key, Value), DeviceError> {
         let token = files::read_line(&self.token_file)?;
         let mut headers = vec![("x-vault-token", token.as_str())];
@@ -137,17 +140,17 @@ impl Transit {
         if answer.status != 200 {
             return Err(self.refusal(&answer));
         }
-        let mut answer: Value = serde_json::from_slice(&answer.body).map_err(|_| self.garbage())?;
+        let mut answer: Value = serde_json::from_slice(&answer.body).map_err(|_| self.invalid_response())?;
         let Some(Value::String(text)) = answer.pointer_mut("/data/plaintext").map(Value::take)
         else {
-            return Err(self.garbage());
+            return Err(self.invalid_response());
         };
         let bytes = STANDARD.decode(Zeroizing::new(text).as_bytes());
-        let bytes = Zeroizing::new(bytes.map_err(|_| self.garbage())?);
+        let bytes = Zeroizing::new(bytes.map_err(|_| self.invalid_response())?);
         Ok((key_of(&bytes)?, answer))
     }
 
-    fn garbage(&self) -> DeviceError {
+    fn invalid_response(&self) -> DeviceError {
         Cause::Failed.error(format_args!(
             "{} does not answer as a transit engine does; check `url` and `mount`",
             self.url
@@ -167,11 +170,11 @@ impl Transit {
             400 => (Cause::WrongKey, "check `key`, and the oldest version of it that may decrypt"),
             401 | 403 => (
                 Cause::Denied,
-                "the token in `token_file` has ended, or its policy lacks `update` on this path",
+                "the token in `token_file` has expired, or its policy lacks `update` on this path",
             ),
             404 => (Cause::NoKey, "check `mount` and `namespace`"),
             503 => (Cause::Locked, "unseal the server"),
-            _ => (Cause::Failed, "look at the server's log"),
+            _ => (Cause::Failed, "check the server's log"),
         };
         cause.error(format_args!("{} answers {} ({said}); {next}", self.url, answer.status))
     }

@@ -121,7 +121,7 @@ fn is_writable_by_others(found: &fs::Metadata) -> bool {
     mode.intersects(Mode::WGRP | Mode::WOTH) && !found.is_symlink() && !is_sticky_folder
 }
 
-/// Whether a link is one of this process's open files, such as a pipe, which has no path.
+/// Returns whether a link is one of this process's open files, such as a pipe, which has no path.
 fn is_descriptor(link: &Path) -> bool {
     link.parent() == Some(Path::new(&format!("/proc/{}/fd", std::process::id())))
 }

@@ -74,7 +74,7 @@ pub enum TunnelError {
         what: &'static str,
         /// Its size in bytes.
         size: usize,
-        /// The most there may be.
+        /// The limit.
         most: usize,
     },
     /// TLS failed, because data was changed, dropped, repeated, reordered or not TLS 1.3. The text

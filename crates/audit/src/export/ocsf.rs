@@ -9,13 +9,13 @@ use crate::{Cursor, Entry, Kind, Origin, Record};
 
 const VERSION: &str = "1.3.0";
 
-/// A number of the schema with its caption.
+/// An OCSF id with its caption.
 type Named<'a> = (u32, &'a str);
 
 const FINDINGS: Named<'_> = (2, "Findings");
 const IDENTITY: Named<'_> = (3, "Identity & Access Management");
 const APPLICATION: Named<'_> = (6, "Application Activity");
-/// The activity for which the event gives its own name.
+/// The activity id "Other", for which the event supplies its own name.
 const OTHER: u32 = 99;
 
 struct Class<'a> {
@@ -89,7 +89,7 @@ pub fn ocsf(origin: &Origin, record: &Record) -> Value {
     } else {
         (1, "Informational")
     };
-    // A finding's status is that of its handling.
+    // The status of a finding is its triage state, not an outcome.
     let status = match is_failure(entry) {
         _ if category == FINDINGS => (1, "New"),
         true => (2, "Failure"),
@@ -122,7 +122,7 @@ pub fn ocsf(origin: &Origin, record: &Record) -> Value {
     merged([common, own])
 }
 
-/// The fields of the objects, without those that are null: the schema has no null.
+/// Merges the objects and drops null fields, which OCSF does not allow.
 fn merged<const N: usize>(objects: [Value; N]) -> Value {
     let objects = objects.into_iter().filter_map(|value| match value {
         Value::Object(fields) => Some(fields),

@@ -29,7 +29,8 @@ impl Head {
         tiles::root_of_edge(self.edge.iter().map(Vec::as_slice))
     }
 
-    /// Adds entries, and gives the files that the larger tree needs. The smaller tree uses none of them.
+    /// Appends entries and returns the files that the larger tree needs. The previous tree uses
+    /// none of them.
     pub(super) fn grow(&mut self, dir: &Path, items: &[Item]) -> Vec<(PathBuf, Vec<u8>)> {
         let (before, mut files) = (self.size, Vec::new());
         for item in items {
@@ -61,7 +62,8 @@ impl Head {
     }
 }
 
-/// Removes the partial forms of the tiles that became full while the log grew through `sizes`. One that stays does no harm.
+/// Removes the partial versions of the tiles that became full while the log grew through `sizes`.
+/// Leftovers are harmless.
 pub(super) fn sweep(dir: &Path, sizes: &Range<u64>) {
     for layer in (0..LEVELS).map(Layer::Hashes).chain([Layer::Entries]) {
         for n in layer.count(sizes.start) / WIDTH..layer.count(sizes.end) / WIDTH {

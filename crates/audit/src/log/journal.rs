@@ -1,7 +1,8 @@
-//! The journal: the newest entries in one file, so that one write and one sync make a whole group durable.
+//! The write-ahead journal. It holds the newest entries in one file, so that one write and one sync
+//! make a whole group durable.
 //!
-//! A header gives the index of the first record and the mark so far. A record is an entry as in a bundle, its mark, and a tag
-//! under the log's key over both and the index.
+//! The header has the index of the first record and the current mark. A record has an entry in
+//! bundle encoding, its mark, and a MAC under the log's key over both and the index.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -12,17 +13,18 @@ use super::queue::Item;
 use crate::{Error, LogKey, Origin, Record, disk, index, merkle};
 
 const MAGIC: &[u8] = b"quorate journal 1\n";
-/// From this length on it is begun anew after a checkpoint, which bounds the time of a start.
-const LONG: usize = 4 << 20;
-/// More than the longest queue behind a long journal.
+/// The length above which the journal is restarted after a checkpoint. This bounds the startup
+/// time.
+const RESTART_LENGTH: usize = 4 << 20;
+/// The maximum file size. It exceeds the restart length plus the largest queue.
 const MAX_FILE: u64 = 512 << 20;
 
-/// What a journal holds.
+/// The parsed contents of a journal.
 pub(super) struct Contents {
     pub(super) first: u64,
     pub(super) items: Vec<Item>,
     pub(super) mark: Option<u128>,
-    /// The bytes behind the last whole record.
+    /// The number of bytes after the last complete record.
     pub(super) torn: usize,
 }
 
@@ -30,8 +32,8 @@ pub(super) struct Journal {
     pub(super) path: PathBuf,
     key: Arc<LogKey>,
     log: [u8; 16],
-    /// `None` while nothing is known of the file's end. After a failed sync the system may have dropped what was written and
-    /// report success the next time, so the file is never used again.
+    /// `None` while the state of the file's end is unknown. After a failed sync, the kernel may
+    /// drop the data and report success next time, so the file is never reused.
     file: Option<File>,
     length: usize,
 }
@@ -65,14 +67,14 @@ impl Journal {
         }
     }
 
-    /// Whether the journal in `dir`, of whichever log, has more than the header of a new log.
+    /// Returns whether `dir` has a journal, of any log, that is longer than a new log's header.
     pub(super) fn has_entries(dir: &Path) -> bool {
         const NEW: usize = MAGIC.len() + 8 + 1 + 16;
         let file = dir.join(disk::JOURNAL).metadata();
         file.is_ok_and(|file| file.len() > NEW as u64)
     }
 
-    /// A header has no leaf.
+    /// Computes the MAC of a record or, with an empty `leaf`, of the header.
     fn tag(&self, index: u64, mark: Option<u128>, leaf: &[u8]) -> [u8; 16] {
         let index = index.to_be_bytes();
         self.key.tag(&[&self.log, &index, &mark_bytes(mark), leaf])
@@ -123,7 +125,7 @@ impl Journal {
     }
 
     pub(super) const fn is_long(&self) -> bool {
-        self.length > LONG
+        self.length > RESTART_LENGTH
     }
 
     /// Adds entries durably, the first of which has the index `first`.
@@ -138,7 +140,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Replaces the journal by one that begins at `first`. A durable checkpoint covers all before, and `mark` is theirs.
+    /// Replaces the journal with one that starts at `first`. A durable checkpoint must cover all
+    /// earlier entries, and `mark` is their last mark.
     pub(super) fn restart(
         &mut self,
         first: u64,

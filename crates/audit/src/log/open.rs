@@ -1,4 +1,4 @@
-//! Beginning a log, and finding where an existing one stands.
+//! Creates a new log, or recovers the state of an existing one.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -13,7 +13,7 @@ use super::journal::{Contents, Journal};
 use super::queue::{Item, Queue, Shared};
 use super::writer::Writer;
 use super::{Options, Statistics};
-use crate::cosigned::Kept;
+use crate::cosigned::CosignedCheckpoints;
 use crate::reader::read_checkpoint;
 use crate::tiles::{Layer, WIDTH};
 use crate::{Checkpoint, Error, LogKey, Origin, PublicKey, Reader, disk, merkle, text};
@@ -34,7 +34,8 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Closing is not enough while a child that is being started has a copy.
+        // Unlock explicitly, because a child process that is starting may hold a copy of the
+        // descriptor.
         let _ = self.0.unlock();
     }
 }
@@ -43,7 +44,7 @@ pub(super) fn open(
     dir: &Path,
     key: Arc<LogKey>,
     options: Options,
-) -> Result<(Writer, Kept), Error> {
+) -> Result<(Writer, CosignedCheckpoints), Error> {
     disk::make_folder(dir)?;
     let lock = Lock::take(dir)?;
     let checkpoint = match read_checkpoint(dir) {
@@ -63,12 +64,12 @@ pub(super) fn open(
     let journal = Journal::new(dir, &key, reader.origin());
     let mut contents = journal.read()?;
     contents.items = unpublished(dir, &journal, &mut contents, size)?;
-    let kept = read_kept(dir, &reader)?;
+    let kept = read_cosigned(dir, &reader)?;
 
     let queue = Queue {
         weight: contents.items.iter().map(Item::weight).sum(),
         mark: contents.mark,
-        figures: Statistics {
+        statistics: Statistics {
             entries: size.saturating_add(contents.items.len() as u64),
             ..Statistics::default()
         },
@@ -99,7 +100,7 @@ fn write_key(dir: &Path, key: &LogKey) -> Result<(), Error> {
     disk::replace(&dir.join(disk::KEY), line.as_bytes()).map(drop)
 }
 
-/// The checkpoint comes last, so a crash before it leaves no log.
+/// Creates a new log. The checkpoint is written last, so an earlier crash leaves no log.
 fn begin(dir: &Path, key: &Arc<LogKey>) -> Result<Checkpoint, Error> {
     let path = dir.join(disk::CHECKPOINT);
     if Journal::has_entries(dir) {
@@ -116,7 +117,8 @@ fn begin(dir: &Path, key: &Arc<LogKey>) -> Result<Checkpoint, Error> {
     Ok(checkpoint)
 }
 
-/// The entries of the journal behind the checkpoint. The journal reaches at least as far as every tile, since it is written first.
+/// Returns the journal's entries after the checkpoint. The journal is written first, so it must
+/// reach at least as far as every tile.
 fn unpublished(
     dir: &Path,
     journal: &Journal,
@@ -147,11 +149,11 @@ fn has_bundle_beyond(dir: &Path, size: u64) -> bool {
     Layer::Entries.path(dir, n, WIDTH).exists() || widths.any(|width| width > size % WIDTH)
 }
 
-/// Cosignatures come again, so the log goes on without those that cannot be read.
-fn read_kept(dir: &Path, reader: &Reader) -> Result<Kept, Error> {
-    let mut kept = Kept::read(dir).unwrap_or_else(|error| {
-        tracing::warn!(%error, "the audit log's cosignatures are dropped");
-        Kept::default()
+/// Reads the stored cosignatures. Unreadable ones are dropped, since witnesses will cosign again.
+fn read_cosigned(dir: &Path, reader: &Reader) -> Result<CosignedCheckpoints, Error> {
+    let mut kept = CosignedCheckpoints::read(dir).unwrap_or_else(|error| {
+        tracing::warn!(%error, "discarding the audit log's unreadable cosignatures");
+        CosignedCheckpoints::default()
     });
     kept.checkpoints.retain(|kept| kept.checkpoint.origin() == reader.origin());
     if let Some(last) = kept.checkpoints.last()

@@ -1,4 +1,4 @@
-//! What callers and the writer share. No lock here is held while the disk is touched.
+//! State shared between callers and the writer thread. No lock here is held during disk I/O.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex};
@@ -12,7 +12,7 @@ use crate::{Checkpoint, Entry, Error, LogKey, Origin, Reader, lock};
 
 type Observer = Arc<dyn Fn(&Entry) + Send + Sync>;
 
-/// An entry on its way into a tile.
+/// An encoded entry that is not yet in a tile.
 pub(super) struct Item {
     pub(super) bytes: Vec<u8>,
     pub(super) leaf: Hash,
@@ -25,7 +25,7 @@ impl Item {
         self.bytes.len().saturating_add(size_of::<Self>())
     }
 
-    /// As a bundle and the journal hold it.
+    /// Appends the entry in the encoding of bundles and the journal.
     pub(super) fn write_to(&self, out: &mut Vec<u8>) {
         let length = u16::try_from(self.bytes.len()).unwrap_or(u16::MAX);
         out.extend(length.to_be_bytes());
@@ -33,12 +33,12 @@ impl Item {
     }
 }
 
-/// What happens to an entry when the queue is full.
+/// The handling of an entry when the queue is full.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Room {
-    OrLose,
-    OrRefuse,
-    Always,
+pub(super) enum Overflow {
+    Drop,
+    Reject,
+    Force,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(super) enum Stage {
     Published,
 }
 
-/// Entries that were lost, and of which the log says nothing yet.
+/// Lost entries that the log has not yet recorded.
 pub(super) struct Loss {
     pub(super) entries: u64,
     pub(super) first_ms: u64,
@@ -56,19 +56,19 @@ pub(super) struct Loss {
 
 #[derive(Default)]
 pub(super) struct Queue {
-    /// Those that the writer has not taken.
+    /// The entries that the writer has not yet taken.
     pub(super) items: Vec<Item>,
-    /// Of all that no checkpoint covers.
+    /// The size in bytes of all unpublished entries.
     pub(super) weight: usize,
     pub(super) mark: Option<u128>,
     pub(super) loss: Option<Loss>,
-    /// The sizes that somebody waits for.
+    /// The log sizes that callers are waiting for.
     pub(super) wanted_durable: u64,
     pub(super) wanted_published: u64,
     /// The stage that the last attempt did not reach.
     pub(super) failure: Option<(Stage, Error)>,
     pub(super) closing: bool,
-    pub(super) figures: Statistics,
+    pub(super) statistics: Statistics,
 }
 
 pub(super) struct Shared {
@@ -78,7 +78,7 @@ pub(super) struct Shared {
     pub(super) options: Options,
     pub(super) queue: Mutex<Queue>,
     pub(super) wake: Condvar,
-    /// Both also wake their receivers when an attempt has failed.
+    /// Both senders also notify their receivers when a write fails.
     pub(super) durable: watch::Sender<u64>,
     pub(super) published: watch::Sender<u64>,
     pub(super) checkpoint: Mutex<Checkpoint>,
@@ -86,43 +86,44 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn push(&self, entry: &Entry, mark: Option<u128>, room: Room) -> Result<u64, Error> {
+    pub(super) fn push(&self, entry: &Entry, mark: Option<u128>, room: Overflow) -> Result<u64, Error> {
         let bytes = entry.to_bytes();
         let item = Item { leaf: merkle::leaf(&bytes), row: index::row(entry), bytes, mark };
         let index = self.enqueue(item, entry.at_ms, room);
-        if index.is_ok() || room == Room::OrLose {
+        if index.is_ok() || room == Overflow::Drop {
             let observers = Arc::clone(&lock(&self.observers));
             observers.iter().for_each(|observer| observer(entry));
         }
         index
     }
 
-    fn enqueue(&self, item: Item, at_ms: u64, room: Room) -> Result<u64, Error> {
+    fn enqueue(&self, item: Item, at_ms: u64, room: Overflow) -> Result<u64, Error> {
         let queue = &mut *lock(&self.queue);
         let weight = queue.weight.saturating_add(item.weight());
-        if room != Room::Always && (queue.closing || weight > self.options.queue_bytes) {
-            if room == Room::OrLose {
+        if room != Overflow::Force && (queue.closing || weight > self.options.queue_bytes) {
+            if room == Overflow::Drop {
                 let loss =
                     queue.loss.get_or_insert(Loss { entries: 0, first_ms: at_ms, last_ms: at_ms });
                 (loss.entries, loss.last_ms) = (loss.entries.saturating_add(1), at_ms);
-                queue.figures.lost = queue.figures.lost.saturating_add(1);
+                queue.statistics.lost = queue.statistics.lost.saturating_add(1);
             }
             return Err(if queue.closing { Error::Closed } else { Error::Full });
         }
         if self.is_crowded(weight) && !self.is_crowded(queue.weight) {
             self.wake.notify_one();
         }
-        let (index, figures) = (queue.figures.entries, &mut queue.figures);
-        figures.entries = index.saturating_add(1);
-        figures.appended = figures.appended.saturating_add(1);
-        figures.bytes = figures.bytes.saturating_add(item.bytes.len() as u64);
+        let (index, statistics) = (queue.statistics.entries, &mut queue.statistics);
+        statistics.entries = index.saturating_add(1);
+        statistics.appended = statistics.appended.saturating_add(1);
+        statistics.bytes = statistics.bytes.saturating_add(item.bytes.len() as u64);
         queue.weight = weight;
         queue.mark = item.mark.or(queue.mark);
         queue.items.push(item);
         Ok(index)
     }
 
-    /// A burst is published before its time, so that it finds room.
+    /// Returns whether the queue is full enough to publish early, so that a burst does not overflow
+    /// it.
     pub(super) const fn is_crowded(&self, weight: usize) -> bool {
         weight > self.options.queue_bytes / 4
     }
@@ -172,14 +173,14 @@ impl Shared {
         *all = all.iter().cloned().chain([observer]).collect();
     }
 
-    pub(super) fn figures(&self) -> Statistics {
+    pub(super) fn statistics(&self) -> Statistics {
         let (published, durable) = (*self.published.borrow(), *self.durable.borrow());
         let queue = lock(&self.queue);
         Statistics {
             durable,
             published,
             failing: queue.failure.as_ref().map(|(_, error)| error.to_string()),
-            ..queue.figures.clone()
+            ..queue.statistics.clone()
         }
     }
 

@@ -1,7 +1,8 @@
-//! The thread that writes.
+//! The writer thread.
 //!
-//! The order on disk is journal, tiles, checkpoint, each synced before the next. Entries stay in memory until a checkpoint
-//! covers them, so after any failure all is simply written again.
+//! It writes the journal, the tiles and the checkpoint in that order, and syncs each before the
+//! next. Entries stay in memory until a checkpoint covers them, so after any failure everything is
+//! written again.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -14,15 +15,15 @@ use std::time::{Duration, Instant};
 use super::head::{self, Head};
 use super::journal::{Contents, Journal};
 use super::open::Lock;
-use super::queue::{Item, Room, Shared, Stage};
+use super::queue::{Item, Overflow, Shared, Stage};
 use crate::index::{self, ROW, Row};
 use crate::{Checkpoint, Entry, Error, Kind, disk, lock};
 
 /// The longest pause after a failure.
 const RETRY: Duration = Duration::from_secs(1);
-/// The files that are open at once.
+/// The number of tile files that are open at once.
 const BATCH: usize = 32;
-/// The rows of the side index that are made from tiles with each checkpoint, while it is behind.
+/// The number of side index rows rebuilt per checkpoint while the index lags.
 const CATCH_UP: usize = 16_384;
 
 type Failure = (Stage, Error);
@@ -34,20 +35,20 @@ fn unpublished(error: Error) -> Failure {
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
     _lock: Lock,
-    /// As of the checkpoint.
+    /// The head at the last checkpoint.
     head: Head,
     journal: Journal,
-    /// The entries behind the checkpoint, and how many of them the journal has.
+    /// The entries after the checkpoint, and how many of them are in the journal.
     pending: Vec<Item>,
     journaled: usize,
     /// The last mark that is known to be in the log, or in `pending`.
     mark: Option<u128>,
-    /// The rows of the side index that are right.
+    /// The number of valid rows in the side index.
     indexed: u64,
-    /// Partial tiles of smaller trees have been removed.
+    /// The tree size up to which obsolete partial tiles have been removed.
     swept: u64,
-    /// After a start or a failure, folders and names that exist may not be durable yet.
-    unsure: bool,
+    /// Set after startup or a failure, when existing folders and file names may not be durable yet.
+    folders_unsynced: bool,
     torn: usize,
 }
 
@@ -68,10 +69,10 @@ impl Writer {
             pending: contents.items,
             journaled: 0,
             mark: contents.mark,
-            // The index is synced only when the journal begins anew.
+            // The index is synced only when the journal restarts.
             indexed: rows.map_or(0, |file| file.len() / ROW).min(contents.first),
             swept: contents.first,
-            unsure: true,
+            folders_unsynced: true,
             torn: contents.torn,
         }
     }
@@ -95,12 +96,12 @@ impl Writer {
             }
         }
         self.attempt(Stage::Published)?;
-        // For the entry that tells of losses.
+        // Publish again, for the entry that records losses.
         self.attempt(Stage::Published)?;
         self.restart_journal()
     }
 
-    /// Sleeps until there is something to do, or the log is closed.
+    /// Waits for work. Returns `None` once the log is closed.
     fn wait(&self, last: Instant, interval: Duration) -> Option<Stage> {
         let mut queue = lock(&self.shared.queue);
         while !queue.closing {
@@ -137,7 +138,7 @@ impl Writer {
                 let (failure, lost) = (queue.failure.take(), queue.loss.take());
                 drop(queue);
                 if failure.is_some() {
-                    tracing::info!("the audit log is written again");
+                    tracing::info!("audit log writes have resumed");
                 }
                 if let Some(lost) = lost {
                     let entry = loss("no-room").with("entries", lost.entries);
@@ -148,13 +149,13 @@ impl Writer {
                 Ok(())
             }
             Err((failed, error)) => {
-                queue.figures.failures = queue.figures.failures.saturating_add(1);
+                queue.statistics.failures = queue.statistics.failures.saturating_add(1);
                 let before = queue.failure.replace((failed, error.clone()));
                 drop(queue);
                 if before.is_none() {
                     tracing::error!(%error, "the audit log cannot be written; entries wait in memory");
                 }
-                self.unsure = true;
+                self.folders_unsynced = true;
                 self.shared.durable.send_modify(|_| ());
                 self.shared.published.send_modify(|_| ());
                 Err(error)
@@ -163,10 +164,10 @@ impl Writer {
     }
 
     fn record(&self, entry: Entry) {
-        let _ = self.shared.push(&entry.with("outcome", "failed"), None, Room::Always);
+        let _ = self.shared.push(&entry.with("outcome", "failed"), None, Overflow::Force);
     }
 
-    /// Makes all that has been appended durable.
+    /// Makes all appended entries durable.
     fn commit(&mut self) -> Result<(), Failure> {
         self.pending.append(&mut lock(&self.shared.queue).items);
         let new = self.pending.get(self.journaled..).unwrap_or_default();
@@ -181,8 +182,8 @@ impl Writer {
         written.map_err(|error| (Stage::Durable, error))?;
         self.journaled = self.pending.len();
         let mut queue = lock(&self.shared.queue);
-        queue.figures.commits = queue.figures.commits.saturating_add(1);
-        queue.figures.commit_time = queue.figures.commit_time.saturating_add(began.elapsed());
+        queue.statistics.commits = queue.statistics.commits.saturating_add(1);
+        queue.statistics.commit_time = queue.statistics.commit_time.saturating_add(began.elapsed());
         if let Some((failed, _)) = &mut queue.failure {
             *failed = Stage::Published;
         }
@@ -191,15 +192,16 @@ impl Writer {
         Ok(())
     }
 
-    /// Between two syncs of tiles, so that nobody waits for a whole checkpoint.
-    fn serve(&mut self) -> Result<(), Failure> {
+    /// Commits entries that callers are waiting for. Runs between tile syncs, so that they need not
+    /// wait for a whole checkpoint.
+    fn commit_awaited(&mut self) -> Result<(), Failure> {
         let wanted = lock(&self.shared.queue).wanted_durable;
         if wanted > self.durable() { self.commit() } else { Ok(()) }
     }
 
     fn restart_journal(&mut self) -> Result<(), Error> {
-        // The new journal relies on the checkpoint's name.
-        if self.unsure {
+        // The new journal requires the checkpoint's rename to be durable.
+        if self.folders_unsynced {
             disk::sync_folder(&self.shared.dir)?;
         }
         let _ = self.index_file().and_then(|file| file.sync_data());
@@ -217,7 +219,8 @@ impl Writer {
                 Checkpoint::sign(&shared.key, shared.origin.clone(), head.size, head.root());
             let path = shared.dir.join(disk::CHECKPOINT);
             disk::swap(&path, checkpoint.to_string().as_bytes()).map_err(unpublished)?;
-            // Readers may use these tiles from now on, so whatever fails next, they are not written again.
+            // Readers may now use these tiles, so they are never rewritten, even if a later step
+            // fails.
             self.advance(head, count, checkpoint);
         }
         if self.swept < self.head.size {
@@ -228,7 +231,7 @@ impl Writer {
         if self.indexed < self.head.size
             && let Err(error) = self.catch_up()
         {
-            tracing::debug!(%error, "the audit log's index stays behind");
+            tracing::debug!(%error, "failed to update the audit log's index");
         }
         if self.journal.is_long() {
             self.restart_journal().map_err(|error| (Stage::Durable, error))?;
@@ -245,19 +248,19 @@ impl Writer {
             for (path, bytes) in batch {
                 let (file, new_folder) = write_tile(path, bytes).map_err(unpublished)?;
                 let above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&shared.dir));
-                folders.extend(above.take(if new_folder || self.unsure { usize::MAX } else { 1 }));
+                folders.extend(above.take(if new_folder || self.folders_unsynced { usize::MAX } else { 1 }));
                 written.push((path, file));
             }
             for (path, file) in written {
-                self.serve()?;
+                self.commit_awaited()?;
                 file.sync_data().map_err(Error::io(path)).map_err(unpublished)?;
             }
         }
         for folder in folders {
-            self.serve()?;
+            self.commit_awaited()?;
             disk::sync_folder(folder).map_err(unpublished)?;
         }
-        self.unsure = false;
+        self.folders_unsynced = false;
         Ok(())
     }
 
@@ -298,7 +301,7 @@ impl Writer {
     }
 }
 
-/// Also says whether its folder had to be made.
+/// Writes a tile. Also returns whether its folder had to be created.
 fn write_tile(path: &Path, bytes: &[u8]) -> Result<(File, bool), Error> {
     let written = match (disk::write(path, bytes), path.parent()) {
         (Err(error), Some(folder)) if error.kind() == io::ErrorKind::NotFound => {

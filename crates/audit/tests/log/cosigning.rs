@@ -4,7 +4,7 @@ use audit::{Checkpoint, Cosignature, Error, Invalid, Offer, Proof, Refusal, Witn
 
 use super::*;
 
-/// One round, through the text forms.
+/// Runs one cosigning round through the text formats.
 fn ask(log: &Log, witness: &Witness) -> Result<Cosignature, Refusal> {
     let offer = |held: Option<&Checkpoint>| {
         let offer = log.offer(&log.checkpoint(), held).unwrap();
@@ -61,7 +61,7 @@ async fn a_proof_has_as_many_cosignatures_as_cover_its_entry() {
 }
 
 #[tokio::test]
-async fn no_changed_proof_shows_anything_else() {
+async fn tampered_proof_never_proves_another_entry() {
     let ((_dir, log), node) = (fresh(1), witness(2));
     fill(&log, 0..3).await;
     ask(&log, &node.2).unwrap();
@@ -72,13 +72,13 @@ async fn no_changed_proof_shows_anything_else() {
         bytes[place] ^= 1;
         let changed = String::from_utf8_lossy(&bytes).parse::<Proof>();
         if let Ok(proven) = changed.and_then(|proof| proof.verify(&trust())) {
-            // Only the witness's key was spoiled, and it no longer counts.
+            // Only the witness's key was corrupted, so its cosignature no longer counts.
             assert_eq!((proven.record.entry, proven.cosigners), (entry(1), vec![]), "{place}");
         }
     }
-    let strangers = Trust::new("c-01", [(1, identity(2).verifying_key().to_bytes())]);
+    let outsiders = Trust::new("c-01", [(1, identity(2).verifying_key().to_bytes())]);
     let elsewhere = Trust::new("c-02", [(1, identity(1).verifying_key().to_bytes())]);
-    for trust in [strangers, elsewhere] {
+    for trust in [outsiders, elsewhere] {
         assert!(matches!(proof.verify(&trust), Err(Invalid::Untrusted(_))));
     }
 }
@@ -142,12 +142,12 @@ fn only_other_nodes_of_the_cluster_count() {
         let taken = log.cosigned(&node.cosign(&offer, &trust(), 0).unwrap(), &trust());
         assert!(matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))), "{party}");
     }
-    let ((_other, stranger), node) = (fresh(4), witness(2));
-    assert!(matches!(ask(&stranger, &node.2), Err(Refusal::Invalid(Invalid::Untrusted(_)))));
+    let ((_other, outsider), node) = (fresh(4), witness(2));
+    assert!(matches!(ask(&outsider, &node.2), Err(Refusal::Invalid(Invalid::Untrusted(_)))));
 }
 
 #[test]
-fn a_party_cannot_make_a_witness_forget() {
+fn new_logs_cannot_evict_witness_state() {
     let (_folder, _own, node) = witness(2);
     let answers = (0..65).map(|_| {
         let (_dir, log) = fresh(0);

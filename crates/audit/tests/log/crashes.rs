@@ -1,4 +1,4 @@
-//! Crashes, edits, and disks that refuse.
+//! Crashes, tampering and disk failures.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -74,7 +74,7 @@ async fn a_crash_between_tiles_and_checkpoint_ends_in_the_same_tree() {
 }
 
 #[tokio::test]
-async fn a_long_journal_begins_anew_and_keeps_the_mark() {
+async fn a_long_journal_restarts_and_keeps_the_mark() {
     let (dir, log) = fresh(1);
     log.append_marked(entry(0), 5).unwrap();
     for n in 1..100 {
@@ -131,9 +131,9 @@ async fn a_folder_has_one_writer_and_one_key() {
     assert!(matches!(Reader::open(&dir.path().join("none")), Err(Error::NoLog(_))));
 }
 
-/// A folder in the place of the next file refuses even root.
+/// A folder in place of the next file makes writes fail even for root.
 #[tokio::test]
-async fn a_disk_that_refuses_costs_counted_entries_and_no_restart() {
+async fn disk_failure_counts_lost_entries_and_recovers_without_restart() {
     for obstacle in ["journal.new", "tile", "checkpoint.new"] {
         let (dir, log) = fresh(1);
         drop(log);
@@ -153,9 +153,9 @@ async fn a_disk_that_refuses_costs_counted_entries_and_no_restart() {
         let taken: Vec<_> = (1..=10).filter_map(|n| log.append(large(n)).index()).collect();
         assert_eq!(taken, [1, 2, 3, 4]);
         assert!(matches!(log.append_marked(large(11), 1), Err(Error::Full)));
-        let figures = log.statistics();
-        assert_eq!((figures.lost, figures.published, log.mark()), (6, 0, None));
-        assert!(figures.failures > 0 && figures.failing.is_some());
+        let statistics = log.statistics();
+        assert_eq!((statistics.lost, statistics.published, log.mark()), (6, 0, None));
+        assert!(statistics.failures > 0 && statistics.failing.is_some());
 
         fs::remove_dir(&path).or_else(|_| fs::remove_file(&path)).unwrap();
         let mut published = log.published();
@@ -206,9 +206,9 @@ async fn many_append_while_one_reads() {
     assert_eq!(seen.load(std::sync::atomic::Ordering::SeqCst), 900);
 }
 
-/// The test starts itself again as the writer, and kills that wherever it stands.
+/// The test runs itself as a child process that writes, and kills it at an arbitrary point.
 #[tokio::test]
-async fn a_writer_that_is_killed_has_lost_nothing_that_it_called_durable() {
+async fn a_writer_that_is_killed_loses_no_durable_entry() {
     const FOLDER: &str = "AUDIT_TEST_FOLDER";
     if let Some(dir) = std::env::var_os(FOLDER) {
         let mut options = options();

@@ -45,7 +45,7 @@ async fn searches_find_the_same_with_and_without_the_index() {
 }
 
 #[tokio::test]
-async fn verify_names_the_first_fault_and_nothing_wrong_is_read() {
+async fn verify_reports_the_first_fault_and_corrupt_entries_are_not_returned() {
     let (dir, log) = fresh(1);
     fill(&log, 0..800).await;
     drop(log);
@@ -94,7 +94,7 @@ async fn a_reader_outlives_its_partial_tiles_and_a_cursor_fits_one_history() {
 }
 
 #[test]
-fn what_is_too_large_is_cut_visibly() {
+fn oversized_details_are_truncated_and_listed() {
     let long = "é".repeat(40_000);
     let deep = (0..200).fold(json!(1), |inner, _| json!([inner]));
     let whole = entry(1).with("data", long.as_str()).with("deep", deep);
@@ -125,7 +125,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn exports_keep_what_people_write_as_text() {
+async fn exports_escape_user_input() {
     let (_dir, log) = fresh(1);
     let entry = Entry::new(Kind::SIGN_IN, 1_679_315_147_050).actor("=cmd()");
     let entry = entry.with("outcome", "refused").with("source_ip", "192.0.2.1");
@@ -157,7 +157,7 @@ async fn an_id_that_begins_with_zeros_reads_no_entries_without_a_request() {
     log.append(Entry::new(Kind::SHARE, 5000).request([0; 32]));
     drop(log);
     Reader::open(dir.path()).unwrap().verify().unwrap();
-    // Whoever reads them fails.
+    // Remove the bundle, so that reading those entries would fail.
     fs::remove_file(dir.path().join("tile/entries/000")).unwrap();
     let reader = Reader::open(dir.path()).unwrap();
     assert_eq!(found(&reader, |q| q.request = Some([0; 32])), [256]);

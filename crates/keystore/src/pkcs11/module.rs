@@ -1,9 +1,10 @@
-//! The one thread that calls a module.
+//! The worker thread of a PKCS#11 module.
 //!
-//! A module is initialised once for the whole process, and nothing ends a call that hangs in it. So each has a thread of its own, and
-//! callers wait for that no longer than their timeout. After any failure the module is initialised anew: that is how a token that has
-//! restarted, or was put back, is found again. That ends the sessions of all its tokens and must not happen beside a call, so they
-//! share the thread: one that hangs holds up the others of its module.
+//! A module is initialised once per process, and a call that hangs in it cannot be cancelled. Each
+//! module therefore has its own thread, and callers wait for it only up to their timeout. After any
+//! failure the module is reinitialised, which finds a restarted or reinserted token again. That
+//! closes the sessions of all its tokens and must not overlap a call, so they share the thread. A
+//! hanging token therefore blocks the others of its module.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +26,7 @@ use cryptoki::{
 use super::{Token, pin};
 use crate::{Cause, DeviceError, error::quoted};
 
-/// Calls that may wait for a module.
+/// The maximum number of queued calls per module.
 const QUEUE: usize = 256;
 
 type Job = Box<dyn FnOnce(&mut Module) + Send>;
@@ -33,7 +34,7 @@ type Job = Box<dyn FnOnce(&mut Module) + Send>;
 #[derive(Clone)]
 struct Worker {
     jobs: SyncSender<Job>,
-    /// When the call under way began.
+    /// The start time of the running call.
     busy: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -43,7 +44,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn worker(token: &Token) -> Result<Worker, DeviceError> {
     static WORKERS: Mutex<BTreeMap<PathBuf, Worker>> = Mutex::new(BTreeMap::new());
-    // Two names of one file are one module.
+    // Canonicalise, so that two paths to one file share a worker.
     let path = token.module.canonicalize();
     let path = path.map_err(|error| crate::files::unusable(&token.module, &error))?;
     let mut workers = lock(&WORKERS);
@@ -62,14 +63,15 @@ fn worker(token: &Token) -> Result<Worker, DeviceError> {
         }
     };
     let thread = std::thread::Builder::new().name("pkcs11".to_owned());
-    thread.spawn(serve).map_err(|error| Cause::Failed.error(format_args!("no thread: {error}")))?;
+    thread.spawn(serve).map_err(|error| Cause::Failed.error(format_args!("failed to start a thread: {error}")))?;
     Ok(workers.entry(path).or_insert(Worker { jobs, busy }).clone())
 }
 
-/// Has the module's thread do something with a token that is logged in. `work` is repeated once if the session was an old one.
+/// Runs `work` on the module's thread with a logged-in token. If it fails on a cached session, it
+/// is retried once.
 pub(super) fn call<T: Send + 'static>(
     token: &Token,
-    work: impl Fn(&Token, &Open<'_>) -> Result<T, DeviceError> + Send + 'static,
+    work: impl Fn(&Token, &OpenToken<'_>) -> Result<T, DeviceError> + Send + 'static,
 ) -> Result<T, DeviceError> {
     run(token, move |module, token| {
         let was_open = module.sessions.contains_key(&token.label);
@@ -80,7 +82,7 @@ pub(super) fn call<T: Send + 'static>(
     })
 }
 
-/// Allows one more try at the token that is in its slot now. Shows no PIN.
+/// Allows one more PIN attempt for the token that is now in the slot. It sends no PIN.
 pub(super) fn allow_pin(token: &Token, state: PathBuf) -> Result<(), DeviceError> {
     run(token, move |module, token| {
         let library = module.library(token)?;
@@ -93,7 +95,7 @@ fn run<T: Send + 'static>(
     token: &Token,
     work: impl FnOnce(&mut Module, &Token) -> Result<T, DeviceError> + Send + 'static,
 ) -> Result<T, DeviceError> {
-    let silent = || {
+    let timed_out = || {
         Cause::Timeout.error(format_args!(
             "the module of token {:?} gave no answer in {:?}; see whether the device runs, or raise `timeout`",
             token.label, token.timeout
@@ -102,7 +104,7 @@ fn run<T: Send + 'static>(
     let worker = worker(token)?;
     let since = *lock(&worker.busy);
     if since.is_some_and(|since| since.elapsed() > token.timeout) {
-        return Err(silent());
+        return Err(timed_out());
     }
     let (reply, answer) = sync_channel(1);
     let (own, asked) = (token.clone(), Instant::now());
@@ -111,22 +113,22 @@ fn run<T: Send + 'static>(
             return;
         }
         let end = work(module, &own);
-        // Whoever asked may have given up waiting.
+        // The caller may have timed out.
         let _gone = reply.send(end);
     };
-    worker.jobs.try_send(Box::new(job)).map_err(|_| silent())?;
-    answer.recv_timeout(token.timeout).map_err(|_| silent())?
+    worker.jobs.try_send(Box::new(job)).map_err(|_| timed_out())?;
+    answer.recv_timeout(token.timeout).map_err(|_| timed_out())?
 }
 
 /// A token that is logged in.
-pub(super) struct Open<'a> {
+pub(super) struct OpenToken<'a> {
     library: &'a Pkcs11,
     slot: Slot,
     pub(super) session: &'a Session,
 }
 
-impl Open<'_> {
-    /// A second session, in which objects can be made.
+impl OpenToken<'_> {
+    /// Opens a second, read-write session for creating objects.
     pub(super) fn writing(&self) -> Result<Session, Error> {
         self.library.open_rw_session(self.slot)
     }
@@ -142,7 +144,7 @@ struct Login {
 struct Module {
     /// By the token's label.
     sessions: BTreeMap<String, Login>,
-    /// Stays loaded: few modules clean up their threads and exit handlers.
+    /// The library is never unloaded, because few modules clean up their threads and exit handlers.
     library: Option<Pkcs11>,
     is_initialised: bool,
 }
@@ -151,11 +153,11 @@ impl Module {
     fn attempt<T>(
         &mut self,
         token: &Token,
-        work: &impl Fn(&Token, &Open<'_>) -> Result<T, DeviceError>,
+        work: &impl Fn(&Token, &OpenToken<'_>) -> Result<T, DeviceError>,
     ) -> Result<T, DeviceError> {
         let library = self.library(token)?;
         let end = self.login(&library, token).and_then(|login| {
-            let open = Open { library: &library, slot: login.slot, session: &login.session };
+            let open = OpenToken { library: &library, slot: login.slot, session: &login.session };
             let end = work(token, &open);
             self.sessions.insert(token.label.clone(), login);
             end
@@ -169,7 +171,7 @@ impl Module {
     fn reset(&mut self, library: Pkcs11) {
         self.sessions.clear();
         self.is_initialised = false;
-        // A module that has lost its device says so once more.
+        // Finalising also fails if the module has lost its device.
         let _lost = library.finalize();
     }
 
@@ -178,7 +180,7 @@ impl Module {
             Some(library) => library.clone(),
             None => Pkcs11::new(&token.module).map_err(|error| {
                 Cause::File.error(format_args!(
-                    "{} does not load as a PKCS#11 module: {error}",
+                    "failed to load {} as a PKCS#11 module: {error}",
                     token.module.display()
                 ))
             })?,
@@ -195,7 +197,8 @@ impl Module {
     }
 
     fn login(&mut self, library: &Pkcs11, token: &Token) -> Result<Login, DeviceError> {
-        // A login counts for the whole process. Closing its session ends it, so that every PIN file is tried for itself.
+        // A login applies to the whole process. Closing the session ends it, so that each PIN file
+        // is checked separately.
         let kept = self.sessions.remove(&token.label);
         if let Some(login) = kept.filter(|login| login.pin == token.pin) {
             return Ok(login);
@@ -208,11 +211,11 @@ impl Module {
     }
 }
 
-/// The one token with this label: its PIN is shown to no other.
+/// Finds the only token with this label, so that its PIN is sent to no other.
 fn slot(library: &Pkcs11, token: &Token) -> Result<(Slot, TokenInfo), DeviceError> {
     let slots = library.get_slots_with_token();
     let slots = slots.map_err(|error| token.failed(&error))?.into_iter();
-    // A broken token in another slot is no matter.
+    // Ignore broken tokens in other slots.
     let tokens = slots.filter_map(|slot| Some((slot, library.get_token_info(slot).ok()?)));
     let (mut found, others): (Vec<_>, Vec<_>) =
         tokens.partition(|(_, info)| info.label() == token.label);

@@ -18,13 +18,13 @@ use crate::{Cause, Curve, DeviceError, Key, PublicKey};
 const OCTET_STRING: u8 = 4;
 
 impl Token {
-    /// The templates of the public and the private half.
-    fn halves(&self, curve: Curve) -> (Vec<Attribute>, Vec<Attribute>) {
+    /// Returns the templates of the public and the private key.
+    fn templates(&self, curve: Curve) -> (Vec<Attribute>, Vec<Attribute>) {
         let kind = match curve {
             Curve::Ed25519 => KeyType::EC_EDWARDS,
             Curve::P256 => KeyType::EC,
         };
-        // Other tools find the two halves by it.
+        // Other tools match the public and private key by this id.
         let id = || Attribute::Id(self.key.as_bytes().to_vec());
         let public = vec![
             Attribute::Class(ObjectClass::PUBLIC_KEY),
@@ -36,16 +36,16 @@ impl Token {
             Attribute::Verify(true),
             Attribute::EcParams(curve.oid()),
         ];
-        let mut private = self.kept(ObjectClass::PRIVATE_KEY, kind);
+        let mut private = self.secret_template(ObjectClass::PRIVATE_KEY, kind);
         private.extend([id(), Attribute::Sign(true)]);
         (public, private)
     }
 
-    /// The public half of the pair with this label, which is made if there is none.
+    /// Returns the public key of the pair with this label, generating the pair if it is missing.
     pub(crate) fn pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
         module::call(self, move |token, open| {
             if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_none() {
-                let (public, private) = token.halves(curve);
+                let (public, private) = token.templates(curve);
                 let mechanism = match curve {
                     Curve::Ed25519 => Mechanism::EccEdwardsKeyPairGen,
                     Curve::P256 => Mechanism::EccKeyPairGen,
@@ -53,7 +53,7 @@ impl Token {
                 let made = open
                     .writing()
                     .and_then(|session| session.generate_key_pair(&mechanism, &public, &private));
-                made.map_err(|error| token.unmade(&error))?;
+                made.map_err(|error| token.creation_failed(&error))?;
             }
             token.public(open.session, curve)
         })
@@ -64,7 +64,7 @@ impl Token {
         let found = session.get_attributes(handle, &[AttributeType::EcPoint]);
         let found = found.map_err(|error| self.failed(&error))?;
         let public = match found.as_slice() {
-            // Modules differ in whether they give the point itself or its DER.
+            // Some modules return the raw point, others its DER encoding.
             [Attribute::EcPoint(point)] => {
                 PublicKey::new(curve, point).or_else(|| match point.as_slice() {
                     [OCTET_STRING, _length, point @ ..] => PublicKey::new(curve, point),
@@ -81,14 +81,15 @@ impl Token {
         })
     }
 
-    /// Puts an Ed25519 key under the label, unless one is there: a signature shows whether that is this one.
+    /// Imports an Ed25519 key unless the label is taken. The caller's test signature then shows
+    /// whether it is the same key.
     pub(crate) fn import(&self, seed: Key, public: &PublicKey) -> Result<(), DeviceError> {
         let point = [&[OCTET_STRING, 32][..], public.as_bytes()].concat();
         module::call(self, move |token, open| {
             if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_some() {
                 return Ok(());
             }
-            let (mut public, mut private) = token.halves(Curve::Ed25519);
+            let (mut public, mut private) = token.templates(Curve::Ed25519);
             public.push(Attribute::EcPoint(point.clone()));
             private.push(Attribute::EcParams(Curve::Ed25519.oid()));
             private.push(Attribute::Value(seed.to_vec()));
@@ -99,11 +100,11 @@ impl Token {
             if let Some(Attribute::Value(secret)) = private.last_mut() {
                 secret.zeroize();
             }
-            made.map(drop).map_err(|error| token.unmade(&error))
+            made.map(drop).map_err(|error| token.creation_failed(&error))
         })
     }
 
-    /// A signature as the token gives it: for ECDSA, r and s side by side.
+    /// Returns the token's raw signature, which for ECDSA is r followed by s.
     pub(crate) fn sign(&self, curve: Curve, message: &[u8]) -> Result<Vec<u8>, DeviceError> {
         let message = message.to_vec();
         module::call(self, move |token, open| {

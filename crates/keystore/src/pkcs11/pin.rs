@@ -1,15 +1,17 @@
-//! Logging in without ever locking a token.
+//! Login that never locks a token.
 //!
-//! Tokens lock after a few wrong PINs, and a service is started again and again. So every try is noted in a file before it is made, and a
-//! PIN that was refused is not shown again. The file has one line for each fact:
+//! Tokens lock after a few wrong PINs, and a service may be restarted repeatedly. Every attempt is
+//! therefore recorded in a file beforehand, and a rejected PIN is not sent again. The file has one
+//! line per event:
 //!
-//! | line | says |
+//! | line | meaning |
 //! |---|---|
-//! | `asked` | a PIN was shown; as the last line, that no verdict came |
-//! | `refused SALT MARK` | the token refused a PIN with this mark |
-//! | `allowed` | an operator wants one more try |
+//! | `asked` | a PIN was sent; as the last line, no response was recorded |
+//! | `refused SALT MARK` | the token rejected a PIN with this mark |
+//! | `allowed` | an operator allowed one more attempt |
 //!
-//! A mark is two bytes of a salted hash: a wrong PIN is often near the right one, or was right. Once a PIN is taken the file is empty.
+//! A mark is only two bytes of a salted hash, because a wrong PIN is often close to the correct one
+//! or was correct earlier. A successful login empties the file.
 
 use std::{
     fs::File,
@@ -31,21 +33,21 @@ use crate::{Cause, DeviceError, device::random, files};
 
 const RETRY: &str = "`quorate node seal test` or `quorate device test` with --retry-pin";
 
-/// The file in which the tries at one token are noted.
-struct Tries(PathBuf);
+/// The file that records the PIN attempts for one token.
+struct AttemptLog(PathBuf);
 
-/// What a token says of its PIN.
+/// The PIN status that a token reports.
 #[derive(Clone, Copy, Debug, Default)]
 struct Flags {
     is_locked: bool,
     is_final_try: bool,
-    /// A wrong PIN was shown since the last right one.
+    /// A wrong PIN was entered since the last successful login.
     has_failed: bool,
 }
 
-/// Why a PIN is not shown.
+/// The reason that a PIN is not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Held {
+enum PinWithheld {
     Locked,
     FinalTry,
     Refused,
@@ -57,7 +59,7 @@ fn mark(salt: &str, pin: &str) -> String {
     hex::encode(&digest[..2])
 }
 
-fn held(notes: &str, pin: &str, flags: Flags) -> Option<Held> {
+fn withhold_reason(notes: &str, pin: &str, flags: Flags) -> Option<PinWithheld> {
     let last = notes.lines().next_back();
     let is_refused = notes.lines().any(|line| {
         let refusal = line.strip_prefix("refused ");
@@ -65,22 +67,23 @@ fn held(notes: &str, pin: &str, flags: Flags) -> Option<Held> {
         refusal.is_some_and(|(salt, found)| found == mark(salt, pin))
     });
     if flags.is_locked {
-        Some(Held::Locked)
+        Some(PinWithheld::Locked)
     } else if last == Some("allowed") {
         None
     } else if is_refused {
-        Some(Held::Refused)
+        Some(PinWithheld::Refused)
     } else if flags.is_final_try {
-        Some(Held::FinalTry)
+        Some(PinWithheld::FinalTry)
     } else if last == Some("asked") && flags.has_failed {
-        Some(Held::Unanswered)
+        Some(PinWithheld::Unanswered)
     } else {
         None
     }
 }
 
-impl Tries {
-    /// Labels are not unique: a standby often has that of the first token.
+impl AttemptLog {
+    /// Derives the file name from the module, serial number and label. The label alone is not
+    /// unique: a standby token often has the same one.
     fn of(folder: &Path, module: &Path, info: &TokenInfo) -> Result<Self, DeviceError> {
         let found = module.canonicalize();
         let module = found.map_err(|error| files::unusable(module, &error))?;
@@ -94,7 +97,7 @@ impl Tries {
         Ok(Self(folder.join(name)))
     }
 
-    /// Locked: of two processes with one wrong PIN only the first tries it.
+    /// Opens and locks the file, so that only the first of two processes tries a wrong PIN.
     fn open(&self) -> io::Result<File> {
         let file = match files::create_private(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -109,7 +112,7 @@ impl Tries {
 
     fn unusable(&self, error: &io::Error) -> DeviceError {
         Cause::File.error(format_args!(
-            "{}: {error}; no PIN is tried unless its refusal can be noted there: make room, or name a writable folder as `state`",
+            "{}: {error}; no PIN is tried unless the attempt can be recorded there: free disk space, or set `state` to a writable folder",
             self.0.display()
         ))
     }
@@ -117,14 +120,14 @@ impl Tries {
 
 fn note(mut file: &File, line: &str) -> io::Result<()> {
     file.seek(io::SeekFrom::End(0))?;
-    // Begins with the end of a line, which a crash may have cut off the note before.
+    // Start with a newline, because a crash may have truncated the previous line.
     file.write_all(format!("\n{line}").as_bytes())?;
     file.sync_data()
 }
 
-/// Notes that the PIN is to be shown to this token once more.
+/// Records that one more PIN attempt is allowed for this token.
 pub(super) fn allow(token: &Token, info: &TokenInfo, state: &Path) -> Result<(), DeviceError> {
-    let tries = Tries::of(state, &token.module, info)?;
+    let tries = AttemptLog::of(state, &token.module, info)?;
     let noted = tries.open().and_then(|file| note(&file, "allowed"));
     noted.map_err(|error| tries.unusable(&error))
 }
@@ -133,13 +136,13 @@ pub(super) fn login(token: &Token, info: &TokenInfo, session: &Session) -> Resul
     let label = &token.label;
     let Some((path, state)) = &token.pin else {
         if info.login_required() {
-            let message = format_args!("token {label:?} wants a PIN; name it in `pin_file`");
+            let message = format_args!("token {label:?} requires a PIN; set `pin_file`");
             return Err(Cause::Denied.error(message));
         }
         return Ok(());
     };
     let pin = files::read_line(path)?;
-    let tries = Tries::of(state, &token.module, info)?;
+    let tries = AttemptLog::of(state, &token.module, info)?;
     let unusable = |error: io::Error| tries.unusable(&error);
     let file = tries.open().map_err(unusable)?;
     let notes = files::read_all(&file).map_err(unusable)?;
@@ -149,7 +152,7 @@ pub(super) fn login(token: &Token, info: &TokenInfo, session: &Session) -> Resul
         is_final_try: info.user_pin_final_try(),
         has_failed: info.user_pin_count_low(),
     };
-    if let Some(held) = held(&notes, &pin, flags) {
+    if let Some(held) = withhold_reason(&notes, &pin, flags) {
         return Err(held.error(label, path));
     }
     let salt = hex::encode(*random::<8>()?);
@@ -175,7 +178,7 @@ pub(super) fn login(token: &Token, info: &TokenInfo, session: &Session) -> Resul
     }
 }
 
-impl Held {
+impl PinWithheld {
     fn error(self, label: &str, path: &Path) -> DeviceError {
         let path = path.display();
         match self {
@@ -183,13 +186,13 @@ impl Held {
                 "the PIN of token {label:?} is locked; its security officer must set a new one"
             )),
             Self::FinalTry => Cause::Locked.error(format_args!(
-                "token {label:?} locks at the next wrong PIN, so none is tried; make sure of {path}, then run {RETRY}"
+                "token {label:?} locks at the next wrong PIN, so none is tried; check {path}, then run {RETRY}"
             )),
             Self::Refused => Cause::WrongPin.error(format_args!(
                 "token {label:?} has refused the PIN in {path} before, so it is not tried; correct the file or, if the PIN is right now, run {RETRY}"
             )),
             Self::Unanswered => Cause::WrongPin.error(format_args!(
-                "token {label:?} counts a wrong PIN, and the last try from here got no answer; make sure of {path}, then run {RETRY}"
+                "token {label:?} counts a wrong PIN, and the last try from here got no answer; check {path}, then run {RETRY}"
             )),
         }
     }
@@ -199,9 +202,9 @@ impl Held {
 mod tests {
     use super::*;
 
-    /// SoftHSM never locks, so these flags are met here only.
+    /// SoftHSM never locks, so only this test covers these flags.
     #[test]
-    fn a_pin_is_shown_only_where_it_cannot_be_the_one_that_locks() {
+    fn pin_is_sent_only_if_it_cannot_lock_the_token() {
         let clean = Flags::default();
         let failed = Flags { has_failed: true, ..clean };
         let last = Flags { is_final_try: true, ..failed };
@@ -213,18 +216,18 @@ mod tests {
         for (notes, pin, flags, expected) in [
             ("", "1111", clean, None),
             ("", "1111", failed, None),
-            ("", "1111", last, Some(Held::FinalTry)),
-            ("", "1111", locked, Some(Held::Locked)),
-            (&two, "1111", clean, Some(Held::Refused)),
-            (&two, "2222", failed, Some(Held::Refused)),
+            ("", "1111", last, Some(PinWithheld::FinalTry)),
+            ("", "1111", locked, Some(PinWithheld::Locked)),
+            (&two, "1111", clean, Some(PinWithheld::Refused)),
+            (&two, "2222", failed, Some(PinWithheld::Refused)),
             (&two, "3333", failed, None),
             ("\nasked", "1111", clean, None),
-            ("\nasked", "1111", failed, Some(Held::Unanswered)),
+            ("\nasked", "1111", failed, Some(PinWithheld::Unanswered)),
             (&allowed, "1111", last, None),
-            (&allowed, "1111", locked, Some(Held::Locked)),
-            (&spent, "1111", clean, Some(Held::Refused)),
+            (&allowed, "1111", locked, Some(PinWithheld::Locked)),
+            (&spent, "1111", clean, Some(PinWithheld::Refused)),
         ] {
-            assert_eq!(held(notes, pin, flags), expected, "{notes:?} {pin} {flags:?}");
+            assert_eq!(withhold_reason(notes, pin, flags), expected, "{notes:?} {pin} {flags:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Other people's programs read what the log writes.
+//! Interoperability with third-party implementations of the formats.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -29,7 +29,7 @@ async fn tiles_roots_and_proofs_are_those_of_tlog_tiles() {
             tree.0.extend(hashes);
         }
         for tile in Tile::new_tiles(8, old, size) {
-            // That crate has the paths of Go's checksum database, which name the height too.
+            // That crate uses the paths of Go's checksum database, which include the tile height.
             let path = tile.path().replacen("tile/8/", "tile/", 1);
             let written = fs::read(dir.path().join(&path)).unwrap();
             assert_eq!(written, tile.read_data(&tree).unwrap(), "{path}");
