@@ -214,9 +214,10 @@ const RECORDS_PER_PAGE: usize = 1_024;
 
 /// Splits exported records into messages, in their order.
 ///
-/// Every page carries all attestations: a node that lost its store has replaced its own by a shorter one, so they count only beside the
-/// records. A page fits [`REQUEST`], which older coordinators require, unless the attestations take half of that or one record does not
-/// fit beside them. It always fits [`RECORDS`] if the export's own messages did.
+/// Every page carries all attestations: a node that lost its store has replaced its own by a
+/// shorter one, so they count only beside the records. A page fits [`REQUEST`], which older
+/// coordinators require, unless the attestations take half of that or one record does not fit
+/// beside them. It always fits [`RECORDS`] if the export's own messages did.
 #[must_use]
 pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
     let empty = v1::Records { records: Vec::new(), testimonies: all.testimonies.clone() };

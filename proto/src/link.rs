@@ -131,7 +131,8 @@ impl Receipt {
         out
     }
 
-    /// Reads exactly [`RECEIPT_BYTES`] bytes; `None` for any other length or version. The signature is not checked.
+    /// Reads exactly [`RECEIPT_BYTES`] bytes; `None` for any other length or version. The signature
+    /// is not checked.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         if bytes.len() != RECEIPT_BYTES {

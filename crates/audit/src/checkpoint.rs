@@ -1,4 +1,5 @@
-//! Checkpoints as signed notes: c2sp.org/tlog-checkpoint, c2sp.org/signed-note and c2sp.org/tlog-cosignature.
+//! Checkpoints as signed notes: c2sp.org/tlog-checkpoint, c2sp.org/signed-note and
+//! c2sp.org/tlog-cosignature.
 
 use std::fmt;
 use std::str::FromStr;

@@ -123,7 +123,8 @@ impl CosignedCheckpoints {
         disk::replace(&path, &bytes).map(drop)
     }
 
-    /// Adds a verified cosignature of `bare`, and drops the checkpoints that no proof needs any more.
+    /// Adds a verified cosignature of `bare`, and drops the checkpoints that no proof needs any
+    /// more.
     pub(crate) fn add(&mut self, bare: Cosigned, new: &Cosignature) {
         let all = &mut self.checkpoints;
         let size = |kept: &Cosigned| kept.checkpoint.size();

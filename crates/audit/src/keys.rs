@@ -24,7 +24,8 @@ pub struct LogKey {
 }
 
 impl LogKey {
-    /// The key of a node, endorsed by its identity key. The key is derived from `seed`, which may have other uses.
+    /// The key of a node, endorsed by its identity key. The key is derived from `seed`, which may
+    /// have other uses.
     ///
     /// # Errors
     /// `cluster` is not a valid cluster name.
@@ -96,7 +97,8 @@ pub(crate) fn prefix<const N: usize>(hash: &[u8; 32]) -> [u8; N] {
     hash.first_chunk().copied().unwrap_or([0; N])
 }
 
-/// The public key of a party's log, with a node's endorsement: `quorate/<cluster>/<party> <key>[ <endorsement>]`.
+/// The public key of a party's log, with a node's endorsement:
+/// `quorate/<cluster>/<party> <key>[ <endorsement>]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey {
     pub(crate) name: Name,
@@ -111,7 +113,8 @@ impl PublicKey {
         self.name.party
     }
 
-    /// The verifier key of c2sp.org/signed-note with which other programs check the checkpoints of `origin`.
+    /// The verifier key of c2sp.org/signed-note with which other programs check the checkpoints of
+    /// `origin`.
     #[must_use]
     pub fn verifier_key(&self, origin: &Origin) -> String {
         let id = hex::encode(self.id(&origin.to_string(), ED25519));

@@ -1,7 +1,7 @@
 //! Writing a log.
 //!
-//! Callers put entries into a queue. One thread moves them to the journal, where they are durable, and from there into tiles
-//! under a new checkpoint.
+//! Callers put entries into a queue. One thread moves them to the journal, where they are durable,
+//! and from there into tiles under a new checkpoint.
 
 mod head;
 mod journal;
@@ -136,7 +136,7 @@ impl Log {
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: Entry) -> Ticket {
-        self.ticket(self.0.shared.push(&entry, None, Overflow::Drop))
+        self.ticket(self.0.shared.push(&entry, None, Overflow::Discard))
     }
 
     /// Queues an entry with a mark, which survives a crash if and only if the entry does. Use the

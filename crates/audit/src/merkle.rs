@@ -1,6 +1,7 @@
 //! The Merkle tree of RFC 6962, section 2.1.
 //!
-//! A proof is the hashes of some ranges of leaves. Prover and verifier get those ranges from the same functions.
+//! A proof is the hashes of some ranges of leaves. Prover and verifier get those ranges from the
+//! same functions.
 
 use std::ops::Range;
 
@@ -37,7 +38,8 @@ pub(crate) fn middle(range: &Range<u64>) -> u64 {
     range.start.saturating_add(left)
 }
 
-/// Descends towards leaf `index` until `stop`: the subtree reached, and the siblings on the way, the lowest first.
+/// Descends towards leaf `index` until `stop`: the subtree reached, and the siblings on the way,
+/// the lowest first.
 fn descend(
     index: u64,
     size: u64,

@@ -67,7 +67,8 @@ impl Proof {
     /// Verifies the signatures and hashes. The caller decides how many cosigners are enough.
     ///
     /// # Errors
-    /// A key is unknown, a signature or hash is wrong, or the log is a coordinator's and no node has cosigned.
+    /// A key is unknown, a signature or hash is wrong, or the log is a coordinator's and no node
+    /// has cosigned.
     pub fn verify(&self, trust: &Trust) -> Result<Proven, Invalid> {
         let cosigners = self.cosigned.verify(trust)?;
         let (checkpoint, bytes) = (self.checkpoint(), self.entry.as_bytes());

@@ -62,7 +62,8 @@ impl Options {
         Self { cluster: cluster.to_owned(), tls, timeout: DEFAULT_TIMEOUT, coordinator: None }
     }
 
-    /// Options for the layout that `quorate cluster init` writes: `ca/` and `IDENTITY/` beside the cluster file.
+    /// Options for the layout that `quorate cluster init` writes: `ca/` and `IDENTITY/` beside the
+    /// cluster file.
     #[must_use]
     pub fn beside(cluster: &Path, identity: &str) -> Self {
         let dir = cluster.parent().unwrap_or_else(|| Path::new("."));
@@ -92,11 +93,12 @@ pub struct Client {
 impl Client {
     /// Reads the cluster file and connects.
     ///
-    /// The files of the identity are read again at every reconnection, so a renewed certificate needs no restart.
+    /// The files of the identity are read again at every reconnection, so a renewed certificate
+    /// needs no restart.
     ///
     /// # Errors
-    /// [`Fix::Config`] for a wrong file, [`Fix::NotAuthorised`] when one side does not accept the other's certificate,
-    /// [`Retry::Unreachable`] when no coordinator responds.
+    /// [`Fix::Config`] for a wrong file, [`Fix::NotAuthorised`] when one side does not accept the
+    /// other's certificate, [`Retry::Unreachable`] when no coordinator responds.
     pub async fn connect(options: &Options) -> Result<Self, Error> {
         let cluster = read_cluster(&options.cluster)?;
         let pins = cluster.coordinator.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();

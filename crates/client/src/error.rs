@@ -8,8 +8,8 @@ use crate::status::{Needs, Reason, State};
 
 /// The warning that goes with every request that has no signature to show.
 ///
-/// A state is the coordinator's claim about one request. Another version of the payment may be signed, and after a database
-/// failover so may an earlier request with the same idempotency key.
+/// A state is the coordinator's claim about one request. Another version of the payment may be
+/// signed, and after a database failover so may an earlier request with the same idempotency key.
 pub const NOT_PROOF: &str = "this is no proof that the payment was never signed; check the chain and the nodes' audit logs before you pay it another way";
 
 /// A client error.
@@ -83,7 +83,8 @@ pub enum Fix {
         /// All reasons for the denial.
         reasons: Vec<Reason>,
     },
-    /// The request ended without a signature. The payment may still have been signed: see [`NOT_PROOF`].
+    /// The request ended without a signature. The payment may still have been signed: see
+    /// [`NOT_PROOF`].
     #[error("the request ended as {state}: {message}")]
     Ended {
         /// Expired, cancelled or failed.

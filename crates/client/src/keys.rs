@@ -129,7 +129,8 @@ impl Child {
         &self.path
     }
 
-    /// 32 bytes for Ed25519, 33 bytes SEC1 for secp256k1. For BIP 340 this is the internal key, before the taproot tweak.
+    /// 32 bytes for Ed25519, 33 bytes SEC1 for secp256k1. For BIP 340 this is the internal key,
+    /// before the taproot tweak.
     #[must_use]
     pub fn public_key(&self) -> &[u8] {
         &self.public_key

@@ -1,8 +1,9 @@
-//! The client for wallet backends: submit a transaction, wait, and get a locally verified signature.
+//! The client for wallet backends: submit a transaction, wait, and get a locally verified
+//! signature.
 //!
-//! A coordinator is trusted for liveness only, so this crate verifies everything it can. A request id is
-//! computed locally from the signed bytes, and [`Client::wait`] returns a signature only after strict verification
-//! under the key that the submitted transaction names as its signer.
+//! A coordinator is trusted for liveness only, so this crate verifies everything it can. A request
+//! id is computed locally from the signed bytes, and [`Client::wait`] returns a signature only
+//! after strict verification under the key that the submitted transaction names as its signer.
 //!
 //! ```no_run
 //! use std::{path::Path, time::Duration};

@@ -22,8 +22,9 @@ pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(3600);
 pub struct Order {
     /// The wallet's id in the policy.
     pub wallet: String,
-    /// The unsigned transaction as its chain signs it (Solana: the serialised message). [`Client::prepare`](crate::Client::prepare) also
-    /// takes every other form that [`crate::input`] reads.
+    /// The unsigned transaction as its chain signs it (Solana: the serialised message).
+    /// [`Client::prepare`](crate::Client::prepare) also takes every other form that
+    /// [`crate::input`] reads.
     pub raw_tx: Vec<u8>,
     /// The idempotency key. It identifies one payment permanently; never reuse it for another.
     pub idempotency_key: String,
@@ -72,7 +73,8 @@ impl Order {
     /// Like [`Self::sign`], with an external key.
     ///
     /// # Errors
-    /// Also [`Retry::Unavailable`] and [`Fix::NotAuthorised`] for a key that cannot or will not sign.
+    /// Also [`Retry::Unavailable`] and [`Fix::NotAuthorised`] for a key that cannot or will not
+    /// sign.
     pub async fn sign_with(
         &self,
         cluster_id: &str,

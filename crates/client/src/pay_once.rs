@@ -96,7 +96,8 @@ impl Client {
     /// same Ethereum nonce, or spend a common Bitcoin output. Nothing passes on Solana.
     ///
     /// # Errors
-    /// [`Fix::Conflict`] if both could be confirmed, [`Fix::Unknown`] when there is no such request.
+    /// [`Fix::Conflict`] if both could be confirmed, [`Fix::Unknown`] when there is no such
+    /// request.
     pub async fn check_replacement(&self, prepared: &Prepared, id: RequestId) -> Result<(), Error> {
         let earlier = own_intent(id, &self.status(id).await?)?;
         let (earlier, fresh) = (earlier.intent(), prepared.intent()?);

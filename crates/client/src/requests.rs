@@ -29,8 +29,8 @@ impl Client {
     /// [`input::read`] accepts.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when there is no such wallet, [`Fix::Malformed`] when a field is out of its bounds or the
-    /// transaction is not one that this wallet can sign.
+    /// [`Fix::Unknown`] when there is no such wallet, [`Fix::Malformed`] when a field is out of its
+    /// bounds or the transaction is not one that this wallet can sign.
     pub async fn prepare(&self, order: &Order, key: &SigningKey) -> Result<Prepared, Error> {
         let (order, wallet) = self.checked(order).await?;
         order.sign(self.cluster_id(), &wallet, key, now_ms())
@@ -102,7 +102,8 @@ impl Client {
     /// Returns the current status of a request.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when the coordinator has no such request. It may have archived it, or lost it in a failover.
+    /// [`Fix::Unknown`] when the coordinator has no such request. It may have archived it, or lost
+    /// it in a failover.
     pub async fn status(&self, id: RequestId) -> Result<Status, Error> {
         if let Some(saved) = self.saved() {
             return checked_status(id, saved.status(id)?);
@@ -128,8 +129,8 @@ impl Client {
     /// Fetches and verifies the signature of a released request.
     ///
     /// # Errors
-    /// The request's [obstacle](Status::obstacle) when it is not released; [`Error::Stop`] when what was released does
-    /// not verify.
+    /// The request's [obstacle](Status::obstacle) when it is not released; [`Error::Stop`] when
+    /// what was released does not verify.
     pub async fn fetch(&self, id: RequestId) -> Result<Released, Error> {
         let status = self.status(id).await?;
         self.released(id, status).await
@@ -272,7 +273,8 @@ fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Er
     Ok(status)
 }
 
-/// Adds a warning to "not found": a coordinator that lost data does not know requests that were signed.
+/// Adds a warning to "not found": a coordinator that lost data does not know requests that were
+/// signed.
 fn unknown_request(error: Error) -> Error {
     match error {
         Error::Fix(Fix::Unknown { message }) => {

@@ -107,8 +107,9 @@ impl Signer {
         self
     }
 
-    /// The prefix of idempotency keys; the rest is the transaction's digest. Under another prefix the same transaction is
-    /// a separate request. A Solana message with an open blockhash can then be paid twice.
+    /// The prefix of idempotency keys; the rest is the transaction's digest. Under another prefix
+    /// the same transaction is a separate request. A Solana message with an open blockhash can then
+    /// be paid twice.
     #[must_use]
     pub fn with_prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
@@ -124,14 +125,16 @@ impl Signer {
     /// Submits a transaction, waits until the policy is satisfied, and returns the verified
     /// signature.
     ///
-    /// The same bytes are the same request, in this process and after a restart: two calls never count twice against a
-    /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`). Equal bytes of two Ethereum
-    /// accounts are two requests, but the second account's is found again only until the first is archived: give each
-    /// account its own prefix if retries can come that late.
+    /// The same bytes are the same request, in this process and after a restart: two calls never
+    /// count twice against a limit, for as long as the policy keeps idempotency keys (`names` in
+    /// `[ledger]`). Equal bytes of two Ethereum accounts are two requests, but the second account's
+    /// is found again only until the first is archived: give each account its own prefix if retries
+    /// can come that late.
     ///
     /// # Errors
-    /// [`Error::Ask`] if approvals or a delay are outstanding at the timeout, [`Fix::Denied`] if the policy denies it.
-    /// [`Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
+    /// [`Error::Ask`] if approvals or a delay are outstanding at the timeout, [`Fix::Denied`] if
+    /// the policy denies it. [`Fix::Conflict`] when the earlier request cannot be read, as after it
+    /// was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
         self.request(&raw_tx, None).await
     }

@@ -383,7 +383,8 @@ impl Status {
         Needs { message: reasons.collect::<Vec<_>>().join("; "), not_before_ms: 0, ..needs }
     }
 
-    /// Names the replaced request of one that ended without a signature, unless the coordinator's reasons do.
+    /// Names the replaced request of one that ended without a signature, unless the coordinator's
+    /// reasons do.
     fn replaced_warning(&self) -> Option<Reason> {
         let id = self.replaces?.to_string();
         let is_named = self.reasons.iter().any(|one| one.message.contains(&id));

@@ -258,7 +258,9 @@ pub(crate) fn key_of(answer: &[u8]) -> Result<Key, DeviceError> {
 pub(crate) fn wait_for<T: Send>(
     call: impl Future<Output = Result<T, DeviceError>> + Send,
 ) -> Result<T, DeviceError> {
-    let failed = |error: std::io::Error| Cause::Failed.error(format_args!("failed to start a thread: {error}"));
+    let failed = |error: std::io::Error| {
+        Cause::Failed.error(format_args!("failed to start a thread: {error}"))
+    };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || {
             let mut runtime = tokio::runtime::Builder::new_current_thread();

@@ -16,7 +16,8 @@ use crate::{Cause, DeviceError, UntrustedPath};
 /// The largest PIN, token, credential or key file, in bytes.
 pub(crate) const MAX_BYTES: usize = 64 << 10;
 
-/// Flags for `OpenOptionsExt::custom_flags` that refuse a symbolic link and do not block on a named pipe.
+/// Flags for `OpenOptionsExt::custom_flags` that refuse a symbolic link and do not block on a named
+/// pipe.
 pub const NO_FOLLOW: i32 = OFlags::NOFOLLOW.union(OFlags::NONBLOCK).bits().cast_signed();
 
 pub(crate) fn unusable(path: &Path, error: &io::Error) -> DeviceError {
@@ -134,8 +135,8 @@ pub fn create_private(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Opens a file for writing, or creates it with [`create_private`]. A symbolic link is refused; a hard link, as some backup tools make,
-/// is not.
+/// Opens a file for writing, or creates it with [`create_private`]. A symbolic link is refused; a
+/// hard link, as some backup tools make, is not.
 ///
 /// # Errors
 /// The file cannot be opened or created, or is a symbolic link.
@@ -151,7 +152,8 @@ pub fn open_or_create(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Creates a temporary file with [`create_private`]. A leftover file or link of that name is removed, never written through.
+/// Creates a temporary file with [`create_private`]. A leftover file or link of that name is
+/// removed, never written through.
 ///
 /// # Errors
 /// The leftover cannot be removed, or the file cannot be created.

@@ -140,7 +140,8 @@ impl Transit {
         if answer.status != 200 {
             return Err(self.refusal(&answer));
         }
-        let mut answer: Value = serde_json::from_slice(&answer.body).map_err(|_| self.invalid_response())?;
+        let mut answer: Value =
+            serde_json::from_slice(&answer.body).map_err(|_| self.invalid_response())?;
         let Some(Value::String(text)) = answer.pointer_mut("/data/plaintext").map(Value::take)
         else {
             return Err(self.invalid_response());

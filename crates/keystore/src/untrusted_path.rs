@@ -23,9 +23,9 @@ impl UntrustedPath {
     /// Opens a file for reading. Also returns the first part of its path that another user
     /// controls, with links followed, or the file itself if that user owns it.
     ///
-    /// For root, that is anything from `/` down that another user owns, or that a group or everybody
-    /// can write, except folders with the sticky bit. Other users share folders with their groups
-    /// and administrators, so for them it is only a file or link of a third user.
+    /// For root, that is anything from `/` down that another user owns, or that a group or
+    /// everybody can write, except folders with the sticky bit. Other users share folders with
+    /// their groups and administrators, so for them it is only a file or link of a third user.
     ///
     /// # Errors
     /// The file cannot be opened, or a part of its path cannot be examined.

@@ -1,4 +1,5 @@
-//! What a node and a coordinator need to run for years: metrics, sinks, calls to other services, systemd.
+//! Infrastructure shared by nodes and coordinators: audit recording, metrics, sinks, outbound calls
+//! and systemd integration.
 #![forbid(unsafe_code)]
 
 pub mod metrics;

@@ -1,8 +1,9 @@
-//! The figures of one service: read from its state when somebody asks, served as Prometheus text, pushed by OTLP.
+//! A service's metrics: read from its state on demand, served as Prometheus text or pushed by OTLP.
 //!
-//! There is no registry and nothing global. A service gives the [`Exporter`] a function that fills a [`Scrape`]; what cannot be read from state
-//! it counts in a [`Tally`], [`Timings`] or [`Writes`] of its own. Label values come from the program, the configuration, the cluster file and
-//! the policy, never from a client or a peer.
+//! There is no registry and no global state. A service gives the [`Exporter`] a function that fills
+//! a [`Scrape`]. Values that cannot be read from state are counted in its own [`Tally`],
+//! [`Timings`] or [`Writes`]. Label values come from the program, the configuration, the cluster
+//! file and the policy, never from a client or a peer.
 
 mod counting;
 mod endpoint;

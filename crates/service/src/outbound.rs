@@ -1,7 +1,8 @@
-//! Calls to other services: webhooks, risk gates, transit engines, collectors.
+//! HTTP calls to other services: webhooks, risk gates, transit engines, collectors.
 //!
-//! A call goes to the address that a configuration names and nowhere else: no redirect is followed, no proxy is used, and nothing in
-//! an entry, a request or an answer becomes part of an address. It has a deadline, and its answer a size.
+//! A call goes only to the configured address. Redirects are not followed, proxies are not used,
+//! and nothing from an entry, request or response becomes part of a URL. Every call has a timeout
+//! and a response size limit.
 
 mod dial;
 mod target;
@@ -24,32 +25,32 @@ pub(crate) use self::dial::{Dialer, Identity, Stream};
 pub(crate) use self::target::Host;
 pub use self::target::{Target, TargetError};
 
-/// The largest body of an answer, and the largest head, in bytes.
+/// The maximum size of a response's body, and of its head, in bytes.
 pub const MAX_ANSWER: usize = 64 << 10;
 
-/// Connections that are kept for later calls.
-const KEPT: usize = 8;
+/// The maximum number of idle connections kept for reuse.
+const MAX_IDLE: usize = 8;
 
-/// Why a call has no answer. It may have arrived all the same.
+/// A failed call. The request may still have reached the server.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// A header of the call cannot be sent; the same call will fail again.
-    #[error("the header {0} holds what a header cannot")]
+    /// A header is invalid. Retrying will not help.
+    #[error("the header {0} contains invalid characters")]
     Header(String),
     /// No connection was made.
     #[error("cannot connect: {0}")]
     Connect(std::io::Error),
-    /// The other side is not who the configuration says, or does not speak TLS.
-    #[error("TLS failed: {0}; look at the other side's certificate, and at `ca`")]
+    /// The server's certificate was rejected, or it does not support TLS.
+    #[error("TLS failed: {0}; check the server's certificate and `ca`")]
     Tls(std::io::Error),
-    /// The connection broke, or what came was not HTTP.
-    #[error("no answer in HTTP: {0}")]
+    /// The connection broke, or the response was not HTTP.
+    #[error("no valid HTTP response: {0}")]
     Broken(String),
     /// The answer is larger than [`MAX_ANSWER`].
     #[error("the answer has more than {MAX_ANSWER} bytes")]
     TooLarge,
-    /// The whole answer was not there in time.
+    /// The complete response did not arrive in time.
     #[error("no answer within {0:?}")]
     TimedOut(Duration),
 }
@@ -60,12 +61,12 @@ impl From<hyper::Error> for CallError {
     }
 }
 
-/// What the other service said, whatever its status.
+/// An HTTP response with any status.
 #[non_exhaustive]
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    /// How long it wants to be left alone, if it said so in seconds.
+    /// The `Retry-After` header, if given in seconds.
     pub retry_after: Option<Duration>,
     /// The body; it may hold a key.
     pub body: Zeroizing<Vec<u8>>,
@@ -77,7 +78,8 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// Calls one [`Target`]; cheap to clone. Calls run side by side, each on a connection of its own: whoever calls bounds their number.
+/// An HTTP client for one [`Target`]. Cheap to clone. Concurrent calls each use their own
+/// connection, so the caller must limit their number.
 #[derive(Clone, Debug)]
 pub struct Caller(Arc<Shared>);
 
@@ -86,10 +88,10 @@ struct Shared {
     target: Target,
     dialer: Dialer,
     timeout: Duration,
-    kept: Mutex<Vec<Connection>>,
+    idle: Mutex<Vec<Connection>>,
 }
 
-/// Closed when dropped, so that a call that is given up leaves nothing behind.
+/// A connection that closes on drop, so that a cancelled call leaks nothing.
 #[derive(Debug)]
 struct Connection {
     sender: SendRequest<Full<Bytes>>,
@@ -103,20 +105,21 @@ impl Drop for Connection {
 }
 
 impl Caller {
-    /// Reads the authority's certificates. `timeout` is for a whole call, from finding the host to the last byte of the answer.
+    /// Loads the CA certificates. `timeout` covers a whole call, from the DNS lookup to the last
+    /// byte of the response.
     ///
     /// # Errors
     /// [`TargetError::Certificates`].
     pub fn new(target: Target, timeout: Duration) -> Result<Self, TargetError> {
         let dialer = Dialer::new(target.host().clone(), None)?;
-        Ok(Self(Arc::new(Shared { target, dialer, timeout, kept: Mutex::default() })))
+        Ok(Self(Arc::new(Shared { target, dialer, timeout, idle: Mutex::default() })))
     }
 
-    /// Posts a body, as JSON unless the headers name another type. If a kept connection turns out to be dead the body is sent again,
-    /// so it must be one that may arrive twice.
+    /// Posts a body, as JSON unless the headers set another type. If a reused connection turns out
+    /// to be dead, the body is resent, so it must be safe to deliver twice.
     ///
     /// # Errors
-    /// [`CallError`] if there is no whole answer.
+    /// [`CallError`] if there is no complete response.
     pub async fn post(&self, headers: &[(&str, &str)], body: Vec<u8>) -> Result<Answer, CallError> {
         let body = Bytes::from_owner(Zeroizing::new(body));
         let timeout = self.0.timeout;
@@ -127,8 +130,8 @@ impl Caller {
 
     async fn exchange(&self, headers: &[(&str, &str)], body: Bytes) -> Result<Answer, CallError> {
         let request = self.request(headers, body)?;
-        let kept = self.kept().pop();
-        if let Some(mut connection) = kept
+        let idle = self.idle().pop();
+        if let Some(mut connection) = idle
             && let Ok(response) = connection.send(request.clone()).await
         {
             return self.finish(connection, response).await;
@@ -175,7 +178,7 @@ impl Caller {
         response: Response<Incoming>,
     ) -> Result<Answer, CallError> {
         let (head, mut incoming) = response.into_parts();
-        // Never grown, which would leave copies behind.
+        // Allocate the full size, because reallocation would leave copies of secrets behind.
         let mut body = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
         while let Some(frame) = incoming.frame().await {
             let data = frame?.into_data().unwrap_or_default();
@@ -184,9 +187,9 @@ impl Caller {
             }
             body.extend_from_slice(&data);
         }
-        let mut kept = self.kept();
-        if kept.len() < KEPT {
-            kept.push(connection);
+        let mut idle = self.idle();
+        if idle.len() < MAX_IDLE {
+            idle.push(connection);
         }
         let seconds = head.headers.get(RETRY_AFTER);
         let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
@@ -197,8 +200,8 @@ impl Caller {
         })
     }
 
-    fn kept(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.0.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
+        self.0.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

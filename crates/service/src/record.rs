@@ -1,7 +1,7 @@
-//! A service's own log, and its part in cosigning the logs of the others.
+//! A service's audit log, and its role in cosigning other parties' logs.
 //!
-//! Entries are appended without waiting, and a log that takes none stops nothing, with one exception: who is about to hand a share out
-//! waits for its entry, see [`Recorder::promise`].
+//! Appends do not wait, and a failing log blocks nothing, with one exception: a node waits until
+//! its entry is durable before it releases a share. See [`Recorder::promise`].
 
 mod certificates;
 mod cosign;
@@ -28,64 +28,66 @@ pub use self::{
 };
 use crate::sinks::Sinks;
 
-/// Of a sentence that a peer may have chosen, so many characters are kept.
-const SENTENCE: usize = 240;
-/// And so many of the reasons of a refusal.
-const REASONS: usize = 4;
-/// Searches of the log that run at one time; further ones wait.
+/// The maximum number of characters kept of a text that a peer may control.
+const MAX_TEXT_CHARS: usize = 240;
+/// The maximum number of reasons kept of a refusal.
+const MAX_REASONS: usize = 4;
+/// The maximum number of concurrent log searches. Further ones wait.
 const SEARCHES: usize = 2;
 
 /// The service's time in Unix milliseconds.
 pub type Now = Box<dyn Fn() -> u64 + Send + Sync>;
 
-/// Writes a service's entries; cheap to clone. Dropping the last one closes the log.
+/// Writes a service's audit entries. Cheap to clone; dropping the last clone closes the log.
 #[derive(Clone)]
 pub struct Recorder(Arc<Inner>);
 
 struct Inner {
-    /// `None` where the operator has switched the log off.
-    open: Option<Open>,
+    /// `None` if the log is disabled.
+    open: Option<OpenLog>,
     now: Now,
-    folds: Mutex<fold::Folds>,
-    seen: Mutex<cosign::Seen>,
+    folds: Mutex<fold::RateLimiter>,
+    seen: Mutex<cosign::WitnessState>,
     searches: Arc<Semaphore>,
-    /// Of the own certificate that the last entry names.
+    /// The serial number of the local certificate that was last recorded.
     serial: Mutex<Option<Serial>>,
 }
 
-struct Open {
+struct OpenLog {
     sinks: Sinks,
     log: Log,
     witness: Witness,
     trust: Trust,
 }
 
-/// What monitoring wants to know beside [`Log::statistics`]. Counts are since the start.
+/// Audit health, in addition to [`Log::statistics`]. Counts are since startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// Whose log has contradicted what this service had cosigned of it, until an operator takes the evidence away.
+    /// The parties whose log contradicted a checkpoint that this service cosigned. They stay listed
+    /// until an operator removes the evidence.
     pub forks: Vec<Party>,
-    /// How many entries of each other log this service has cosigned.
+    /// The number of entries that this service has cosigned of each other log.
     pub held: BTreeMap<Origin, u64>,
-    /// How often a known party has come with a new log.
+    /// The number of times that a known party presented a new log.
     pub new_logs: u64,
-    /// Whether a witness holds a checkpoint of this service's own log that the log does not continue.
+    /// Whether a witness holds a checkpoint of this service's own log that the log does not
+    /// continue.
     pub behind: bool,
-    /// Refusals that were counted and got no entry of their own.
+    /// The number of refusals that were only counted, without an entry of their own.
     pub folded: u64,
 }
 
-/// An entry on its way to the disk.
+/// An appended entry that may not be durable yet.
 #[derive(Debug)]
-#[must_use = "nothing may leave before the entry is durable"]
+#[must_use = "nothing may be released before the entry is durable"]
 pub struct Promise(Option<Ticket>);
 
 impl Promise {
-    /// Has the entry written now, and waits for a bounded time until it survives a crash.
+    /// Writes the entry now and waits, with a timeout, until it is durable.
     ///
     /// # Errors
-    /// Why it may not.
+    /// The entry may not be durable.
     pub async fn kept(self) -> Result<(), quorate_audit::Error> {
         match self.0 {
             Some(ticket) => ticket.durable().await.map(drop),
@@ -103,67 +105,68 @@ impl fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// The log, unless it is switched off.
+    /// Returns the log, unless it is disabled.
     #[must_use]
     pub fn log(&self) -> Option<&Log> {
         self.0.open.as_ref().map(|open| &open.log)
     }
 
-    /// What hands the log on, unless it is switched off.
+    /// Returns the sinks, unless the log is disabled.
     #[must_use]
     pub fn sinks(&self) -> Option<&Sinks> {
         self.0.open.as_ref().map(|open| &open.sinks)
     }
 
-    /// An entry of this moment. `event` is one word for what happened.
+    /// Creates an entry with the current time. `event` is a one-word name for what happened.
     #[must_use]
     pub fn entry(&self, kind: Kind, event: &str) -> Entry {
         Entry::new(kind, (self.0.now)()).with("event", event)
     }
 
-    /// An entry about a call that was refused, for [`Self::note_folded`].
+    /// Creates an entry for a refused call, for [`Self::note_folded`].
     #[must_use]
     pub fn refusal(&self, failure: &Failure) -> Entry {
         let code = failure.code().as_str_name();
         let code = code.trim_start_matches("FAILURE_CODE_").to_lowercase();
-        let reasons = failure.reasons.iter().take(REASONS).map(sentence);
+        let reasons = failure.reasons.iter().take(MAX_REASONS).map(truncate);
         let reasons: Vec<String> = reasons.collect();
         self.refused(Kind::VERDICT, &failure.message)
             .with("code", code)
             .with("reasons", (!reasons.is_empty()).then_some(reasons))
     }
 
-    /// An entry about anything else that was refused, for [`Self::note_folded`].
+    /// Creates an entry for any other refusal, for [`Self::note_folded`].
     #[must_use]
     pub fn refused(&self, kind: Kind, reason: impl fmt::Display) -> Entry {
-        self.entry(kind, "refused").with("outcome", "refused").with("reason", sentence(reason))
+        self.entry(kind, "refused").with("outcome", "refused").with("reason", truncate(reason))
     }
 
-    /// Appends without waiting. The log counts what it loses.
+    /// Appends an entry without waiting. The log counts lost entries.
     pub fn note(&self, entry: Entry) {
         drop(self.promise(entry));
     }
 
-    /// Appends an entry that must be durable before what it tells of is done.
+    /// Appends an entry that must be durable before the action that it records is taken.
     pub fn promise(&self, entry: Entry) -> Promise {
         Promise(self.log().map(|log| log.append(entry)))
     }
 
-    /// Appends what a peer can bring about as often as it likes. Repeats, and all beyond an allowance, become counts.
+    /// Appends a rate-limited entry, for events that a peer can trigger at will. Repeats and
+    /// entries beyond the allowance are only counted.
     pub fn note_folded(&self, entry: Entry) {
-        self.note_if_news(entry);
+        self.note_if_admitted(entry);
     }
 
-    /// As [`Self::note_folded`]; whether it got an entry of its own.
-    fn note_if_news(&self, entry: Entry) -> bool {
-        let is_news = self.log().is_some() && lock(&self.0.folds).admit(&entry);
-        if is_news {
+    /// Like [`Self::note_folded`]. Returns whether the entry was written.
+    fn note_if_admitted(&self, entry: Entry) -> bool {
+        let is_admitted = self.log().is_some() && lock(&self.0.folds).admit(&entry);
+        if is_admitted {
             self.note(entry);
         }
-        is_news
+        is_admitted
     }
 
-    /// Writes the counts of what was folded, once they are due. Call it every few seconds.
+    /// Writes the counts of suppressed entries when they are due. Call it every few seconds.
     pub fn tick(&self) {
         let counts = lock(&self.0.folds).due(Instant::now());
         self.note_counts(counts);
@@ -176,16 +179,16 @@ impl Recorder {
         }
     }
 
-    /// Whether the last attempt to write has failed.
+    /// Returns whether the last write attempt failed.
     #[must_use]
     pub fn is_failing(&self) -> bool {
         self.log().is_some_and(|log| log.statistics().failing.is_some())
     }
 
-    /// Puts all entries under a checkpoint now. The wait is bounded.
+    /// Publishes a checkpoint over all entries now, with a timeout.
     ///
     /// # Errors
-    /// Why the log cannot be written.
+    /// The log cannot be written.
     pub async fn flush(&self) -> Result<(), quorate_audit::Error> {
         match self.log() {
             Some(log) => log.flush().await.map(drop),
@@ -193,14 +196,14 @@ impl Recorder {
         }
     }
 
-    /// The figures; touches no disk.
+    /// Returns the audit health without disk access.
     #[must_use]
     pub fn health(&self) -> Health {
         let folded = lock(&self.0.folds).folded();
         lock(&self.0.seen).health(folded)
     }
 
-    /// Writes the last entries and lets go of the folder.
+    /// Writes the final entries and unlocks the folder.
     pub async fn close(&self) {
         let Some(log) = self.log().cloned() else {
             return;
@@ -214,8 +217,8 @@ impl Recorder {
     }
 }
 
-fn sentence(text: impl fmt::Display) -> String {
-    text.to_string().chars().take(SENTENCE).collect()
+fn truncate(text: impl fmt::Display) -> String {
+    text.to_string().chars().take(MAX_TEXT_CHARS).collect()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,7 +1,8 @@
-//! Hands the entries of a log on to other systems: webhooks, syslog, files.
+//! Forwards audit entries to other systems: webhooks, syslog and files.
 //!
-//! A sink reads the log from the disk behind its writer, so however slow it is, it holds up nothing and loses nothing. It sends in the
-//! order of the log and goes on only when an entry was taken; after a crash some come twice.
+//! A sink reads the log from disk, so a slow sink blocks nothing and loses nothing. It sends
+//! entries in order and advances only once they are accepted. After a crash, some are delivered
+//! twice.
 
 mod file;
 pub mod position;
@@ -27,29 +28,29 @@ use self::{
 use crate::metrics::{Figure, Scrape};
 
 const LAG: Figure =
-    Figure::gauge("audit_sink_lag_entries", "Entries that a sink has not passed yet");
-const FAILURES: Figure = Figure::counter("audit_sink_failures", "Attempts of a sink that failed");
+    Figure::gauge("audit_sink_lag_entries", "Entries that a sink has not processed yet");
+const FAILURES: Figure = Figure::counter("audit_sink_failures", "Failed attempts of a sink");
 const PAUSED: Figure =
     Figure::gauge("audit_sink_paused", "1 while a sink has given up and waits for an operator");
 
-/// Why a sink cannot start; the configuration or a file that it names has to change.
+/// A configuration error that prevents a sink from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("[sink.{name}]: {problem}")]
 #[non_exhaustive]
 pub struct SinkError {
     /// Its name in the configuration.
     pub name: String,
-    /// What is wrong.
+    /// A description of the problem.
     pub problem: String,
 }
 
-/// How a sink is doing.
+/// The health of a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
     /// Its name in the configuration.
     pub name: String,
-    /// Entries of the log that it has not passed yet.
+    /// The number of entries that it has not processed yet.
     pub lag: u64,
     /// Attempts that failed since the start.
     pub failures: u64,
@@ -57,7 +58,7 @@ pub struct Health {
     pub paused: bool,
 }
 
-/// The sinks of one log at work; they end when this is dropped.
+/// The running sinks of one log. They stop when this is dropped.
 #[derive(Debug)]
 pub struct Sinks {
     published: tokio::sync::watch::Receiver<u64>,
@@ -66,13 +67,14 @@ pub struct Sinks {
 }
 
 impl Sinks {
-    /// Reads their keys and certificates and starts them. They keep their positions in `folder`.
+    /// Loads the sinks' keys and certificates and starts them. They store their positions in
+    /// `folder`.
     ///
     /// # Errors
-    /// [`SinkError`]; a receiver that is away is none.
+    /// [`SinkError`]. An unreachable receiver is not an error.
     ///
     /// # Panics
-    /// If there is a sink, outside of a Tokio runtime.
+    /// If a sink is configured and there is no Tokio runtime.
     pub fn start(settings: &Settings, log: &Log, folder: &Path) -> Result<Self, SinkError> {
         let (mut progress, mut workers) = (Vec::new(), JoinSet::new());
         for sink in &settings.0 {
@@ -83,7 +85,7 @@ impl Sinks {
         Ok(Self { published: log.published(), progress, _workers: workers })
     }
 
-    /// How each is doing, from memory.
+    /// Returns the health of each sink, without I/O.
     #[must_use]
     pub fn health(&self) -> Vec<Health> {
         let size = *self.published.borrow();
@@ -99,7 +101,7 @@ impl Sinks {
         self.progress.iter().map(health).collect()
     }
 
-    /// The same as figures.
+    /// Reports the sinks' health as metrics.
     pub fn report(&self, scrape: &mut Scrape) {
         for health in self.health() {
             let labels = [("sink", health.name.as_str())];
@@ -110,13 +112,13 @@ impl Sinks {
     }
 }
 
-/// Why entries were not taken.
+/// A failed delivery.
 #[derive(Debug)]
 struct Failure {
     why: String,
-    /// The receiver asks for so long a pause.
+    /// The delay that the receiver requested.
     retry_after: Option<Duration>,
-    /// The receiver wants nothing any more.
+    /// The receiver wants no further entries.
     gone: bool,
 }
 
@@ -126,7 +128,7 @@ impl Failure {
     }
 }
 
-/// A destination with its keys read.
+/// A destination with its keys loaded.
 #[derive(Debug)]
 enum Outlet {
     File(file::File),
@@ -148,8 +150,8 @@ impl Outlet {
         opened.map_err(|problem| SinkError { name: sink.name.clone(), problem })
     }
 
-    /// How many entries are taken, or not taken, together.
-    const fn together(&self) -> usize {
+    /// Returns the number of entries that are delivered as one unit.
+    const fn batch_size(&self) -> usize {
         match self {
             Self::File(_) | Self::Syslog(_) => usize::MAX,
             Self::Webhook(_) => 1,

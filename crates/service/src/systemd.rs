@@ -1,7 +1,7 @@
-//! What a service tells systemd, by `sd_notify(3)`: that it is still starting, ready, answering, stopping.
+//! systemd notifications (`sd_notify(3)`): startup progress, readiness, watchdog and shutdown.
 //!
-//! A process has one service manager, so this is a matter of the process: nothing is said unless its `main` has made a [`Supervision`].
-//! A program that has a node or a coordinator inside speaks for itself.
+//! The state is process-wide, and nothing is sent unless `main` has created a [`Supervision`]. A
+//! program that embeds a node or a coordinator therefore keeps control of its own notifications.
 
 use std::{
     env,
@@ -17,52 +17,55 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep},
 };
 
-/// How often a start is looked at.
-const LOOK: Duration = Duration::from_secs(5);
-/// Processor time between two looks that shows work. A process that waits for something takes far less.
-const WORK: Duration = Duration::from_millis(10);
-/// How much longer a start may take after it was seen at work.
-const MORE: Duration = Duration::from_secs(90);
-/// Questions to the engine in one period of the watchdog: a slow answer must not be the last.
-const QUESTIONS: u32 = 4;
-/// The shortest pause between two of them.
-const LEAST_PAUSE: Duration = Duration::from_millis(10);
+/// The interval at which startup progress is checked.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// The CPU time per interval that counts as progress. A waiting process uses far less.
+const MIN_PROGRESS: Duration = Duration::from_millis(10);
+/// The extension of the startup timeout after each sign of progress.
+const STARTUP_EXTENSION: Duration = Duration::from_secs(90);
+/// The number of health checks per watchdog period, so that one slow check does not cause a
+/// restart.
+const CHECKS_PER_PERIOD: u32 = 4;
+/// The minimum interval between health checks.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The task that speaks for the present phase; none while nobody supervises.
-static SPEAKER: Mutex<Option<AbortHandle>> = Mutex::new(None);
+/// The task that sends notifications in the current phase; `None` without supervision.
+static NOTIFIER: Mutex<Option<AbortHandle>> = Mutex::new(None);
 
-/// The service of this process is one that systemd has started and listens to.
+/// A guard that enables systemd notifications for this process.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Supervision;
 
 impl Supervision {
-    /// None if nobody listens. Until [`ready`], systemd is asked for more time as long as the process is at work: the first start with
-    /// a new layout of a large store is slow, and one that hangs is still ended.
+    /// Starts supervision, or returns `None` if `NOTIFY_SOCKET` is unset. Until [`ready`], the
+    /// startup timeout is extended as long as the process uses CPU time. A slow migration of a
+    /// large store can thus finish, while a hung start is still killed.
     ///
     /// # Panics
     /// Outside of a Tokio runtime.
     #[must_use]
     pub fn begin() -> Option<Self> {
         env::var_os("NOTIFY_SOCKET")?;
-        let mut speaker = SPEAKER.lock().unwrap_or_else(PoisonError::into_inner);
-        *speaker = Some(tokio::spawn(extend_start()).abort_handle());
+        let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+        *notifier = Some(tokio::spawn(extend_start()).abort_handle());
         Some(Self)
     }
 }
 
 impl Drop for Supervision {
     fn drop(&mut self) {
-        let mut speaker = SPEAKER.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(task) = speaker.take() {
+        let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(task) = notifier.take() {
             task.abort();
         }
     }
 }
 
-/// Says that the service has started, and from then on feeds the watchdog each time that `answers` comes back with true.
+/// Reports readiness, and then notifies the watchdog each time `answers` returns true.
 ///
-/// `answers` should wait for whatever a call waits for, and be false only where a restart would help.
+/// `answers` should block on whatever real calls block on, and return false only if a restart would
+/// help.
 pub fn ready<F>(answers: impl Fn() -> F + Send + 'static)
 where
     F: Future<Output = bool> + Send,
@@ -71,31 +74,32 @@ where
         let Some(period) = sd_notify::watchdog_enabled() else {
             return;
         };
-        feed(period, answers, || say(&[NotifyState::Watchdog])).await;
+        feed(period, answers, || notify(&[NotifyState::Watchdog])).await;
     });
 }
 
-/// Says that the service stops, and may take so long for it whatever its unit says.
+/// Reports that the service is stopping, and extends the stop timeout by `patience` regardless of
+/// the unit's setting.
 pub fn stopping(patience: Duration) {
     next_phase(&[NotifyState::Stopping, more_time(patience)], async {});
 }
 
-fn next_phase(said: &[NotifyState<'_>], speak: impl Future<Output = ()> + Send + 'static) {
-    let mut speaker = SPEAKER.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(task) = speaker.as_mut() {
+fn next_phase(states: &[NotifyState<'_>], run: impl Future<Output = ()> + Send + 'static) {
+    let mut notifier = NOTIFIER.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(task) = notifier.as_mut() {
         task.abort();
-        say(said);
-        *task = tokio::spawn(speak).abort_handle();
+        notify(states);
+        *task = tokio::spawn(run).abort_handle();
     }
 }
 
 async fn extend_start() {
     let mut used = processor_time();
     loop {
-        sleep(LOOK).await;
+        sleep(PROGRESS_INTERVAL).await;
         let before = core::mem::replace(&mut used, processor_time());
-        if used.saturating_sub(before) >= WORK {
-            say(&[more_time(MORE)]);
+        if used.saturating_sub(before) >= MIN_PROGRESS {
+            notify(&[more_time(STARTUP_EXTENSION)]);
         }
     }
 }
@@ -104,11 +108,11 @@ async fn feed<F>(period: Duration, answers: impl Fn() -> F, fed: impl Fn())
 where
     F: Future<Output = bool>,
 {
-    let pause = period.checked_div(QUESTIONS).unwrap_or_default();
-    let mut questions = interval(pause.max(LEAST_PAUSE));
-    questions.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let pause = period.checked_div(CHECKS_PER_PERIOD).unwrap_or_default();
+    let mut checks = interval(pause.max(MIN_CHECK_INTERVAL));
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        questions.tick().await;
+        checks.tick().await;
         let asked = Instant::now();
         if answers().await {
             fed();
@@ -130,7 +134,7 @@ fn processor_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default()
 }
 
-fn say(states: &[NotifyState<'_>]) {
+fn notify(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "systemd was not reached at NOTIFY_SOCKET");
     }
@@ -145,8 +149,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_watchdog_is_fed_for_each_yes_and_not_while_the_engine_hangs() {
-        let (asked, meals, hangs) = (AtomicU32::new(0), AtomicU32::new(0), Notify::new());
+    async fn watchdog_is_notified_only_after_successful_checks() {
+        let (asked, notifications, hangs) = (AtomicU32::new(0), AtomicU32::new(0), Notify::new());
         let answers = || async {
             match asked.fetch_add(1, SeqCst) {
                 0 | 2 => true,
@@ -158,16 +162,16 @@ mod tests {
             }
         };
         let fed = || {
-            meals.fetch_add(1, SeqCst);
+            notifications.fetch_add(1, SeqCst);
         };
         let several_periods = async {
             hangs.notified().await;
-            sleep(LEAST_PAUSE * 10).await;
+            sleep(MIN_CHECK_INTERVAL * 10).await;
         };
         tokio::select! {
             () = feed(Duration::ZERO, answers, fed) => panic!("it goes on for ever"),
             () = several_periods => {}
         }
-        assert_eq!((asked.load(SeqCst), meals.load(SeqCst)), (5, 2));
+        assert_eq!((asked.load(SeqCst), notifications.load(SeqCst)), (5, 2));
     }
 }

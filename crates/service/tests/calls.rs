@@ -1,5 +1,5 @@
 //! Calls and sinks against servers on loopback that fail in every way.
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops at what is wrong")]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a panic fails the test")]
 
 #[path = "calls/outbound.rs"]
 mod outbound;

@@ -114,7 +114,8 @@ impl fmt::Display for Role {
 impl FromStr for Role {
     type Err = IdentityError;
 
-    /// Reads `client`, `coordinator`, `operator` or `node/<index>`; every role has exactly one spelling.
+    /// Reads `client`, `coordinator`, `operator` or `node/<index>`; every role has exactly one
+    /// spelling.
     fn from_str(text: &str) -> Result<Self, IdentityError> {
         let role = match text {
             "client" => Self::Client,
@@ -139,7 +140,8 @@ pub fn role_uri(cluster: &ClusterId, role: Role) -> String {
     format!("{SCHEME}{cluster}/{role}")
 }
 
-/// SHA-256 over the DER `SubjectPublicKeyInfo` of a certificate: 32 bytes that survive the renewal of the certificate.
+/// SHA-256 over the DER `SubjectPublicKeyInfo` of a certificate: 32 bytes that survive the renewal
+/// of the certificate.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpkiPin([u8; 32]);
 
@@ -320,7 +322,8 @@ fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>,
     }
 }
 
-/// The authenticated other end of a connection. Request handlers read it with `request.extensions().get::<Peer>()`.
+/// The authenticated other end of a connection. Request handlers read it with
+/// `request.extensions().get::<Peer>()`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Its role.

@@ -98,7 +98,8 @@ impl TunnelError {
     }
 }
 
-/// A node's identity key, ready for tunnels: a self-signed certificate and a signing key that rustls holds.
+/// A node's identity key, ready for tunnels: a self-signed certificate and a signing key that
+/// rustls holds.
 #[derive(Clone)]
 pub struct TunnelIdentity {
     key: Arc<rustls::sign::CertifiedKey>,

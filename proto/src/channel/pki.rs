@@ -79,7 +79,8 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// `days` from `now` (seconds since 1970), beginning five minutes earlier for clocks that are behind.
+    /// `days` from `now` (seconds since 1970), beginning five minutes earlier for clocks that are
+    /// behind.
     #[must_use]
     pub const fn days(now: u64, days: u32) -> Self {
         let length = (days as u64).saturating_mul(86_400);
@@ -185,7 +186,8 @@ fn params(
     Ok(params)
 }
 
-/// 16 bytes derived from the fresh key, so unique per issue; the top bits make it positive and of fixed length.
+/// 16 bytes derived from the fresh key, so unique per issue; the top bits make it positive and of
+/// fixed length.
 fn serial(key: &impl PublicKeyData, validity: Validity) -> SerialNumber {
     let mut hash = Sha256::new();
     hash.update(b"quorate/pki/serial/v1");
@@ -258,8 +260,9 @@ impl Authority {
         self.certify(&Signer::generate()?, role, None, server_names, validity)
     }
 
-    /// Issues a client's certificate with a fresh key. The holder's name is its subject. If the policy has that name, the certificate
-    /// receives signatures only for requests of that initiator.
+    /// Issues a client's certificate with a fresh key. The holder's name is its subject. If the
+    /// policy has that name, the certificate receives signatures only for requests of that
+    /// initiator.
     ///
     /// # Errors
     /// [`PkiError::Validity`] or [`PkiError::Signing`].

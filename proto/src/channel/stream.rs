@@ -8,8 +8,8 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Reads and writes go to `io` until `close` is cancelled; after that both fail and the peer sees the end of the
-/// connection. `held` lives as long as the stream.
+/// Reads and writes go to `io` until `close` is cancelled; after that both fail and the peer sees
+/// the end of the connection. `held` lives as long as the stream.
 pub(crate) struct Closable<I, H> {
     io: I,
     closed: Pin<Box<WaitForCancellationFutureOwned>>,

@@ -1,7 +1,7 @@
 //! Loosenings and unfreezes that wait to take effect, with their signers.
 //!
-//! A suspension does not recount the signatures of such a change, because the result would depend on the order of arrival. People veto it
-//! instead, so the CLI and the console list it.
+//! A suspension does not recount the signatures of such a change, because the result would depend
+//! on the order of arrival. People veto it instead, so the CLI and the console list it.
 
 use quorate_policy::{
     evaluate::MAX_SKEW_MS,
@@ -35,7 +35,8 @@ impl WaitingChange {
         })
     }
 
-    /// The unfreeze, if signing is about to resume. Its signers are those of every record that lifts a standing freeze.
+    /// The unfreeze, if signing is about to resume. Its signers are those of every record that
+    /// lifts a standing freeze.
     #[must_use]
     pub fn unfreeze<'a>(
         state: &v1::FreezeState,

@@ -114,7 +114,8 @@ async fn a72_the_right_authority_and_the_wrong_role_is_refused() {
         let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
         assert_eq!(why, Refusal::Identity(IdentityError::Role { found: role }));
     }
-    // A coordinator's certificate is for servers only, and not admitted as a client even where its role would be.
+    // A coordinator's certificate is for servers only, and not admitted as a client even where its
+    // role would be.
     let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
     assert!(certificate(&why).contains("extended key"), "{why:?}");
     let (cert, key) = odd(&pki.ca, &["quorate://demo/coordinator"], ClientAuth);

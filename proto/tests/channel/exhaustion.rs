@@ -64,7 +64,8 @@ async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_
             assert_eq!(refusal(&mut events).await, Refusal::Evicted);
             evicted += 1;
         }
-        // Those were closed by the server; closing them here too keeps the test below its own file limit.
+        // Those were closed by the server; closing them here too keeps the test below its own file
+        // limit.
         if open.len() > 200 {
             let mut oldest = open.remove(0);
             let mut end = [0; 1];

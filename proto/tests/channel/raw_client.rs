@@ -118,7 +118,8 @@ fn odd_params(uris: &[&str], usage: ExtendedKeyUsagePurpose) -> CertificateParam
     params
 }
 
-/// The same names and the same key as a real certificate, signed by the holder instead of the authority.
+/// The same names and the same key as a real certificate, signed by the holder instead of the
+/// authority.
 pub(crate) fn self_signed(like: &Issued, role: Role) -> (String, String) {
     let uri = format!("quorate://demo/{role}");
     let mut params = odd_params(&[&uri], ExtendedKeyUsagePurpose::ClientAuth);

@@ -72,7 +72,8 @@ fn classify<'a>(origin: &Origin, entry: &'a Entry, uid: &str, message: &str) -> 
     Class { category, class, activity, own }
 }
 
-/// An entry as an event of OCSF 1.3.0. Its details are under `unmapped`, its cursor is `metadata.uid`.
+/// An entry as an event of OCSF 1.3.0. Its details are under `unmapped`, its cursor is
+/// `metadata.uid`.
 #[must_use]
 pub fn ocsf(origin: &Origin, record: &Record) -> Value {
     let entry = &record.entry;

@@ -36,7 +36,7 @@ impl Item {
 /// The handling of an entry when the queue is full.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Overflow {
-    Drop,
+    Discard,
     Reject,
     Force,
 }
@@ -86,22 +86,27 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn push(&self, entry: &Entry, mark: Option<u128>, room: Overflow) -> Result<u64, Error> {
+    pub(super) fn push(
+        &self,
+        entry: &Entry,
+        mark: Option<u128>,
+        overflow: Overflow,
+    ) -> Result<u64, Error> {
         let bytes = entry.to_bytes();
         let item = Item { leaf: merkle::leaf(&bytes), row: index::row(entry), bytes, mark };
-        let index = self.enqueue(item, entry.at_ms, room);
-        if index.is_ok() || room == Overflow::Drop {
+        let index = self.enqueue(item, entry.at_ms, overflow);
+        if index.is_ok() || overflow == Overflow::Discard {
             let observers = Arc::clone(&lock(&self.observers));
             observers.iter().for_each(|observer| observer(entry));
         }
         index
     }
 
-    fn enqueue(&self, item: Item, at_ms: u64, room: Overflow) -> Result<u64, Error> {
+    fn enqueue(&self, item: Item, at_ms: u64, overflow: Overflow) -> Result<u64, Error> {
         let queue = &mut *lock(&self.queue);
         let weight = queue.weight.saturating_add(item.weight());
-        if room != Overflow::Force && (queue.closing || weight > self.options.queue_bytes) {
-            if room == Overflow::Drop {
+        if overflow != Overflow::Force && (queue.closing || weight > self.options.queue_bytes) {
+            if overflow == Overflow::Discard {
                 let loss =
                     queue.loss.get_or_insert(Loss { entries: 0, first_ms: at_ms, last_ms: at_ms });
                 (loss.entries, loss.last_ms) = (loss.entries.saturating_add(1), at_ms);

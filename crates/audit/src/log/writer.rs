@@ -243,12 +243,17 @@ impl Writer {
     fn store(&mut self, files: &[(PathBuf, Vec<u8>)]) -> Result<(), Failure> {
         let (shared, mut folders) = (Arc::clone(&self.shared), BTreeSet::new());
         for batch in files.chunks(BATCH) {
-            // All are written before the first is synced: the file system then commits them together.
+            // All are written before the first is synced: the file system then commits them
+            // together.
             let mut written = Vec::new();
             for (path, bytes) in batch {
                 let (file, new_folder) = write_tile(path, bytes).map_err(unpublished)?;
                 let above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&shared.dir));
-                folders.extend(above.take(if new_folder || self.folders_unsynced { usize::MAX } else { 1 }));
+                folders.extend(above.take(if new_folder || self.folders_unsynced {
+                    usize::MAX
+                } else {
+                    1
+                }));
                 written.push((path, file));
             }
             for (path, file) in written {

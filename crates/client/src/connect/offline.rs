@@ -12,8 +12,9 @@ use crate::{
     status::RequestId,
 };
 
-/// The coordinator's answers that signing depends on, as a protobuf message. It holds no secret, and is trusted no more than the
-/// coordinator: an [offline client](Client::offline) makes the same checks as a connected one.
+/// The coordinator's answers that signing depends on, as a protobuf message. It holds no secret,
+/// and is trusted no more than the coordinator: an [offline client](Client::offline) makes the same
+/// checks as a connected one.
 #[derive(Clone, PartialEq, prost::Message)]
 #[non_exhaustive]
 pub struct ClusterState {
@@ -79,8 +80,8 @@ impl ClusterState {
 }
 
 impl Client {
-    /// A client without a connection. It reads the policy, wallets, keys, restrictions and requests from `state`; every other call fails.
-    /// Call it inside a Tokio runtime.
+    /// A client without a connection. It reads the policy, wallets, keys, restrictions and requests
+    /// from `state`; every other call fails. Call it inside a Tokio runtime.
     #[must_use]
     pub fn offline(cluster: ClusterFile, state: ClusterState) -> Self {
         Self {
@@ -97,7 +98,8 @@ impl Client {
         self.saved.as_deref()
     }
 
-    /// Fetches the state for an [offline client](Self::offline), with these requests. Keys are included only for an operator.
+    /// Fetches the state for an [offline client](Self::offline), with these requests. Keys are
+    /// included only for an operator.
     ///
     /// # Errors
     /// A request is unknown, or the coordinator is unavailable.

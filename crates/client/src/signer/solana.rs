@@ -46,7 +46,8 @@ impl SolanaSigner {
     /// Signs the serialised message of a transaction, legacy or version 0.
     ///
     /// # Errors
-    /// [`Fix::Blind`] for bytes that are not a transaction of this account; otherwise as [`Signer::sign`].
+    /// [`Fix::Blind`] for bytes that are not a transaction of this account; otherwise as
+    /// [`Signer::sign`].
     pub async fn try_sign_message(&self, message: &[u8]) -> Result<Signature, Error> {
         if self.signer.wallet().decode(message).is_err() {
             return Err(blind("bytes that are not a transaction of this account").into());

@@ -139,7 +139,8 @@ fn psbt(wallet: &Wallet, amount: u64, paths: &[&[u32]]) -> Psbt {
     psbt
 }
 
-/// A PSBT of one input and one output in the fields of BIP 370, which the `bitcoin` crate does not write.
+/// A PSBT of one input and one output in the fields of BIP 370, which the `bitcoin` crate does not
+/// write.
 fn version_2(psbt: &Psbt) -> Vec<u8> {
     let (input, output) = (&psbt.unsigned_tx.input[0], &psbt.unsigned_tx.output[0]);
     let number = |value: u32| serialize(&value);

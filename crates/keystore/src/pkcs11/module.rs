@@ -63,7 +63,9 @@ fn worker(token: &Token) -> Result<Worker, DeviceError> {
         }
     };
     let thread = std::thread::Builder::new().name("pkcs11".to_owned());
-    thread.spawn(serve).map_err(|error| Cause::Failed.error(format_args!("failed to start a thread: {error}")))?;
+    thread
+        .spawn(serve)
+        .map_err(|error| Cause::Failed.error(format_args!("failed to start a thread: {error}")))?;
     Ok(workers.entry(path).or_insert(Worker { jobs, busy }).clone())
 }
 

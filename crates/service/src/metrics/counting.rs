@@ -1,4 +1,4 @@
-//! What leaves no trace in a service's state and is counted as it happens.
+//! Counters and histograms for events that leave no trace in a service's state.
 
 use std::{
     collections::BTreeMap,
@@ -11,26 +11,26 @@ use std::{
 
 use super::scrape::{Buckets, Figure, Scrape, Value};
 
-/// From a flush to a fast disk up to the deadline of a call, in seconds.
+/// Bucket bounds in seconds for work, from a fast disk flush to a call's timeout.
 const WORK: &[f64] =
     &[0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
-/// From a payment that needs nobody up to one that waits a day for people, in seconds.
+/// Bucket bounds in seconds for waits, from an automatic payment to a day of waiting for approvals.
 const WAITS: &[f64] =
     &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 600.0, 3_600.0, 86_400.0];
 
 const WRITE_TIME: Figure =
-    Figure::histogram("store_write_duration_seconds", "Time to put one group of changes on disk");
-const WRITE_FAILURES: Figure =
-    Figure::counter("store_write_failures", "Writes that the store refused");
+    Figure::histogram("store_write_duration_seconds", "Time to write one group of changes to disk");
+const WRITE_FAILURES: Figure = Figure::counter("store_write_failures", "Failed store writes");
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How often each of a few things has happened.
+/// Counters for a small set of events.
 ///
-/// Whoever reports it names all of them, also those that never happened: a counter that begins with 1 shows no increase.
+/// Report every event, including those with a count of zero: a series that starts at 1 shows no
+/// increase.
 #[derive(Debug)]
 pub struct Tally<K>(Mutex<BTreeMap<K, u64>>);
 
@@ -41,14 +41,14 @@ impl<K> Default for Tally<K> {
 }
 
 impl<K: Ord> Tally<K> {
-    /// It has happened once more.
+    /// Increments an event's counter.
     pub fn count(&self, what: K) {
         let mut counts = lock(&self.0);
         let count = counts.entry(what).or_default();
         *count = count.saturating_add(1);
     }
 
-    /// How often it has happened.
+    /// Returns an event's count.
     pub fn of(&self, what: &K) -> u64 {
         lock(&self.0).get(what).copied().unwrap_or_default()
     }
@@ -65,7 +65,7 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// For what may wait for people, up to a day.
+    /// Creates a histogram for waits of up to a day, such as for approvals.
     #[must_use]
     pub fn of_waits() -> Self {
         Self::with(WAITS)
@@ -79,7 +79,7 @@ impl Timings {
         }))
     }
 
-    /// Takes one duration in.
+    /// Records a duration.
     pub fn note(&self, took: Duration) {
         let seconds = took.as_secs_f64();
         let mut buckets = lock(&self.0);
@@ -90,36 +90,36 @@ impl Timings {
         buckets.sum += seconds;
     }
 
-    /// Says all of them as one series of a [histogram](Figure::histogram).
+    /// Reports it as one series of a [histogram](Figure::histogram).
     pub fn report(&self, scrape: &mut Scrape, figure: &Figure, labels: &[(&'static str, &str)]) {
         let buckets = lock(&self.0).clone();
         scrape.insert(figure, labels, Value::Buckets(buckets));
     }
 }
 
-/// How the writes of a store go.
+/// Metrics of a store's writes.
 #[derive(Debug, Default)]
 pub struct Writes {
     timings: Timings,
     failures: AtomicU64,
-    /// When the last write failed; `None` if it succeeded.
+    /// The time of the last write if it failed; `None` if it succeeded.
     failed_at: Mutex<Option<Instant>>,
 }
 
 impl Writes {
-    /// A group of changes that was begun then is on disk.
+    /// Records a successful write that started at `begun`.
     pub fn done(&self, begun: Instant) {
         self.timings.note(begun.elapsed());
         *self.failed_at() = None;
     }
 
-    /// The disk or the database did not take one.
+    /// Records a failed write.
     pub fn failed(&self) {
         self.failures.fetch_add(1, Ordering::Relaxed);
         *self.failed_at() = Some(Instant::now());
     }
 
-    /// Whether the last write failed, less than `period` ago.
+    /// Returns whether the last write failed less than `period` ago.
     #[must_use]
     pub fn failed_within(&self, period: Duration) -> bool {
         self.failed_at().is_some_and(|at| at.elapsed() < period)
@@ -129,7 +129,7 @@ impl Writes {
         self.failed_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Says both.
+    /// Reports the write durations and the failure count.
     pub fn report(&self, scrape: &mut Scrape) {
         self.timings.report(scrape, &WRITE_TIME, &[]);
         scrape.put(&WRITE_FAILURES, &[], self.failures.load(Ordering::Relaxed));

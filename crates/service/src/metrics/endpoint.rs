@@ -1,4 +1,5 @@
-//! `GET /metrics`, for anybody who reaches the port: one answer for each connection, few connections, none for long.
+//! The unauthenticated `GET /metrics` endpoint. Connections are limited in number and lifetime, and
+//! serve one request each.
 
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 
@@ -21,19 +22,20 @@ use tokio::{
 
 use super::exporter::Source;
 
-/// One more closes the oldest: refusing the newcomer would give the port to whoever has filled it.
+/// The connection limit. A new connection evicts the oldest, so that idle connections cannot block
+/// scrapes.
 pub(super) const CONNECTIONS: usize = 16;
 
-/// The life of a connection, from its first byte to the last of the answer.
-const LIFE: Duration = Duration::from_secs(30);
+/// The maximum lifetime of a connection.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The longest head of a request, in bytes.
-const HEAD: usize = 16 << 10;
+/// The maximum size of a request head, in bytes.
+const MAX_HEAD: usize = 16 << 10;
 
-/// The pause after the system has refused to accept, for want of file descriptors for instance.
+/// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Never ends; its connections end with it.
+/// Serves until dropped, which also closes its connections.
 pub(super) async fn serve(listener: TcpListener, source: Arc<Source>) {
     let (mut tasks, mut open) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
@@ -48,26 +50,26 @@ pub(super) async fn serve(listener: TcpListener, source: Arc<Source>) {
         {
             oldest.abort();
         }
-        open.push_back(tasks.spawn(converse(tcp, Arc::clone(&source))));
+        open.push_back(tasks.spawn(serve_connection(tcp, Arc::clone(&source))));
     }
 }
 
-async fn converse(tcp: TcpStream, source: Arc<Source>) {
+async fn serve_connection(tcp: TcpStream, source: Arc<Source>) {
     let service = service_fn(move |request: Request<Incoming>| {
         let source = Arc::clone(&source);
         async move { Ok::<_, Infallible>(answer(source, request.into_parts().0).await) }
     });
     let mut http = http1::Builder::new();
-    http.keep_alive(false).max_buf_size(HEAD);
-    let served = timeout(LIFE, http.serve_connection(TokioIo::new(tcp), service));
+    http.keep_alive(false).max_buf_size(MAX_HEAD);
+    let served = timeout(CONNECTION_TIMEOUT, http.serve_connection(TokioIo::new(tcp), service));
     if let Ok(Err(error)) = served.await {
-        tracing::debug!(%error, "a connection to the metrics ended");
+        tracing::debug!(%error, "metrics connection failed");
     }
 }
 
 async fn answer(source: Arc<Source>, request: Parts) -> Response<Full<Bytes>> {
     if request.uri.path() != "/metrics" {
-        return reply(StatusCode::NOT_FOUND, "the figures are at /metrics\n".into());
+        return reply(StatusCode::NOT_FOUND, "not found; metrics are at /metrics\n".into());
     }
     if ![Method::GET, Method::HEAD].contains(&request.method) {
         let mut refusal = reply(StatusCode::METHOD_NOT_ALLOWED, "use GET\n".into());
@@ -76,7 +78,7 @@ async fn answer(source: Arc<Source>, request: Parts) -> Response<Full<Bytes>> {
         return refusal;
     }
     let Some(taken) = source.take().await else {
-        let text = "the figures could not be taken; see the log\n";
+        let text = "failed to collect metrics; see the log\n";
         return reply(StatusCode::INTERNAL_SERVER_ERROR, text.into());
     };
     reply(StatusCode::OK, taken.text)

@@ -1,4 +1,4 @@
-//! Where the figures go, and how they are taken without holding up the service.
+//! Collects and exports metrics without blocking the service.
 
 use std::{
     future::pending,
@@ -17,68 +17,71 @@ use tokio::{net::TcpListener, sync::Mutex, task::spawn_blocking};
 use super::{Figure, Scrape, Settings, endpoint, otlp};
 use crate::outbound::{Caller, TargetError};
 
-/// How long one scrape is given to all who ask, so that nobody can keep the service's locks busy.
-const FRESH: Duration = Duration::from_millis(500);
+/// The time for which a scrape is cached, so that frequent requests cannot keep the service's locks
+/// busy.
+const CACHE_TIME: Duration = Duration::from_millis(500);
 
-const BUILD: Figure = Figure::gauge("build_info", "Always 1; says what runs here");
-const START: Figure = Figure::gauge("start_time_seconds", "When the service started");
+const BUILD: Figure =
+    Figure::gauge("build_info", "Always 1; the labels identify the service and its version");
+const START: Figure = Figure::gauge("start_time_seconds", "Start time of the service");
 const PUSH_FAILURES: Figure =
-    Figure::counter("otlp_push_failures", "Pushes that the receiver did not take whole");
+    Figure::counter("otlp_push_failures", "OTLP exports that failed or were partly rejected");
 
-/// Why the figures cannot be given out.
+/// An error in starting the exporter.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The address is taken, or none of this host.
+    /// The address is in use, or does not belong to this host.
     #[error("metrics.listen: cannot listen on {address}: {reason}")]
     Listen {
-        /// The address of the configuration.
+        /// The configured address.
         address: SocketAddr,
-        /// What the system says.
+        /// The operating system's message.
         reason: String,
     },
-    /// The authority of the receiver cannot be read.
+    /// The OTLP receiver's CA file cannot be read.
     #[error("metrics.otlp_ca: {0}")]
     Receiver(TargetError),
 }
 
-/// The port and the receiver of a configuration, before they are served.
+/// A metrics exporter with its listener and OTLP receiver, ready to run.
 #[derive(Debug)]
 pub struct Exporter {
     listener: Option<TcpListener>,
     receiver: Option<(Caller, Duration)>,
 }
 
-/// Which service it is.
+/// The identity of the service.
 #[derive(Debug)]
-pub(super) struct Who {
+pub(super) struct ServiceIdentity {
     pub(super) cluster: String,
     /// `coordinator`, or `node-` and a number.
     pub(super) party: String,
-    /// Since 1970.
+    /// The start time, since the Unix epoch.
     pub(super) started: Duration,
 }
 
 /// A scrape with its text.
 #[derive(Clone)]
-pub(super) struct Taken {
+pub(super) struct CachedScrape {
     at: Instant,
     pub(super) scrape: Arc<Scrape>,
     pub(super) text: Bytes,
 }
 
-/// Takes scrapes.
+/// Collects and caches scrapes.
 pub(super) struct Source {
-    pub(super) who: Who,
+    pub(super) identity: ServiceIdentity,
     fill: Box<dyn Fn(&mut Scrape) + Send + Sync>,
-    /// Held while one is taken: a disk that hangs costs one thread, however many ask.
-    last: Arc<Mutex<Option<Taken>>>,
-    /// Absent where nothing is pushed.
+    /// Locked during collection, so that a hanging disk blocks one thread however many requests
+    /// arrive.
+    last: Arc<Mutex<Option<CachedScrape>>>,
+    /// `None` if OTLP is not configured.
     pub(super) push_failures: Option<AtomicU64>,
 }
 
 impl Exporter {
-    /// Takes the port, and reads the receiver's authority.
+    /// Binds the listener and loads the receiver's CA file.
     ///
     /// # Errors
     /// [`StartError`].
@@ -97,14 +100,14 @@ impl Exporter {
         Ok(exporter)
     }
 
-    /// Where it listens.
+    /// Returns the listener's address.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
         self.listener.as_ref()?.local_addr().ok()
     }
 
-    /// Serves and pushes until it is dropped. `party` is `coordinator`, or `node-` and a number. `fill` is called on a thread that may block,
-    /// never twice at a time.
+    /// Serves and pushes until it is dropped. `party` is `coordinator`, or `node-` and a number.
+    /// `fill` is called on a thread that may block, never twice at a time.
     pub async fn run(
         self,
         cluster: String,
@@ -113,7 +116,7 @@ impl Exporter {
     ) -> core::convert::Infallible {
         let started = since_1970();
         let source = Arc::new(Source {
-            who: Who { cluster, party, started },
+            identity: ServiceIdentity { cluster, party, started },
             fill,
             last: Arc::default(),
             push_failures: self.receiver.as_ref().map(|_| AtomicU64::new(0)),
@@ -134,19 +137,19 @@ impl Exporter {
 }
 
 impl Source {
-    /// The figures of this moment; `None` if taking them has panicked.
-    pub(super) async fn take(self: &Arc<Self>) -> Option<Taken> {
+    /// Returns the current metrics, or `None` if collecting them panicked.
+    pub(super) async fn take(self: &Arc<Self>) -> Option<CachedScrape> {
         let mut last = Arc::clone(&self.last).lock_owned().await;
-        if let Some(taken) = last.as_ref().filter(|taken| taken.at.elapsed() < FRESH) {
+        if let Some(taken) = last.as_ref().filter(|taken| taken.at.elapsed() < CACHE_TIME) {
             return Some(taken.clone());
         }
         let source = Arc::clone(self);
-        // The lock goes with the work, which outlives a caller that leaves.
+        // Move the lock into the task, which outlives a cancelled caller.
         let taken = spawn_blocking(move || {
             let scrape = Arc::new(source.scrape());
             let text = Scrape::text(&scrape).ok()?.into();
             let at = Instant::now();
-            Some(last.insert(Taken { at, scrape, text }).clone())
+            Some(last.insert(CachedScrape { at, scrape, text }).clone())
         });
         taken.await.ok()?
     }
@@ -154,12 +157,12 @@ impl Source {
     fn scrape(&self) -> Scrape {
         let mut scrape = Scrape::default();
         let labels = [
-            ("cluster", self.who.cluster.as_str()),
-            ("party", self.who.party.as_str()),
+            ("cluster", self.identity.cluster.as_str()),
+            ("party", self.identity.party.as_str()),
             ("software", SOFTWARE),
         ];
         scrape.put(&BUILD, &labels, true);
-        scrape.put(&START, &[], self.who.started.as_secs());
+        scrape.put(&START, &[], self.identity.started.as_secs());
         if let Some(failures) = &self.push_failures {
             scrape.put(&PUSH_FAILURES, &[], failures.load(Ordering::Relaxed));
         }
@@ -168,7 +171,7 @@ impl Source {
     }
 }
 
-/// By the host's clock, believed or not.
+/// Returns the host's wall clock since the Unix epoch, whether or not the service trusts it.
 pub(super) fn since_1970() -> Duration {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap_or_default()

@@ -1,4 +1,5 @@
-//! The figures that a node and a coordinator both have: disk, memory, clock, certificates, and what people have decided.
+//! Metrics common to nodes and coordinators: disk, memory, clock, certificates and governance
+//! state.
 
 use std::{
     collections::BTreeMap,
@@ -16,37 +17,38 @@ use x509_parser::{
 
 use super::{Figure, Scrape, exporter::since_1970};
 
-const STORE: Figure = Figure::gauge("store_size_bytes", "The store with its write-ahead log");
-const FREE: Figure = Figure::gauge("disk_free_bytes", "Room left on the disk of the store");
+const STORE: Figure =
+    Figure::gauge("store_size_bytes", "Size of the store with its write-ahead log");
+const FREE: Figure = Figure::gauge("disk_free_bytes", "Free space on the disk of the store");
 const SIZE: Figure = Figure::gauge("disk_size_bytes", "Size of the disk of the store");
-const MEMORY: Figure = Figure::gauge("memory_resident_bytes", "Memory that the process holds");
-const TIME: Figure = Figure::gauge("clock_timestamp_seconds", "What the host's clock says");
-const BELIEVED: Figure =
+const MEMORY: Figure = Figure::gauge("memory_resident_bytes", "Resident memory of the process");
+const TIME: Figure = Figure::gauge("clock_timestamp_seconds", "The host's wall clock");
+const CLOCK_TRUSTED: Figure =
     Figure::gauge("clock_believed", "0 while the service waits because its clock has jumped");
 const BEGINS: Figure = Figure::gauge(
     "certificate_start_timestamp_seconds",
-    "Since when a certificate or a revocation list holds",
+    "Start of validity of a certificate or revocation list",
 );
 const ENDS: Figure = Figure::gauge(
     "certificate_end_timestamp_seconds",
-    "Until when a certificate or a revocation list holds; 0 if its file cannot be read",
+    "Expiry of a certificate or revocation list; 0 if its file cannot be read",
 );
 const FROZEN: Figure = Figure::gauge("frozen", "1 while signing is stopped by a freeze");
 const POLICY: Figure = Figure::gauge("policy_version", "The policy in force; 0 for none");
 const PENDING: Figure =
-    Figure::gauge("policy_pending_version", "The policy that waits for its time; 0 for none");
+    Figure::gauge("policy_pending_version", "The policy that is waiting for its delay; 0 for none");
 const SUSPENDED: Figure = Figure::gauge("credentials_suspended", "Credentials that are suspended");
 const CONVICTED: Figure =
-    Figure::gauge("node_convicted", "1 if the node was caught breaking the protocol");
+    Figure::gauge("node_convicted", "1 if the node was blamed for a protocol violation");
 const DISPUTED: Figure = Figure::gauge(
     "pair_disputed",
     "1 if the node signs nothing with the peer because a check between them failed",
 );
 
-/// More than any file of certificates has, in bytes.
+/// The maximum number of bytes read from a PEM file.
 const PEM_BYTES: u64 = 8 << 20;
 
-/// The disk of a store, the store itself if it is a file, and the memory of this process.
+/// Reports the store's disk, the store's size if it is a file, and this process's memory.
 pub fn resources(scrape: &mut Scrape, store: &Path) {
     if let Ok(file) = fs::metadata(store) {
         let mut log = OsString::from(store);
@@ -83,13 +85,13 @@ fn resident() -> Option<u64> {
     kibibytes.checked_mul(1024)
 }
 
-/// The host's clock, and whether the service believes it.
+/// Reports the host's clock and whether the service trusts it.
 pub fn clock(scrape: &mut Scrape, is_believed: bool) {
     scrape.put(&TIME, &[], since_1970());
-    scrape.put(&BELIEVED, &[], is_believed);
+    scrape.put(&CLOCK_TRUSTED, &[], is_believed);
 }
 
-/// What people have decided, as it counts at this service.
+/// Reports this service's governance state: policy versions, freeze and suspensions.
 pub fn decisions(scrape: &mut Scrape, policy: &PolicyState, is_frozen: bool, suspended: usize) {
     let in_force = if policy.active { policy.version } else { 0 };
     scrape.put(&POLICY, &[], in_force);
@@ -98,12 +100,12 @@ pub fn decisions(scrape: &mut Scrape, policy: &PolicyState, is_frozen: bool, sus
     scrape.put(&SUSPENDED, &[], suspended);
 }
 
-/// Whether a node of the cluster file was caught.
+/// Reports whether a node has been blamed for a protocol violation.
 pub fn conviction(scrape: &mut Scrape, node: u16, is_convicted: bool) {
     scrape.put(&CONVICTED, &[("node", &node.to_string())], is_convicted);
 }
 
-/// What a node says of its pairs with the other nodes of the cluster file.
+/// Reports a node's disputed pairs with the other nodes of the cluster file.
 pub fn disputes(scrape: &mut Scrape, node: u16, nodes: &[u16], pairs: &[PairState]) {
     for peer in nodes.iter().filter(|peer| **peer != node) {
         let is_disputed =
@@ -113,10 +115,10 @@ pub fn disputes(scrape: &mut Scrape, node: u16, nodes: &[u16], pairs: &[PairStat
     }
 }
 
-/// From when until when something holds, in seconds since 1970.
-type Life = (i64, i64);
+/// The start and end of a validity period, in Unix seconds.
+type Validity = (i64, i64);
 
-/// Of the certificates in a file the one that ends first: a chain ends with it, and so does the trust in several authorities.
+/// Reports the certificate in a file that expires first, since a chain or CA bundle fails with it.
 pub fn certificate(scrape: &mut Scrape, file: &str, path: &Path) {
     let life = |der: &Vec<u8>| {
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
@@ -127,9 +129,9 @@ pub fn certificate(scrape: &mut Scrape, file: &str, path: &Path) {
     first_end(scrape, file, all.iter().filter_map(life));
 }
 
-/// Of the newest revocation lists of all authorities the one that ends first.
+/// Reports the first to expire among the newest revocation lists of all CAs.
 pub fn revocation_list(scrape: &mut Scrape, path: &Path) {
-    let mut newest: BTreeMap<Vec<u8>, Life> = BTreeMap::new();
+    let mut newest: BTreeMap<Vec<u8>, Validity> = BTreeMap::new();
     for der in blocks(path, "X509 CRL") {
         if let Ok((_, list)) = CertificateRevocationList::from_der(&der) {
             let end = list.next_update().map_or(0, |time| time.timestamp());
@@ -140,13 +142,13 @@ pub fn revocation_list(scrape: &mut Scrape, path: &Path) {
     first_end(scrape, "crl", newest.into_values());
 }
 
-fn first_end(scrape: &mut Scrape, file: &str, lives: impl Iterator<Item = Life>) {
+fn first_end(scrape: &mut Scrape, file: &str, lives: impl Iterator<Item = Validity>) {
     let (start, end) = lives.min_by_key(|(_, end)| *end).unwrap_or_default();
     scrape.put(&BEGINS, &[("file", file)], start);
     scrape.put(&ENDS, &[("file", file)], end);
 }
 
-/// The contents of a file's blocks with this label; none if it cannot be read.
+/// Returns the contents of a file's PEM blocks with this label; empty if it is unreadable.
 fn blocks(path: &Path, label: &str) -> Vec<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(PEM_BYTES).read_to_end(&mut bytes));

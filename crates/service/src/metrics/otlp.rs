@@ -1,6 +1,7 @@
-//! The push to a receiver of OpenTelemetry: OTLP/HTTP in its JSON encoding.
+//! Pushes metrics to an OpenTelemetry receiver, using OTLP/HTTP with JSON.
 //!
-//! Counters and histograms are cumulative, so a push that fails is not repeated: the next one says everything that it would have said.
+//! Counters and histograms are cumulative, so a failed push is not retried: the next one includes
+//! its data.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -12,30 +13,30 @@ use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
 use super::{
-    exporter::{Source, Who, since_1970},
+    exporter::{ServiceIdentity, Source, since_1970},
     scrape::{Figure, Kind, Labels, PREFIX, Scrape, Value},
 };
 use crate::outbound::Caller;
 
-/// How long a receiver may take.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout of a push.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `AGGREGATION_TEMPORALITY_CUMULATIVE`; the encoding takes no names of enum values.
+/// `AGGREGATION_TEMPORALITY_CUMULATIVE`. The encoding requires enum values as numbers.
 const CUMULATIVE: u8 = 2;
 
-/// Characters of a receiver's message that reach the log.
-const MESSAGE: usize = 200;
+/// The maximum number of characters logged of a receiver's message.
+const MAX_MESSAGE_CHARS: usize = 200;
 
-/// Never ends.
+/// Pushes at every interval until dropped.
 pub(super) async fn push(caller: &Caller, interval: Duration, source: &Arc<Source>) {
     let mut was_failing = false;
     loop {
         let outcome = once(caller, source).await;
         match &outcome {
             Err(reason) if !was_failing => {
-                tracing::warn!(reason, "metrics.otlp_url does not take the figures");
+                tracing::warn!(reason, "OTLP export failed; check metrics.otlp_url");
             }
-            Ok(()) if was_failing => tracing::info!("metrics.otlp_url takes the figures again"),
+            Ok(()) if was_failing => tracing::info!("OTLP export has recovered"),
             _ => {}
         }
         was_failing = outcome.is_err();
@@ -47,25 +48,25 @@ pub(super) async fn push(caller: &Caller, interval: Duration, source: &Arc<Sourc
 }
 
 async fn once(caller: &Caller, source: &Arc<Source>) -> Result<(), String> {
-    let taken = source.take().await.ok_or("they could not be taken")?;
-    let body = request(&source.who, &taken.scrape, since_1970()).to_string();
+    let taken = source.take().await.ok_or("failed to collect metrics")?;
+    let body = request(&source.identity, &taken.scrape, since_1970()).to_string();
     let answer = caller.post(&[], body.into_bytes()).await;
     let answer = answer.map_err(|error| error.to_string())?;
-    judge(answer.status, &answer.body)
+    check_response(answer.status, &answer.body)
 }
 
-/// Whether an answer says that everything was taken.
-pub(super) fn judge(status: u16, body: &[u8]) -> Result<(), String> {
-    let said: Json = serde_json::from_slice(body).unwrap_or_default();
+/// Checks that the receiver accepted all data points.
+pub(super) fn check_response(status: u16, body: &[u8]) -> Result<(), String> {
+    let response: Json = serde_json::from_slice(body).unwrap_or_default();
     let words = |pointer| -> String {
-        let text = said.pointer(pointer).and_then(Json::as_str);
-        text.unwrap_or_default().chars().take(MESSAGE).collect()
+        let text = response.pointer(pointer).and_then(Json::as_str);
+        text.unwrap_or_default().chars().take(MAX_MESSAGE_CHARS).collect()
     };
     if !(200..300).contains(&status) {
         return Err(format!("status {status} {}", words("/message")));
     }
-    // A number of 64 bits comes as text or as a number.
-    let rejected = said.pointer("/partialSuccess/rejectedDataPoints");
+    // A 64-bit number may be a JSON string or a number.
+    let rejected = response.pointer("/partialSuccess/rejectedDataPoints");
     let rejected = rejected.and_then(|it| it.as_u64().or_else(|| it.as_str()?.parse().ok()));
     match rejected {
         None | Some(0) => Ok(()),
@@ -76,22 +77,23 @@ pub(super) fn judge(status: u16, body: &[u8]) -> Result<(), String> {
     }
 }
 
-/// An `ExportMetricsServiceRequest`. Receivers that feed Prometheus make the labels `job` and `instance` of the service's name and id.
-pub(super) fn request(who: &Who, scrape: &Scrape, now: Duration) -> Json {
-    let mut instance = who.party.clone();
-    if who.party == "coordinator" {
-        // A cluster may have several, and they have no numbers.
+/// Builds an `ExportMetricsServiceRequest`. Receivers that feed Prometheus derive the labels `job`
+/// and `instance` from the service's name and id.
+pub(super) fn request(identity: &ServiceIdentity, scrape: &Scrape, now: Duration) -> Json {
+    let mut instance = identity.party.clone();
+    if identity.party == "coordinator" {
+        // Coordinators have no numbers, so distinguish them by host name.
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         instance = format!("{instance}@{}", host.trim());
     }
     let resource = vec![
-        ("service.name", format!("{PREFIX}-{}", who.cluster)),
+        ("service.name", format!("{PREFIX}-{}", identity.cluster)),
         ("service.instance.id", instance),
         ("service.version", SOFTWARE.to_owned()),
     ];
     let metrics = scrape.0.iter().map(|(figure, series)| {
         let points = series.iter();
-        let points = points.map(|(labels, value)| point(labels, value, (who.started, now)));
+        let points = points.map(|(labels, value)| point(labels, value, (identity.started, now)));
         metric(figure, &points.collect::<Vec<_>>())
     });
     json!({"resourceMetrics": [{

@@ -1,4 +1,4 @@
-//! The figures of a service's own log and its sinks, and of what it has seen of the others' as their witness.
+//! Metrics of a service's audit log, its sinks, and its role as a witness of other logs.
 
 use quorate_audit::{Origin, Party};
 
@@ -9,39 +9,41 @@ const ENABLED: Figure = Figure::gauge("audit_enabled", "0 if the service keeps n
 const ENTRIES: Figure = Figure::gauge("audit_entries", "Entries of the log that are on disk");
 const WAITING: Figure = Figure::gauge("audit_waiting_entries", "Entries that wait for the disk");
 const WRITABLE: Figure = Figure::gauge("audit_writable", "0 while the log cannot be written");
-const LOST: Figure = Figure::counter("audit_lost_entries", "Entries for which there was no room");
-const COMMITS: Figure = Figure::counter("audit_commits", "Groups of entries that were put on disk");
+const LOST: Figure =
+    Figure::counter("audit_lost_entries", "Entries lost because the write queue was full");
+const COMMITS: Figure = Figure::counter("audit_commits", "Groups of entries written to disk");
 const COMMIT_TIME: Figure =
-    Figure::counter("audit_commit_seconds", "Time that these groups took together");
+    Figure::counter("audit_commit_seconds", "Total time spent writing groups of entries");
 const COSIGNED: Figure =
     Figure::gauge("audit_cosigned_entries", "Entries of this log that the node has cosigned");
-const OWN: Figure = Figure::gauge("audit_own_log", "1, with the names of this service's log");
+const OWN: Figure =
+    Figure::gauge("audit_own_log", "Always 1; the labels identify this service's log");
 const HELD: Figure =
     Figure::gauge("audit_held_entries", "Entries of another's log that this service has cosigned");
 const REWRITTEN: Figure = Figure::gauge(
     "audit_rewritten",
-    "1 if the party's log has contradicted what was cosigned of it",
+    "1 if the party's log is inconsistent with a cosigned checkpoint",
 );
 const NEW_LOGS: Figure =
-    Figure::counter("audit_new_logs", "How often a known party has come with a new log");
+    Figure::counter("audit_new_logs", "Times that a known party presented a new log");
 
-/// Says them. `nodes` are those of the cluster file.
+/// Reports the audit metrics. `nodes` are the nodes of the cluster file.
 pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
     scrape.put(&ENABLED, &[], recorder.log().is_some());
     let Some(log) = recorder.log() else { return };
-    let (own, figures, health) = (log.origin().party(), log.statistics(), recorder.health());
-    scrape.put(&ENTRIES, &[], figures.durable);
-    scrape.put(&WAITING, &[], figures.entries.saturating_sub(figures.durable));
-    scrape.put(&WRITABLE, &[], figures.failing.is_none());
-    scrape.put(&LOST, &[], figures.lost);
-    scrape.put(&COMMITS, &[], figures.commits);
-    scrape.put(&COMMIT_TIME, &[], figures.commit_time);
+    let (own, statistics, health) = (log.origin().party(), log.statistics(), recorder.health());
+    scrape.put(&ENTRIES, &[], statistics.durable);
+    scrape.put(&WAITING, &[], statistics.entries.saturating_sub(statistics.durable));
+    scrape.put(&WRITABLE, &[], statistics.failing.is_none());
+    scrape.put(&LOST, &[], statistics.lost);
+    scrape.put(&COMMITS, &[], statistics.commits);
+    scrape.put(&COMMIT_TIME, &[], statistics.commit_time);
     scrape.put(&NEW_LOGS, &[], health.new_logs);
     if let Some(sinks) = recorder.sinks() {
         sinks.report(scrape);
     }
     for &node in nodes.iter().filter(|node| Party::Node(**node) != own) {
-        let last = figures.witnesses.iter().find(|witness| witness.node == node);
+        let last = statistics.witnesses.iter().find(|witness| witness.node == node);
         let size = last.map_or(0, |witness| witness.size);
         scrape.put(&COSIGNED, &[("node", &node.to_string())], size);
     }

@@ -1,4 +1,4 @@
-//! All figures at one moment, and their text.
+//! A snapshot of all metrics, and its text encoding.
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-/// In front of every name.
+/// The prefix of every metric name.
 pub(super) const PREFIX: &str = "quorate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub(super) enum Kind {
     Histogram,
 }
 
-/// The name and meaning of a metric.
+/// A metric descriptor: name, help text and type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Figure {
     pub(super) name: &'static str,
@@ -28,21 +28,21 @@ pub struct Figure {
 }
 
 impl Figure {
-    /// One that only grows while the service runs; `_total` is put behind its name.
+    /// Describes a counter. `_total` is appended to its name.
     #[must_use]
     pub const fn counter(name: &'static str, help: &'static str) -> Self {
         let kind = Kind::Counter;
         Self { name, help, kind }
     }
 
-    /// One that says how something stands.
+    /// Describes a gauge.
     #[must_use]
     pub const fn gauge(name: &'static str, help: &'static str) -> Self {
         let kind = Kind::Gauge;
         Self { name, help, kind }
     }
 
-    /// One for [`Timings`](super::Timings).
+    /// Describes a histogram, for [`Timings`](super::Timings).
     #[must_use]
     pub const fn histogram(name: &'static str, help: &'static str) -> Self {
         let kind = Kind::Histogram;
@@ -50,13 +50,13 @@ impl Figure {
     }
 }
 
-/// What a counter or a gauge can say.
+/// A value of a counter or gauge.
 pub trait Number {
     /// The value; times in seconds.
     fn value(self) -> f64;
 }
 
-/// A time or a length of time in the unit in which the services keep them. It is given out in seconds.
+/// A timestamp or duration in milliseconds, which is exported in seconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Milliseconds<T>(pub T);
 
@@ -108,12 +108,12 @@ impl Number for Duration {
     }
 }
 
-/// How many durations fell into each bucket.
+/// The bucket counts of a histogram.
 #[derive(Clone, Debug)]
 pub(super) struct Buckets {
     /// Upper bounds in seconds, ascending.
     pub(super) bounds: &'static [f64],
-    /// One more than bounds: the last is for what lies above all of them.
+    /// One count per bound, plus one for values above all bounds.
     pub(super) counts: Vec<u64>,
     pub(super) sum: f64,
 }
@@ -132,12 +132,12 @@ pub(super) enum Value {
 
 pub(super) type Labels = Vec<(&'static str, String)>;
 
-/// All figures of a service at one moment.
+/// A snapshot of all metrics of a service.
 #[derive(Debug, Default)]
 pub struct Scrape(pub(super) BTreeMap<Figure, BTreeMap<Labels, Value>>);
 
 impl Scrape {
-    /// Says one value of a counter or a gauge, in the place of an earlier one with the same labels.
+    /// Sets the value of a counter or gauge, replacing any with the same labels.
     pub fn put(&mut self, figure: &Figure, labels: &[(&'static str, &str)], value: impl Number) {
         self.insert(figure, labels, Value::Number(value.value()));
     }
@@ -153,7 +153,7 @@ impl Scrape {
         series.insert(labels.collect(), value);
     }
 
-    /// In Prometheus's text format.
+    /// Encodes the snapshot in the Prometheus text format.
     pub(super) fn text(self: &Arc<Self>) -> Result<String, fmt::Error> {
         let mut registry = Registry::with_prefix(PREFIX);
         registry.register_collector(Box::new(Arc::clone(self)));

@@ -9,13 +9,13 @@ use crate::outbound::{Caller, Target};
 
 const TABLE: &str = "metrics";
 
-/// Where the figures go. By default nowhere.
+/// The metrics settings. By default nothing is exported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Settings {
-    /// Where `GET /metrics` is answered.
+    /// The listen address for `GET /metrics`.
     pub listen: Option<SocketAddr>,
-    /// Who is sent them.
+    /// The OTLP receiver.
     pub otlp_url: Option<Push>,
 }
 
@@ -23,14 +23,15 @@ pub struct Settings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Push {
-    /// Its whole address.
+    /// Its full URL.
     pub target: Target,
     /// The pause between two pushes.
     pub interval: Duration,
 }
 
 impl Settings {
-    /// Reads the table, which may be absent; what is wrong becomes a problem of the reader. `base` is where relative paths start.
+    /// Reads the optional table and reports problems to the reader. Relative paths are resolved
+    /// against `base`.
     pub fn read(reader: &mut Reader<'_>, base: &Path) -> Self {
         let mut given = |key| reader.text(TABLE, key, Some("")).filter(|it| !it.is_empty());
         let (listen, url, authority) = (given("listen"), given("otlp_url"), given("otlp_ca"));
@@ -61,17 +62,17 @@ impl Settings {
         Self { listen, otlp_url: target.zip(interval).map(push) }
     }
 
-    /// What is wrong with the files that the table names. Nobody is called.
+    /// Checks the files that the table refers to, without any network call.
     #[must_use]
     pub fn check_files(&self) -> Option<Problem> {
         let refused = self.receiver().err()?;
         Some(Problem::of_file(refused.to_string()))
     }
 
-    /// Who is pushed to, and how often.
+    /// Returns the receiver's client and the push interval.
     pub(super) fn receiver(&self) -> Result<Option<(Caller, Duration)>, StartError> {
         let receiver = self.otlp_url.as_ref().map(|push| {
-            Caller::new(push.target.clone(), otlp::PATIENCE).map(|caller| (caller, push.interval))
+            Caller::new(push.target.clone(), otlp::TIMEOUT).map(|caller| (caller, push.interval))
         });
         receiver.transpose().map_err(StartError::Receiver)
     }

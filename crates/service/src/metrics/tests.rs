@@ -24,7 +24,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::{endpoint::CONNECTIONS, exporter::Who, *};
+use super::{endpoint::CONNECTIONS, exporter::ServiceIdentity, *};
 
 const COUNT: Figure = Figure::counter("things", "Things");
 const LEVEL: Figure = Figure::gauge("level", "A level");
@@ -60,7 +60,7 @@ async fn start(more: &str, fill: impl Fn(&mut Scrape) + Send + Sync + 'static) -
     address
 }
 
-/// All that comes back before the connection ends, be that by a reset.
+/// Sends a request and returns everything received until the connection closes or is reset.
 async fn ask(address: SocketAddr, request: &str) -> String {
     let mut tcp = TcpStream::connect(address).await.unwrap();
     let (mut answer, _reset) = (Vec::new(), tcp.write_all(request.as_bytes()).await);
@@ -69,9 +69,9 @@ async fn ask(address: SocketAddr, request: &str) -> String {
 }
 
 #[test]
-fn the_table_is_optional_and_what_is_wrong_has_its_line() {
+fn table_is_optional_and_problems_have_line_numbers() {
     assert_eq!(read("listen = ''"), Ok(Settings::default()));
-    for (table, said) in [
+    for (table, message) in [
         ("listen = 'localhost:9464'", "2: metrics.listen must be an address"),
         ("listen = 9464", "2: metrics.listen must be"),
         ("otlp_url = 'http://otel.example/v1/metrics'", "2: metrics.otlp_url: "),
@@ -80,24 +80,27 @@ fn the_table_is_optional_and_what_is_wrong_has_its_line() {
         ("port = 1", "2: unknown key metrics.port"),
     ] {
         let problem = read(table).unwrap_err();
-        assert!(problem.starts_with(said), "{problem}");
+        assert!(problem.starts_with(message), "{problem}");
     }
 }
 
 #[test]
-fn an_authority_that_is_not_there_is_found_before_the_start() {
+fn missing_ca_file_is_reported_before_startup() {
     let settings = read("otlp_url = 'https://localhost/v1/metrics'\notlp_ca = 'no-such-ca.pem'");
-    let said = settings.unwrap().check_files().unwrap().message;
-    assert!(said.starts_with("metrics.otlp_ca: ") && said.contains("no-such-ca.pem"), "{said}");
+    let message = settings.unwrap().check_files().unwrap().message;
+    assert!(
+        message.starts_with("metrics.otlp_ca: ") && message.contains("no-such-ca.pem"),
+        "{message}"
+    );
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named() {
+async fn bind_error_names_the_address() {
     let address = start("", fill).await;
     let again = Exporter::bind(&read(&format!("listen = '{address}'")).unwrap()).await;
-    let said = again.unwrap_err().to_string();
+    let message = again.unwrap_err().to_string();
     let named = format!("metrics.listen: cannot listen on {address}: Address already in use");
-    assert!(said.starts_with(&named), "{said}");
+    assert!(message.starts_with(&named), "{message}");
 }
 
 #[tokio::test]
@@ -120,7 +123,7 @@ async fn the_text_has_escaped_labels_and_buckets_that_include_their_bound() {
 }
 
 #[tokio::test]
-async fn nothing_but_a_short_get_of_the_page_is_answered_with_figures() {
+async fn only_a_valid_get_returns_metrics() {
     let address = start("", fill).await;
     let long = format!("GET /metrics HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(1 << 20));
     for (request, status) in [
@@ -158,7 +161,7 @@ async fn a_scrape_that_hangs_holds_one_thread_however_many_ask() {
     for _ in 0..3 * CONNECTIONS {
         let mut leaves = TcpStream::connect(address).await.unwrap();
         leaves.write_all(GET.as_bytes()).await.unwrap();
-        // The runtime has one thread, and goes on answering.
+        // The single-threaded runtime keeps responding.
         assert!(ask(address, "GET / HTTP/1.1\r\n\r\n").await.contains("404"));
     }
     assert!(begun.load(Ordering::SeqCst) <= 1);
@@ -171,12 +174,12 @@ async fn a_scrape_that_hangs_holds_one_thread_however_many_ask() {
 fn a_push_has_the_shapes_of_the_specification() {
     let mut scrape = Scrape::default();
     fill(&mut scrape);
-    let who = Who {
+    let identity = ServiceIdentity {
         cluster: "c-1".to_owned(),
         party: "node-2".to_owned(),
         started: Duration::from_secs(1),
     };
-    let request = otlp::request(&who, &scrape, Duration::from_secs(2));
+    let request = otlp::request(&identity, &scrape, Duration::from_secs(2));
     let resource = &request["resourceMetrics"][0];
     assert_eq!(
         resource["resource"]["attributes"][0],
@@ -211,12 +214,12 @@ fn a_partial_success_is_a_failure_only_where_points_were_rejected() {
         (307, "", false),
         (503, "<html>", false),
     ] {
-        assert_eq!(otlp::judge(status, body.as_bytes()).is_ok(), is_good, "{body}");
+        assert_eq!(otlp::check_response(status, body.as_bytes()).is_ok(), is_good, "{body}");
     }
 }
 
 #[tokio::test]
-async fn a_receiver_that_failed_is_told_so_by_the_next_push() {
+async fn next_push_reports_the_previous_failure() {
     let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1/metrics", receiver.local_addr().unwrap());
     start(&format!("otlp_url = '{url}'\notlp_interval = '1s'"), fill).await;
@@ -243,7 +246,7 @@ async fn a_receiver_that_failed_is_told_so_by_the_next_push() {
 }
 
 #[test]
-fn a_file_of_certificates_ends_with_the_first_of_them_and_an_unreadable_one_at_once() {
+fn certificate_expiry_is_the_earliest_or_zero_if_unreadable() {
     let pem = |year| {
         let mut params = rcgen::CertificateParams::default();
         params.not_after = rcgen::date_time_ymd(year, 1, 1);

@@ -21,7 +21,7 @@ use super::{CallError, Host, TargetError};
 
 pub(crate) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// The PEM files with which this side proves who it is.
+/// The PEM files of a client certificate and its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) cert: PathBuf,
@@ -47,7 +47,7 @@ impl Dialer {
         Ok(Self { host, tls })
     }
 
-    /// Has no deadline of its own.
+    /// Connects to the host. The caller must apply a timeout.
     pub(crate) async fn dial(&self) -> Result<Stream, CallError> {
         let stream = self.connect().await.map_err(CallError::Connect)?;
         let Some(tls) = &self.tls else {
@@ -59,7 +59,7 @@ impl Dialer {
 
     async fn connect(&self) -> io::Result<TcpStream> {
         let name = self.host.name.to_str().into_owned();
-        // Whatever a resolver makes of `localhost`, nothing leaves the machine in clear.
+        // Without TLS, use only loopback addresses, whatever the resolver returns for `localhost`.
         let addresses: Vec<SocketAddr> = lookup_host((name, self.host.port))
             .await?
             .filter(|address| self.host.tls || address.ip().is_loopback())
@@ -78,8 +78,8 @@ fn client(ca: Option<&Path>, identity: Option<&Identity>) -> Result<ClientConfig
     });
     if roots.is_empty() {
         return Err(ca.map_or_else(
-            || "the system has no certificates of authorities; name a file in `ca`".to_owned(),
-            |path| format!("{} holds no certificate of an authority", path.display()),
+            || "the system has no CA certificates; set `ca` to a file".to_owned(),
+            |path| format!("{} holds no CA certificate", path.display()),
         ));
     }
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))

@@ -1,4 +1,4 @@
-//! An address out of a configuration.
+//! Validated target addresses from a configuration.
 
 use core::{fmt, net::IpAddr};
 use std::path::{Path, PathBuf};
@@ -13,11 +13,11 @@ use rustls::pki_types::ServerName;
 /// The longest address, in bytes.
 const MAX_URL: usize = 2048;
 
-/// Why an address cannot be called; the configuration has to change.
+/// A configuration error in a target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TargetError {
-    /// The address is of no form that is taken.
+    /// The address is invalid.
     #[error("{0}")]
     Address(&'static str),
     /// Certificates or their key cannot be read.
@@ -25,14 +25,14 @@ pub enum TargetError {
     Certificates(String),
 }
 
-/// A host and port, and who vouches for it.
+/// A host and port, with the CA that authenticates it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Host {
     authority: Authority,
     pub(super) name: ServerName<'static>,
     pub(super) port: u16,
     pub(super) tls: bool,
-    /// The system's authorities if there is none.
+    /// The CA file; `None` for the system's CAs.
     pub(super) ca: Option<PathBuf>,
 }
 
@@ -71,7 +71,8 @@ impl Host {
     }
 }
 
-/// One URL of a configuration: `https://`, or `http://` to this machine. It is shown without its path, which may hold a secret.
+/// A configured URL: `https://`, or `http://` to this machine. It is displayed without its path,
+/// which may contain a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Target {
     host: Host,
@@ -79,7 +80,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// `ca` is a PEM file with the authorities of the other side's certificate; without it the system's count. Reads no file.
+    /// Parses a URL without reading any file. `ca` is a PEM file with the server's CAs; without it,
+    /// the system's CAs are used.
     ///
     /// # Errors
     /// [`TargetError::Address`].
@@ -108,7 +110,7 @@ impl Target {
         Ok(Self { host, path })
     }
 
-    /// Reads the keys `url` and `ca` of a table; `base` is where relative paths start.
+    /// Reads the keys `url` and `ca` of a table. Relative paths are resolved against `base`.
     pub fn read(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Self> {
         let url = reader.text(table, "url", None);
         let ca = reader.text(table, "ca", Some(""))?;
@@ -121,7 +123,7 @@ impl Target {
     /// The same host, with segments added to the path.
     ///
     /// # Errors
-    /// [`TargetError::Address`] for a segment that is no plain name.
+    /// [`TargetError::Address`] for a segment that is not a plain name.
     pub fn below(&self, path: &str) -> Result<Self, TargetError> {
         let path = path.trim_matches('/');
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
@@ -129,7 +131,7 @@ impl Target {
             |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(plain);
         if path.len() > MAX_URL || !path.split('/').all(named) {
             return Err(TargetError::Address(
-                "a name in an address has letters, digits and - _ . ~ only",
+                "a path segment may contain only letters, digits and - _ . ~",
             ));
         }
         let path = format!("{}/{path}", self.path.path().trim_end_matches('/'));
@@ -147,7 +149,7 @@ impl Target {
 
 fn path_of(path: &str, query: Option<&str>) -> Result<PathAndQuery, TargetError> {
     let text = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-    text.parse().map_err(|_| TargetError::Address("the path holds what an address cannot"))
+    text.parse().map_err(|_| TargetError::Address("the path contains invalid characters"))
 }
 
 impl fmt::Display for Target {

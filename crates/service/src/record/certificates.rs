@@ -9,10 +9,10 @@ use quorate_proto::channel::{
     identity::Leaf,
 };
 
-use super::{Recorder, lock, sentence};
+use super::{Recorder, lock, truncate};
 
 impl Recorder {
-    /// Notes the service's own certificate, unless it is the one that was noted last.
+    /// Records the service's own certificate if it differs from the last one recorded.
     pub fn note_certificate(&self, leaf: &Leaf) {
         let event = match lock(&self.0.serial).replace(leaf.serial.clone()) {
             None => "loaded",
@@ -27,7 +27,8 @@ impl Recorder {
         self.note(entry);
     }
 
-    /// Notes what has happened at the listening end. For a new own certificate see [`Self::note_certificate`].
+    /// Records an event of the acceptor. For a new local certificate, see
+    /// [`Self::note_certificate`].
     pub fn note_channel(&self, event: &Event) {
         match event {
             Event::FilesReplaced(Part::Credential) => {}
@@ -53,7 +54,7 @@ impl Recorder {
                     .actor(peer.role.to_string())
                     .with("serial", peer.serial.to_string())
                     .with("pin", peer.pin.to_string())
-                    .with("reason", reason.map(sentence));
+                    .with("reason", reason.map(truncate));
                 self.note_folded(entry);
             }
         }
@@ -66,7 +67,7 @@ impl Recorder {
         }
     }
 
-    /// Notes a dial that failed for a certificate.
+    /// Records a connection attempt that failed because of a certificate.
     pub fn note_dial(&self, error: &DialError) {
         let entry = self.refused(Kind::CERTIFICATE, error);
         match error {
@@ -79,7 +80,8 @@ impl Recorder {
     }
 }
 
-/// The reason, if it is the peer's certificate. Scans and broken connections are nothing for the record.
+/// Returns the reason if it concerns the peer's certificate. Port scans and broken connections are
+/// not audited.
 fn about_certificate(why: &Refusal) -> Option<String> {
     match why {
         Refusal::Certificate(reason) => Some(reason.clone()),

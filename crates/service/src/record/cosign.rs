@@ -1,4 +1,5 @@
-//! One party's side of a round of cosigning. Whoever relays the calls is not believed: all that is passed on is signed.
+//! One party's side of a cosigning round. The relay is untrusted; everything it passes on is
+//! signed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,24 +9,25 @@ use std::{
 use quorate_audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal, Witness};
 use quorate_proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
-use super::{Health, Open, Recorder, lock, prove};
+use super::{Health, OpenLog, Recorder, lock, prove};
 
-/// The largest call or answer, in bytes.
+/// The maximum size of a call or response, in bytes.
 pub const MESSAGE_BYTES: usize = 2 << 20;
-/// Of each list of a call so many items are looked at: more than there can be parties.
-const ITEMS: usize = 64;
+/// The maximum number of items processed per list. It exceeds the maximum number of parties.
+const MAX_ITEMS: usize = 64;
 
-/// What has come to light about logs.
-pub(super) struct Seen {
-    /// The size of each log as it was last cosigned here. The witness knows it too, but may be waiting for the disk.
+/// The witness's observations, for monitoring.
+pub(super) struct WitnessState {
+    /// The last cosigned size of each log. This duplicates the witness's state, whose lock may be
+    /// held during disk I/O.
     held: BTreeMap<Origin, u64>,
-    /// For as long as the witness has the evidence. Nothing that a peer does takes a log out.
+    /// The logs against which the witness has evidence. No peer can remove an entry.
     forked: BTreeSet<Origin>,
     new_logs: u64,
     behind: bool,
 }
 
-impl Seen {
+impl WitnessState {
     pub(super) fn new(witness: Option<&Witness>) -> Self {
         let held = witness.into_iter().flat_map(Witness::held);
         Self {
@@ -50,7 +52,7 @@ impl Seen {
     fn cosigned(&mut self, checkpoint: &Checkpoint) {
         let (origin, party) = (checkpoint.origin(), checkpoint.origin().party());
         if !self.held.contains_key(origin) && self.held.keys().any(|log| log.party() == party) {
-            tracing::warn!(%party, %origin, "a new audit log: find out what became of the one before");
+            tracing::warn!(%party, %origin, "a party has a new audit log; find out what happened to the previous one");
             self.new_logs = self.new_logs.saturating_add(1);
         }
         let size = self.held.entry(origin.clone()).or_default();
@@ -65,36 +67,38 @@ impl Seen {
 }
 
 impl Recorder {
-    /// Carries out a call; `None` without a log.
+    /// Handles a witness call. Returns `None` if the log is disabled.
     pub async fn answer(&self, call: WitnessCall) -> Option<WitnessAnswer> {
         if call.publish {
-            // The log tells of its own failures. What is published can be cosigned and proved all the same.
+            // The log reports its own failures. Already published entries can still be cosigned and
+            // proved.
             let _failing = self.flush().await;
         }
-        let turn = if call.request_id.is_empty() {
+        let permit = if call.request_id.is_empty() {
             None
         } else {
             Some(Arc::clone(&self.0.searches).acquire_owned().await.ok()?)
         };
         let recorder = self.clone();
         let work = move || {
-            // A caller that gives up does not end the search, so the search has the turn.
-            let _turn = turn;
+            // Move the permit into the search, which continues if the caller gives up.
+            let _permit = permit;
             Some(recorder.work(recorder.0.open.as_ref()?, &call))
         };
         tokio::task::spawn_blocking(work).await.ok()?
     }
 
-    fn work(&self, open: &Open, call: &WitnessCall) -> WitnessAnswer {
-        for text in call.cosignatures.iter().take(ITEMS) {
-            self.keep(open, text);
+    fn work(&self, open: &OpenLog, call: &WitnessCall) -> WitnessAnswer {
+        for text in call.cosignatures.iter().take(MAX_ITEMS) {
+            self.store_cosignature(open, text);
         }
-        let offers = call.offers.iter().take(ITEMS);
+        let offers = call.offers.iter().take(MAX_ITEMS);
         let verdicts = offers.map(|text| self.cosign(open, text)).collect();
-        // Once, so that all witnesses cosign the same. They mostly hold the same, too.
+        // Read the checkpoint once, so that all witnesses cosign the same one. They usually also
+        // hold the same one, so offers are cached.
         let checkpoint = open.log.checkpoint();
         let mut made: BTreeMap<&str, String> = BTreeMap::new();
-        let offers = call.held.iter().take(ITEMS).map(|held| {
+        let offers = call.held.iter().take(MAX_ITEMS).map(|held| {
             let offer = || self.offer(open, &checkpoint, held).unwrap_or_default();
             made.entry(held).or_insert_with(offer).clone()
         });
@@ -103,29 +107,29 @@ impl Recorder {
         let proofs = id.and_then(|id| {
             let room = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX);
             prove::request(&open.log, &id, room.min(MESSAGE_BYTES / 2))
-                .inspect_err(|error| self.complain("no-proof", error))
+                .inspect_err(|error| self.report_failure("no-proof", error))
                 .ok()
         });
         WitnessAnswer { checkpoint: checkpoint.to_string(), verdicts, offers, proofs }
     }
 
-    fn keep(&self, open: &Open, text: &str) {
+    fn store_cosignature(&self, open: &OpenLog, text: &str) {
         let kept = match text.parse::<Cosignature>() {
             Ok(cosignature) => open.log.cosigned(&cosignature, &open.trust),
-            Err(invalid) => return self.complain("bad-cosignature", &invalid),
+            Err(invalid) => return self.report_failure("bad-cosignature", &invalid),
         };
         if let Err(error) = kept {
-            self.complain("bad-cosignature", &error);
+            self.report_failure("bad-cosignature", &error);
         }
     }
 
-    fn cosign(&self, open: &Open, text: &str) -> WitnessVerdict {
+    fn cosign(&self, open: &OpenLog, text: &str) -> WitnessVerdict {
         let refused = |refusal: WitnessRefusal| WitnessVerdict {
             refusal: refusal.into(),
             ..WitnessVerdict::default()
         };
         let unusable = |why: &dyn core::fmt::Display| {
-            self.complain("not-cosigned", why);
+            self.report_failure("not-cosigned", why);
             refused(WitnessRefusal::Other)
         };
         let offer = match text.parse::<Offer>() {
@@ -134,7 +138,7 @@ impl Recorder {
         };
         let origin = offer.checkpoint().origin();
         if origin.party() == open.log.origin().party() {
-            return unusable(&"nobody is a witness of their own log");
+            return unusable(&"a party cannot witness its own log");
         }
         let outcome = open.witness.cosign(&offer, &open.trust, (self.0.now)());
         match outcome {
@@ -158,14 +162,17 @@ impl Recorder {
         }
     }
 
-    /// An offer for a witness that holds this checkpoint, or none.
-    fn offer(&self, open: &Open, checkpoint: &Checkpoint, held: &str) -> Option<String> {
+    /// Builds an offer for a witness whose latest checkpoint is `held`, which is empty if it has
+    /// none.
+    fn offer(&self, open: &OpenLog, checkpoint: &Checkpoint, held: &str) -> Option<String> {
         let held = (!held.is_empty()).then(|| held.parse::<Checkpoint>());
-        let held =
-            held.transpose().inspect_err(|invalid| self.complain("no-offer", invalid)).ok()?;
+        let held = held
+            .transpose()
+            .inspect_err(|invalid| self.report_failure("no-offer", invalid))
+            .ok()?;
         let offer = open.log.offer(checkpoint, held.as_ref());
-        let offer = offer.inspect_err(|error| self.complain("no-offer", error)).ok()?;
-        // The offer has shown that this log's key signed it.
+        let offer = offer.inspect_err(|error| self.report_failure("no-offer", error)).ok()?;
+        // Building the offer verified that this log's key signed `held`.
         if let Some(held) = held
             && open.log.reader().and_then(|log| log.continues(&held)) == Ok(false)
         {
@@ -181,7 +188,7 @@ impl Recorder {
         tracing::error!(
             size = own.size(),
             held = held.size(),
-            "alert: a witness holds a checkpoint that this audit log does not continue: the folder was put back, copied or rewritten; \
+            "alert: a witness holds a checkpoint that this audit log does not continue: the folder was restored, copied or rewritten; \
              stop the service, rename the folder and start again"
         );
         let entry = self
@@ -191,8 +198,8 @@ impl Recorder {
         self.note(entry);
     }
 
-    fn complain(&self, code: &str, why: &dyn core::fmt::Display) {
-        if self.note_if_news(self.refused(Kind::WITNESS, why).with("code", code)) {
+    fn report_failure(&self, code: &str, why: &dyn core::fmt::Display) {
+        if self.note_if_admitted(self.refused(Kind::WITNESS, why).with("code", code)) {
             tracing::warn!(code, reason = ?why.to_string(), "a step of cosigning failed");
         }
     }

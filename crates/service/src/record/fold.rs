@@ -1,4 +1,5 @@
-//! Keeps refusals from filling the disk: what repeats itself within a minute, and what goes beyond an allowance, is counted.
+//! Rate limiting that keeps refusals from filling the disk. Repeats within a minute, and entries
+//! beyond an allowance, are only counted.
 
 use std::{
     collections::BTreeMap,
@@ -8,29 +9,31 @@ use std::{
 use quorate_audit::{Entry, Kind};
 
 const WINDOW: Duration = Duration::from_secs(60);
-/// Different entries of one class that are written after a quiet time.
+/// The number of distinct entries per class that may be written after a quiet period.
 const BURST: u32 = 128;
-/// How many more each window allows.
+/// The allowance added per window.
 const REFILL: u32 = 2;
 
-/// Kind, event and code: words of this program, so there are few. A flood in one class hides nothing in another.
-type Name = (Kind, Option<String>, Option<String>);
+/// The key of a class: kind, event and code. This program defines them, so they are few. A flood in
+/// one class does not suppress another.
+type ClassKey = (Kind, Option<String>, Option<String>);
 
 struct Class {
     allowance: u32,
-    /// What was written in this window, by its bytes without the time, and how often it has come again.
+    /// The entries written in this window, keyed by their bytes without the time, with their repeat
+    /// counts.
     written: BTreeMap<Vec<u8>, (Entry, u64)>,
-    /// How many found the allowance spent.
+    /// The number of entries suppressed because the allowance was used up.
     others: u64,
 }
 
-pub(super) struct Folds {
+pub(super) struct RateLimiter {
     since: Instant,
-    classes: BTreeMap<Name, Class>,
+    classes: BTreeMap<ClassKey, Class>,
     folded: u64,
 }
 
-impl Folds {
+impl RateLimiter {
     pub(super) const fn new(now: Instant) -> Self {
         Self { since: now, classes: BTreeMap::new(), folded: 0 }
     }
@@ -39,7 +42,7 @@ impl Folds {
         self.folded
     }
 
-    /// Whether an entry is to be written; otherwise it is counted.
+    /// Returns whether to write an entry. Otherwise it is counted.
     pub(super) fn admit(&mut self, entry: &Entry) -> bool {
         let word = |key| entry.text(key).map(str::to_owned);
         let name = (entry.kind.clone(), word("event"), word("code"));
@@ -64,7 +67,7 @@ impl Folds {
         false
     }
 
-    /// The counts of a window that is over.
+    /// Returns the summary entries if the window has ended, and starts a new one.
     pub(super) fn due(&mut self, now: Instant) -> Vec<Entry> {
         if now.saturating_duration_since(self.since) < WINDOW {
             return Vec::new();
@@ -76,7 +79,7 @@ impl Folds {
         self.counts()
     }
 
-    /// Takes the counts out, as entries that lack their time.
+    /// Drains the counts into summary entries. The caller sets their time.
     pub(super) fn counts(&mut self) -> Vec<Entry> {
         let mut counts = Vec::new();
         for ((kind, event, code), class) in &mut self.classes {
@@ -107,7 +110,7 @@ mod tests {
     #[test]
     fn a_flood_takes_few_entries_and_every_refusal_is_counted() {
         let mut now = Instant::now();
-        let mut folds = Folds::new(now);
+        let mut folds = RateLimiter::new(now);
         for allowed in [BURST, REFILL, REFILL] {
             let written = (0..3_000).filter(|number| folds.admit(&refusal("malformed", *number)));
             assert_eq!(u32::try_from(written.count()), Ok(allowed));

@@ -1,4 +1,4 @@
-//! Opening the log at a start, and the first entry of that start.
+//! Opens the audit log at startup and writes the start entry.
 
 use std::{
     fs,
@@ -20,18 +20,19 @@ use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
 use super::{
-    Inner, Now, Open, Recorder, SEARCHES, Settings,
-    cosign::Seen,
-    fold::Folds,
+    Inner, Now, OpenLog, Recorder, SEARCHES, Settings,
+    cosign::WitnessState,
+    fold::RateLimiter,
     settings::{own_folder, with_ending},
 };
 use crate::sinks::{SinkError, Sinks, position};
 
-/// How long a folder that is locked is waited for: the last run may have let go of its store and still be writing its last entries.
-const CLOSING: Duration = Duration::from_secs(2);
-const LOOK: Duration = Duration::from_millis(20);
+/// The time to wait for a locked folder. The previous process may have released its store but still
+/// be writing its last entries.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+const LOCK_POLL: Duration = Duration::from_millis(20);
 
-/// Why a service does not start with its log.
+/// An error in opening the audit log at startup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
@@ -43,7 +44,7 @@ pub enum OpenError {
     Log {
         /// The folder.
         folder: PathBuf,
-        /// What is wrong with it.
+        /// The log's error.
         error: quorate_audit::Error,
     },
     /// A sink lacks a key or a certificate.
@@ -58,7 +59,7 @@ fn next_step(folder: &Path, error: &quorate_audit::Error) -> String {
             "; stop it, or give each service a folder of its own with audit.folder".to_owned()
         }
         quorate_audit::Error::Io { .. } => {
-            format!("; see that this user can write to {folder} and that its disk has room")
+            format!("; check that this user can write to {folder} and that its disk has free space")
         }
         quorate_audit::Error::OtherKey(_) => String::new(),
         _ => format!(
@@ -67,21 +68,22 @@ fn next_step(folder: &Path, error: &quorate_audit::Error) -> String {
     }
 }
 
-/// What a service knows of itself when it starts.
+/// The parameters for opening a service's audit log.
 pub struct Start<'a> {
-    /// Its `[audit]`.
+    /// The `[audit]` settings.
     pub settings: &'a Settings,
-    /// Its store.
+    /// The path of the service's store.
     pub store: &'a Path,
-    /// Signs its log.
+    /// The log's signing key.
     pub key: Arc<LogKey>,
     /// The nodes of its cluster file.
     pub trust: Trust,
-    /// The cluster file, as this program writes it.
+    /// The cluster file in its canonical form.
     pub cluster_file: &'a str,
     /// All of its settings as text; may hold passwords.
     pub configuration: &'a str,
-    /// A secret of its own that lasts, so that nobody can try passwords against the hash of the configuration.
+    /// A persistent secret that keys the configuration's hash, so that passwords cannot be guessed
+    /// from it.
     pub secret: &'a [u8; 32],
 }
 
@@ -92,7 +94,8 @@ impl core::fmt::Debug for Start<'_> {
 }
 
 impl Start<'_> {
-    /// A node and a coordinator whose stores lie side by side would both take `audit`: it stays with the first.
+    /// Chooses the log's folder. If a node's and a coordinator's stores share a folder, the first
+    /// to start keeps `audit`.
     fn folder(&self) -> PathBuf {
         let folder = self.settings.folder(self.store);
         let is_node = |party| matches!(party, Party::Node(_));
@@ -103,20 +106,20 @@ impl Start<'_> {
         if is_taken { own_folder(self.store) } else { folder }
     }
 
-    fn open(&self) -> Result<Open, OpenError> {
+    fn open(&self) -> Result<OpenLog, OpenError> {
         let folder = self.folder();
         let begun = Instant::now();
         let log = loop {
             match Log::open(&folder, Arc::clone(&self.key), Options::default()) {
-                Err(quorate_audit::Error::Locked(_)) if begun.elapsed() < CLOSING => {
-                    thread::sleep(LOOK)
+                Err(quorate_audit::Error::Locked(_)) if begun.elapsed() < LOCK_TIMEOUT => {
+                    thread::sleep(LOCK_POLL)
                 }
                 log => break log,
             }
         };
         let opened = log.and_then(|log| Ok((Witness::open(&log)?, log)));
         let (witness, log) = opened.map_err(|error| OpenError::Log { folder, error })?;
-        Ok(Open {
+        Ok(OpenLog {
             sinks: Sinks::start(&self.settings.sinks, &log, &position::folder(self.store))?,
             witness,
             trust: self.trust.clone(),
@@ -133,10 +136,10 @@ impl Start<'_> {
 }
 
 impl Recorder {
-    /// Opens the log, or begins one, and notes the start. Blocks.
+    /// Opens or creates the log and records the start. This blocks.
     ///
     /// # Errors
-    /// [`OpenError`], with what to do.
+    /// [`OpenError`], whose message includes the remedy.
     pub fn open(start: &Start<'_>, now: Now) -> Result<Self, OpenError> {
         if !start.settings.enabled {
             return Ok(Self::off(now));
@@ -156,7 +159,7 @@ impl Recorder {
         Ok(recorder)
     }
 
-    /// For a service whose log is switched off. It needs no key and touches no file.
+    /// Creates a recorder with the log disabled. It needs no key and accesses no file.
     #[must_use]
     pub fn off(now: Now) -> Self {
         tracing::warn!(
@@ -165,25 +168,27 @@ impl Recorder {
         Self::new(None, now)
     }
 
-    fn new(open: Option<Open>, now: Now) -> Self {
+    fn new(open: Option<OpenLog>, now: Now) -> Self {
         Self(Arc::new(Inner {
-            seen: Mutex::new(Seen::new(open.as_ref().map(|open| &open.witness))),
+            seen: Mutex::new(WitnessState::new(open.as_ref().map(|open| &open.witness))),
             open,
             now,
-            folds: Mutex::new(Folds::new(Instant::now())),
+            folds: Mutex::new(RateLimiter::new(Instant::now())),
             searches: Arc::new(Semaphore::new(SEARCHES)),
             serial: Mutex::default(),
         }))
     }
 }
 
-/// Where [`coordinator_seed`] is kept: whoever removes `coordinator.db*` must not take it along.
+/// Returns the file of [`coordinator_seed`]. Its name is chosen so that removing `coordinator.db*`
+/// spares it.
 #[must_use]
 pub fn coordinator_seed_file(store: &Path) -> PathBuf {
     store.with_extension("log-key")
 }
 
-/// The secret behind a coordinator's log key: `coordinator.log-key` beside `coordinator.db`, made if there is none. It lies outside the log's folder, which auditors get.
+/// Loads or creates the seed of a coordinator's log key, in `coordinator.log-key` next to
+/// `coordinator.db`. It is kept outside the log's folder, which auditors receive.
 ///
 /// # Errors
 /// [`OpenError::Key`].
@@ -213,12 +218,12 @@ pub fn coordinator_seed(
     Ok(seed)
 }
 
-/// The file is whole or absent, also after a crash.
+/// Writes the seed atomically and durably.
 fn write_seed(path: &Path, seed: &[u8; 32]) -> io::Result<()> {
     let mut digits = Zeroizing::new([0; 64]);
     hex::encode_to_slice(seed, &mut *digits).map_err(io::Error::other)?;
     let draft = with_ending(path, ".part");
-    // What lies there may be a link, or readable by others.
+    // A leftover file may be a link, or readable by others.
     let _absent = fs::remove_file(&draft);
     let mut options = fs::OpenOptions::new();
     options.write(true).create_new(true).mode(0o600);

@@ -3,10 +3,10 @@
 use quorate_audit::{Kind, Log};
 use quorate_proto::v1::LogProofs;
 
-/// What the wire takes for a proof beside its text, and more.
+/// An upper bound on the wire overhead per proof, in bytes.
 const FRAMING: usize = 8;
 
-/// As many as have room in so many bytes, oldest first. Blocks.
+/// Returns as many proofs as fit in `room` bytes, oldest first. This blocks.
 pub(super) fn request(
     log: &Log,
     id: &[u8; 32],
@@ -15,7 +15,7 @@ pub(super) fn request(
     let reader = log.reader()?;
     let mut records = reader.request(id)?;
     let found = records.len();
-    // A receipt stands on these.
+    // Prioritise shares and signatures, which a signing receipt needs.
     records.sort_by_key(|record| ![Kind::SHARE, Kind::SIGNATURE].contains(&record.entry.kind));
     let (mut proofs, mut room) = (Vec::new(), room);
     for record in records {

@@ -9,23 +9,23 @@ use quorate_proto::settings::Reader;
 
 use crate::sinks;
 
-/// What stores are called unless their operator says otherwise.
+/// The default file names of stores.
 const USUAL_STORES: [&str; 2] = ["node.db", "coordinator.db"];
 
-/// Whether and where a service keeps its log.
+/// The audit log settings of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Settings {
-    /// False only to measure what the log costs.
+    /// Whether the log is enabled. Disable it only to measure its cost.
     pub enabled: bool,
     /// The folder, if the operator has named one.
     pub folder: Option<PathBuf>,
-    /// Who is handed the entries.
+    /// The sinks that receive the entries.
     pub sinks: sinks::Settings,
 }
 
 impl Settings {
-    /// Reads the tables; `base` is where a relative path starts.
+    /// Reads the tables. Relative paths are resolved against `base`.
     pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
         let enabled = reader.flag("audit", "enabled", true);
         let sinks = sinks::Settings::read(reader, base);
@@ -41,7 +41,8 @@ impl Settings {
         })
     }
 
-    /// Where the log of the service with this store is: `audit` beside it, or `STORE.audit` where several services may share a folder.
+    /// Returns the log's folder for a store: `audit` next to it, or `STORE.audit` if several
+    /// services may share the folder.
     #[must_use]
     pub fn folder(&self, store: &Path) -> PathBuf {
         let own = own_folder(store);
@@ -54,7 +55,7 @@ impl Settings {
     }
 }
 
-/// A folder that no other service's store leads to.
+/// Returns a folder name that is unique to this store.
 pub(super) fn own_folder(store: &Path) -> PathBuf {
     with_ending(store, ".audit")
 }

@@ -31,7 +31,8 @@ impl File {
         let lines: String = records.iter().map(line).collect();
         let (path, header) = (self.path.clone(), self.format.header());
         let (done, written) = tokio::sync::oneshot::channel();
-        // A thread of its own: the runtime would wait at its end for one that a file system never lets go.
+        // Use a dedicated thread, because the runtime's shutdown would wait for a blocking task
+        // stuck on a hung file system.
         std::thread::Builder::new()
             .spawn(move || done.send(append(&path, header, &lines)).is_ok())
             .map_err(Failure::new)?;
@@ -49,7 +50,7 @@ fn append(path: &Path, header: Option<String>, lines: &str) -> io::Result<()> {
     let before = if let Some(last) = length.checked_sub(1) {
         let mut byte = [0];
         file.read_exact_at(&mut byte, last)?;
-        // A line that a crash has cut must not spoil the next.
+        // End a line that a crash truncated, so that it does not corrupt the next.
         (byte != *b"\n").then(String::new)
     } else {
         sync_folder_of(path)?;
@@ -58,7 +59,7 @@ fn append(path: &Path, header: Option<String>, lines: &str) -> io::Result<()> {
     let text = before.map(|line| line + "\n").unwrap_or_default() + lines;
     let written = file.write_all(text.as_bytes());
     written.and_then(|()| file.sync_data()).inspect_err(|_| {
-        // If this fails as well, the next attempt ends the cut line.
+        // If this also fails, the next attempt ends the truncated line.
         let _stays = file.set_len(length);
     })
 }

@@ -1,6 +1,7 @@
-//! Where a sink stands, on disk, and how an operator moves it.
+//! A sink's stored position, and resume requests from operators.
 //!
-//! Only the service writes `NAME.position`. An operator leaves `NAME.resume`, which the service takes away.
+//! Only the service writes `NAME.position`. An operator creates `NAME.resume`, which the service
+//! consumes.
 
 use std::{
     fs,
@@ -11,25 +12,25 @@ use std::{
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// More than either file ever has, in bytes.
+/// The maximum number of bytes read from either file.
 const MAX_FILE: u64 = 16 << 10;
 
-/// What a sink last noted of itself.
+/// The stored state of a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Position {
-    /// The cursor behind the last entry that it has passed; none at the beginning of the log.
+    /// The cursor after the last processed entry; `None` at the start of the log.
     pub cursor: Option<String>,
-    /// Why the last attempt failed, if it did.
+    /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
     /// It has given up.
     pub paused: bool,
 }
 
-/// An operator's word that a sink is to try again at once.
+/// An operator's request that a sink retry immediately.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Resume {
-    /// The index of the entry to go on with; without it the sink stays where it is.
+    /// The index to resume from; `None` keeps the current position.
     pub(super) from: Option<u64>,
 }
 
@@ -40,14 +41,14 @@ pub struct Files {
     resume: PathBuf,
 }
 
-/// Where the sinks of the service with this store keep their positions.
+/// Returns the folder of the sink positions for a service's store.
 #[must_use]
 pub fn folder(store: &Path) -> PathBuf {
     store.with_added_extension("sinks")
 }
 
 impl Files {
-    /// Those of the sink that has this name in the configuration.
+    /// Returns the files of the sink with this name.
     #[must_use]
     pub fn new(folder: &Path, name: &str) -> Self {
         Self {
@@ -56,7 +57,7 @@ impl Files {
         }
     }
 
-    /// Where the sink stands; none before its first start.
+    /// Reads the sink's position; `None` before its first start.
     ///
     /// # Errors
     /// The file cannot be read, or is damaged.
@@ -64,10 +65,12 @@ impl Files {
         read(&self.position)
     }
 
-    /// Has the sink go on, with the entry `from` if one is given: within a second while the service runs, or at its next start.
+    /// Asks the sink to resume, from entry `from` if given. A running service does so within a
+    /// second, a stopped one at its next start.
     ///
     /// # Errors
-    /// The file cannot be written; [`io::ErrorKind::NotFound`] if no sink of this service has ever run.
+    /// The file cannot be written; [`io::ErrorKind::NotFound`] if no sink of this service has ever
+    /// run.
     pub fn resume(&self, from: Option<u64>) -> io::Result<()> {
         replace(&self.resume, &Resume { from })
     }
@@ -77,13 +80,13 @@ impl Files {
         replace(&self.position, position)
     }
 
-    /// Gives an operator's word once.
+    /// Reads and removes a pending resume request.
     pub(super) fn take_resume(&self) -> io::Result<Option<Resume>> {
-        let word = read(&self.resume);
-        if !matches!(word, Ok(None)) {
+        let request = read(&self.resume);
+        if !matches!(request, Ok(None)) {
             fs::remove_file(&self.resume)?;
         }
-        word
+        request
     }
 }
 
@@ -95,13 +98,14 @@ fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     }
 }
 
-/// The folder is not synced: a crash may bring the position before back, which repeats entries and loses none.
+/// Replaces a file without syncing the folder. A crash may restore the previous position, which
+/// repeats entries but loses none.
 fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let draft = path.with_added_extension("part");
-    // The administrator writes here too, so a link that the service's user has left is never followed.
+    // The administrator also writes here, so never follow a link left by the service's user.
     let _absent = fs::remove_file(&draft);
     let mut file = fs::File::create_new(&draft)?;
-    // And whatever the administrator's umask, the service has to read it.
+    // The service must be able to read the file, whatever the administrator's umask.
     file.set_permissions(fs::Permissions::from_mode(0o644))?;
     file.write_all(&serde_json::to_vec(value)?)?;
     file.sync_data()?;

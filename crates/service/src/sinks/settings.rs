@@ -11,7 +11,7 @@ use quorate_proto::settings::{Problem, Reader};
 use super::Outlet;
 use crate::outbound::{Host, Identity, Target};
 
-/// Sinks of one service.
+/// The maximum number of sinks per service.
 const MAX_SINKS: usize = 16;
 /// The port of syslog over TLS (RFC 5425, 4.1).
 const SYSLOG_TLS: u16 = 6514;
@@ -26,7 +26,7 @@ pub(super) struct Sink {
     pub(super) name: String,
     pub(super) destination: Destination,
     pub(super) format: Format,
-    /// All, if it is empty.
+    /// The kinds to forward; empty for all.
     pub(super) kinds: Vec<Kind>,
     pub(super) timeout: Duration,
     /// The first pause after a failure.
@@ -42,11 +42,12 @@ pub(super) enum Destination {
 }
 
 impl Settings {
-    /// Reads them without looking at the file system; `base` is where relative paths start.
+    /// Reads the sinks without accessing the file system. Relative paths are resolved against
+    /// `base`.
     pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
         let names = reader.tables_below("sink", MAX_SINKS);
         let sinks = names.into_iter().map(|name| Sink::read(reader, name, base));
-        // All are read before one that is wrong counts, so that all problems are told at once.
+        // Read all sinks before failing, so that all problems are reported at once.
         let sinks: Vec<Option<Sink>> = sinks.collect();
         sinks.into_iter().collect::<Option<_>>().map(Self)
     }
@@ -64,7 +65,7 @@ impl Settings {
         })
     }
 
-    /// What is wrong with the files that they name. Calls nobody.
+    /// Checks the files that the sinks refer to, without any network call.
     #[must_use]
     pub fn check_files(&self) -> Vec<Problem> {
         let opened = self.0.iter().map(Outlet::open);
@@ -146,7 +147,7 @@ fn read_format(reader: &mut Reader<'_>, table: &str, to_file: bool) -> Option<Fo
     format
 }
 
-/// A word that is no kind would silently match nothing.
+/// Reads `kinds`. Unknown kinds are rejected, because they would silently match nothing.
 fn read_kinds(reader: &mut Reader<'_>, table: &str) -> Option<Vec<Kind>> {
     let known = |word: &String| Kind::ALL.iter().find(|kind| kind.as_str() == word).cloned();
     let kinds: Option<Vec<Kind>> = reader.texts(table, "kinds")?.iter().map(known).collect();

@@ -1,7 +1,8 @@
 //! Entries as syslog messages (RFC 5424) over TLS (RFC 5425).
 //!
-//! Syslog acknowledges nothing. So each batch has a connection of its own, and counts as taken when the receiver answers its end by
-//! closing too: one that breaks off with bytes unread resets the connection instead.
+//! Syslog has no acknowledgements. Each batch therefore uses its own connection, and counts as
+//! delivered if the receiver closes cleanly in response to our close. A receiver that leaves bytes
+//! unread resets the connection instead.
 
 use std::{io, time::Duration};
 
@@ -15,12 +16,13 @@ use tokio_util::either::Either;
 use super::{Failure, Sink, time_of};
 use crate::outbound::{CallError, Dialer, Host, Identity, Stream};
 
-/// The facility "log audit" with three severities: eight times the one and the other (RFC 5424, 6.2.1).
+/// Priorities of the facility "log audit": eight times the facility plus the severity (RFC 5424,
+/// 6.2.1).
 const ALERT: u8 = 13 * 8 + 1;
 const WARNING: u8 = 13 * 8 + 4;
 const INFORMATIONAL: u8 = 13 * 8 + 6;
 
-/// How often a connection that is closing is looked at.
+/// The poll interval while a connection closes.
 const CLOSING: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
@@ -51,7 +53,7 @@ impl Syslog {
         let frames: String = records.iter().map(frame).collect();
         let sent = tokio::time::timeout(self.timeout, async {
             let stream = self.dialer.dial().await.map_err(Failure::new)?;
-            hand_over(stream, &frames).await.map_err(Failure::new)
+            deliver(stream, &frames).await.map_err(Failure::new)
         });
         let late = |_| Failure::new(CallError::TimedOut(self.timeout));
         sent.await.map_err(late)?
@@ -66,21 +68,21 @@ impl Syslog {
         };
         let time = time_of(record).unwrap_or_else(|| "-".to_owned());
         let (host, party, kind) = (&self.hostname, origin.party(), field(entry.kind.as_str(), 32));
-        // Without a byte-order mark, which the RFC allows and at which the JSON parsers of collectors stop.
+        // Omit the byte order mark, as the RFC allows, because collectors' JSON parsers fail on it.
         let text = self.format.line(origin, record);
         let message = format!("<{priority}>1 {time} {host} quorate {party} {kind} - {text}");
         format!("{} {message}", message.len())
     }
 }
 
-/// A field of the header: printable ASCII, or the value for none.
+/// Formats a header field: printable ASCII, or `-` if empty.
 fn field(text: &str, longest: usize) -> String {
     let printable = text.chars().filter(char::is_ascii_graphic);
     let text: String = printable.take(longest).collect();
     if text.is_empty() { "-".to_owned() } else { text }
 }
 
-async fn hand_over(mut stream: Stream, frames: &str) -> io::Result<()> {
+async fn deliver(mut stream: Stream, frames: &str) -> io::Result<()> {
     stream.write_all(frames.as_bytes()).await?;
     stream.shutdown().await?;
     match stream.read(&mut [0]).await {
@@ -89,7 +91,7 @@ async fn hand_over(mut stream: Stream, frames: &str) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
         Err(error) => return Err(error),
         Ok(_) => {
-            let why = "the receiver answers, which syslog never does; look at the port";
+            let why = "the receiver sent data, which syslog never does; check the port";
             return Err(io::Error::other(why));
         }
     }

@@ -15,7 +15,7 @@ use crate::outbound::{Caller, Target};
 const SECRET_PREFIX: &str = "whsk_";
 const GONE: u16 = 410;
 
-/// What signs webhooks; wiped when dropped.
+/// A webhook signing key. It is wiped on drop.
 pub struct Key(Box<SigningKey>);
 
 impl fmt::Debug for Key {
@@ -25,16 +25,17 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// The key of 32 random bytes.
+    /// Creates a key from 32 random bytes.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(Box::new(SigningKey::from_bytes(seed)))
     }
 
-    /// Reads a file that only its owner can read, with `whsk_` and the seed in base64; the public key may follow the seed.
+    /// Reads an owner-only file with `whsk_` and the seed in base64. The public key may follow the
+    /// seed.
     ///
     /// # Errors
-    /// A sentence that names the file and what is wrong with it.
+    /// A message with the file and the problem.
     pub fn read(path: &Path) -> Result<Self, String> {
         check_secret_file(path)?;
         let shown = path.display();
@@ -63,7 +64,7 @@ impl Key {
         text
     }
 
-    /// What receivers verify with: `whpk_` and the public key in base64.
+    /// Returns the verification key for receivers: `whpk_` and the public key in base64.
     #[must_use]
     pub fn public(&self) -> String {
         format!("whpk_{}", STANDARD.encode(self.0.verifying_key()))

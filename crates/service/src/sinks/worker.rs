@@ -1,4 +1,4 @@
-//! One sink at work: read, send, note the position; after a failure wait and try the same again.
+//! The loop of one sink: read, send, store the position, and retry with backoff after a failure.
 
 use std::{
     path::Path,
@@ -13,14 +13,14 @@ use super::{
     position::{Files, Position},
 };
 
-/// Entries that are read at a time; at most so many come twice after a crash.
+/// The number of entries read at a time, and the most that are repeated after a crash.
 const BATCH: usize = 256;
-/// How often an operator's word is looked for.
-const LOOK: Duration = Duration::from_secs(1);
-/// Pauses double up to so many times the first.
-const LONGEST_PAUSE: u32 = 300;
+/// The poll interval for resume requests.
+const POLL: Duration = Duration::from_secs(1);
+/// The maximum backoff, as a multiple of the first delay.
+const MAX_BACKOFF_FACTOR: u32 = 300;
 /// The longest pause that a receiver can ask for.
-const LONGEST_ASKED: Duration = Duration::from_secs(3600);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 pub(super) type Shared = Mutex<Progress>;
 
@@ -32,8 +32,9 @@ pub(super) struct Progress {
     pub(super) paused: bool,
 }
 
-/// Failures in a row. Timed by the monotonic clock, so that a clock that is set gives nothing up.
-struct Failing {
+/// The state of consecutive failures. It uses the monotonic clock, so that setting the clock cannot
+/// make a sink give up.
+struct Backoff {
     since: Instant,
     pause: Duration,
     until: Instant,
@@ -48,7 +49,7 @@ pub(super) struct Worker {
     saved: Option<Position>,
     progress: Progress,
     shared: Arc<Shared>,
-    failing: Option<Failing>,
+    failing: Option<Backoff>,
 }
 
 impl Worker {
@@ -71,34 +72,34 @@ impl Worker {
     }
 
     pub(super) async fn run(mut self) {
-        if let Err(why) = self.go_back_to_position().await {
-            tracing::warn!(sink = self.sink.name, %why, "the sink's position is not of this log; it begins with the first entry");
+        if let Err(why) = self.load_position().await {
+            tracing::warn!(sink = self.sink.name, %why, "the sink's position does not match this log; starting from the first entry");
         }
         let mut published = self.log.published();
         loop {
-            if let Err(why) = self.obey().await {
+            if let Err(why) = self.apply_resume_request().await {
                 tracing::warn!(sink = self.sink.name, %why, "the sink was not resumed");
             }
-            self.note().await;
+            self.save_position().await;
             let behind = self.progress.next < *published.borrow_and_update();
             let rest = self.failing.as_ref().map_or(Duration::ZERO, |failing| {
                 failing.until.saturating_duration_since(Instant::now())
             });
             if self.progress.paused {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL).await;
             } else if !rest.is_zero() {
-                tokio::time::sleep(rest.min(LOOK)).await;
+                tokio::time::sleep(rest.min(POLL)).await;
             } else if behind {
                 if let Err(failure) = self.deliver().await {
                     self.failed(failure);
                 }
-            } else if let Ok(Err(_closed)) = tokio::time::timeout(LOOK, published.changed()).await {
+            } else if let Ok(Err(_closed)) = tokio::time::timeout(POLL, published.changed()).await {
                 return;
             }
         }
     }
 
-    async fn go_back_to_position(&mut self) -> Result<(), String> {
+    async fn load_position(&mut self) -> Result<(), String> {
         let files = self.files.clone();
         let position = blocking(move || files.position()).await?;
         let Some(text) = position.and_then(|position| position.cursor) else {
@@ -111,7 +112,7 @@ impl Worker {
         Ok(())
     }
 
-    async fn obey(&mut self) -> Result<(), String> {
+    async fn apply_resume_request(&mut self) -> Result<(), String> {
         let files = self.files.clone();
         let Some(resume) = blocking(move || files.take_resume()).await? else {
             return Ok(());
@@ -121,7 +122,7 @@ impl Worker {
             Some(None) => (self.progress.next, self.position.cursor) = (0, None),
             Some(Some(last)) => {
                 let records = self.read(last, 1).await?;
-                self.pass(records.first().ok_or("the log has no such entry")?);
+                self.advance_past(records.first().ok_or("the log has no such entry")?);
             }
         }
         tracing::info!(sink = self.sink.name, next = self.progress.next, "sink resumed");
@@ -147,20 +148,21 @@ impl Worker {
         let kinds = &self.sink.kinds;
         records.retain(|record| kinds.is_empty() || kinds.contains(&record.entry.kind));
         let began = Instant::now();
-        for together in records.chunks(self.outlet.together()) {
-            self.outlet.send(self.log.origin(), together).await?;
+        for batch in records.chunks(self.outlet.batch_size()) {
+            self.outlet.send(self.log.origin(), batch).await?;
             self.recover();
-            together.last().into_iter().for_each(|last| self.pass(last));
-            // A slow receiver keeps neither the position from the disk nor an operator waiting.
-            if began.elapsed() > LOOK {
+            batch.last().into_iter().for_each(|last| self.advance_past(last));
+            // Yield regularly, so that a slow receiver delays neither storing the position nor
+            // resume requests.
+            if began.elapsed() > POLL {
                 return Ok(());
             }
         }
-        self.pass(&last);
+        self.advance_past(&last);
         Ok(())
     }
 
-    fn pass(&mut self, record: &Record) {
+    fn advance_past(&mut self, record: &Record) {
         let cursor = Cursor::after(self.log.origin(), record);
         self.progress.next = cursor.next();
         self.position.cursor = Some(cursor.to_string());
@@ -174,25 +176,30 @@ impl Worker {
     fn failed(&mut self, failure: Failure) {
         let (now, first) = (Instant::now(), self.sink.retry);
         let (since, pause) = self.failing.as_ref().map_or((now, first), |failing| {
-            let longest = first.saturating_mul(LONGEST_PAUSE);
+            let longest = first.saturating_mul(MAX_BACKOFF_FACTOR);
             (failing.since, failing.pause.saturating_mul(2).min(longest))
         });
-        let asked = failure.retry_after.unwrap_or_default().min(LONGEST_ASKED);
+        let asked = failure.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
         let until = now.checked_add(pause.max(asked)).unwrap_or(now);
-        self.failing = Some(Failing { since, pause, until });
+        self.failing = Some(Backoff { since, pause, until });
         self.progress.failures = self.progress.failures.saturating_add(1);
         self.progress.paused = failure.gone || since.elapsed() >= self.sink.give_up;
         let (sink, why) = (&self.sink.name, failure.why);
         if self.progress.paused {
-            tracing::error!(sink, why, "the sink has given up; `quorate sink resume` has it go on");
+            tracing::error!(
+                sink,
+                why,
+                "the sink has given up; restart it with `quorate sink resume`"
+            );
         } else {
             tracing::warn!(sink, why, "the sink failed and will try again");
         }
         self.position.failure = Some(why);
     }
 
-    /// A position that cannot be written stops nothing: more entries come twice after the next start.
-    async fn note(&mut self) {
+    /// Stores the position and publishes the progress. A write failure only means that more entries
+    /// are repeated after a restart.
+    async fn save_position(&mut self) {
         self.position.paused = self.progress.paused;
         if self.saved.as_ref() != Some(&self.position) {
             let (files, position) = (self.files.clone(), self.position.clone());

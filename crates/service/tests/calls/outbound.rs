@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use service::outbound::{CallError, Caller, MAX_ANSWER, Target};
 
-use crate::server::{Act, Server, certify, status};
+use crate::server::{Action, Server, certify, status};
 
 const PATIENT: Duration = Duration::from_secs(60);
 
@@ -10,7 +10,7 @@ fn caller(server: &Server, timeout: Duration) -> Caller {
     Caller::new(Target::new(&server.url(), None).unwrap(), timeout).unwrap()
 }
 
-async fn error_of(act: Act, timeout: Duration) -> CallError {
+async fn error_of(act: Action, timeout: Duration) -> CallError {
     let server = Server::start([act], None).await;
     let caller = caller(&server, timeout);
     caller.post(&[], b"{}".to_vec()).await.unwrap_err()
@@ -36,18 +36,18 @@ async fn a_redirect_is_an_answer_and_is_not_followed() {
 
 #[tokio::test]
 async fn answers_are_bounded_in_time_and_size() {
-    for act in [Act::Silence, Act::Drip] {
+    for act in [Action::Silence, Action::Drip] {
         let error = error_of(act, Duration::from_millis(200)).await;
         assert!(matches!(error, CallError::TimedOut(_)), "{error}");
     }
     let long = "x".repeat(MAX_ANSWER + 1);
-    let error = error_of(Act::Say(format!("HTTP/1.1 200 X\r\n\r\n{long}")), PATIENT).await;
+    let error = error_of(Action::Send(format!("HTTP/1.1 200 X\r\n\r\n{long}")), PATIENT).await;
     assert!(matches!(error, CallError::TooLarge), "{error}");
     for act in [
-        Act::Say(format!("HTTP/1.1 200 X\r\nx: {long}{long}")),
-        Act::Say("\0\u{1}garbage\r\n\r\n".to_owned()),
-        Act::HangUp(String::new()),
-        Act::HangUp("HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nhalf".to_owned()),
+        Action::Send(format!("HTTP/1.1 200 X\r\nx: {long}{long}")),
+        Action::Send("\0\u{1}garbage\r\n\r\n".to_owned()),
+        Action::HangUp(String::new()),
+        Action::HangUp("HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nhalf".to_owned()),
     ] {
         let error = error_of(act, PATIENT).await;
         assert!(matches!(error, CallError::Broken(_)), "{error}");
@@ -55,8 +55,8 @@ async fn answers_are_bounded_in_time_and_size() {
 }
 
 #[tokio::test]
-async fn a_kept_connection_that_died_costs_no_call() {
-    let server = Server::start([status(200, ""), Act::HangUp(String::new())], None).await;
+async fn dead_idle_connection_is_retried() {
+    let server = Server::start([status(200, ""), Action::HangUp(String::new())], None).await;
     let caller = caller(&server, PATIENT);
     for _ in 0..2 {
         assert_eq!(caller.post(&[], b"{}".to_vec()).await.unwrap().status, 200);
@@ -64,7 +64,7 @@ async fn a_kept_connection_that_died_costs_no_call() {
 }
 
 #[tokio::test]
-async fn only_the_named_authority_and_the_named_host_are_believed() {
+async fn only_the_configured_ca_and_host_name_are_trusted() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start([], Some(certify(folder.path(), "right"))).await;
     certify(folder.path(), "other");

@@ -18,18 +18,18 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-pub(crate) enum Act {
-    /// These bytes; the connection stays.
-    Say(String),
-    /// These bytes, and the connection ends.
+pub(crate) enum Action {
+    /// Sends these bytes and keeps the connection open.
+    Send(String),
+    /// Sends these bytes and closes the connection.
     HangUp(String),
-    /// The head of an answer, then a byte now and then for ever.
+    /// Sends a response head, then single bytes slowly and forever.
     Drip,
     Silence,
 }
 
-pub(crate) fn status(code: u16, headers: &str) -> Act {
-    Act::Say(format!("HTTP/1.1 {code} X\r\n{headers}content-length: 2\r\n\r\nok"))
+pub(crate) fn status(code: u16, headers: &str) -> Action {
+    Action::Send(format!("HTTP/1.1 {code} X\r\n{headers}content-length: 2\r\n\r\nok"))
 }
 
 #[derive(Clone)]
@@ -43,13 +43,13 @@ pub(crate) struct Seen {
 #[derive(Clone)]
 pub(crate) struct Server {
     pub(crate) port: u16,
-    pub(crate) script: Arc<Mutex<VecDeque<Act>>>,
+    pub(crate) script: Arc<Mutex<VecDeque<Action>>>,
     seen: Arc<Mutex<Vec<Seen>>>,
 }
 
 impl Server {
     pub(crate) async fn start(
-        script: impl IntoIterator<Item = Act>,
+        script: impl IntoIterator<Item = Action>,
         tls: Option<TlsAcceptor>,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -100,10 +100,10 @@ impl Server {
             self.seen.lock().unwrap().push(Seen { line, headers, body });
             let act = self.script.lock().unwrap().pop_front();
             match act.unwrap_or_else(|| status(200, "")) {
-                Act::Say(text) => stream.write_all(text.as_bytes()).await.ok()?,
-                Act::HangUp(text) => return stream.write_all(text.as_bytes()).await.ok(),
-                Act::Silence => std::future::pending().await,
-                Act::Drip => {
+                Action::Send(text) => stream.write_all(text.as_bytes()).await.ok()?,
+                Action::HangUp(text) => return stream.write_all(text.as_bytes()).await.ok(),
+                Action::Silence => std::future::pending().await,
+                Action::Drip => {
                     let head = b"HTTP/1.1 200 X\r\ncontent-length: 60000\r\n\r\n";
                     stream.write_all(head).await.ok()?;
                     loop {

@@ -12,7 +12,7 @@ use rustls::SignatureScheme;
 use serde_json::Value;
 use service::sinks::{Health, Settings, Sinks, position::Files, webhook::Key};
 
-use crate::server::{Act, Seen, Server, certify, status, write_secret};
+use crate::server::{Action, Seen, Server, certify, status, write_secret};
 
 /// RFC 8032, 7.1, test 1.
 const SEED: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
@@ -106,7 +106,7 @@ fn numbers(server: &Server) -> Vec<u64> {
     seen.map(|seen| number(&seen.body, "/data/details/n")).collect()
 }
 
-/// By AWS-LC, which shares no code with what signs.
+/// Verifies with AWS-LC, which shares no code with the signer.
 fn verifies(seen: &Seen, signature: &str, public: &[u8]) -> bool {
     let (id, time) = (&seen.headers["webhook-id"], &seen.headers["webhook-timestamp"]);
     let signature = STANDARD.decode(signature.strip_prefix("v1a,").unwrap()).unwrap();
@@ -139,17 +139,17 @@ async fn a_webhook_has_the_form_of_the_standard_and_a_signature_of_each_key() {
 }
 
 #[tokio::test]
-async fn whatever_a_receiver_does_nothing_is_skipped_or_overtaken() {
+async fn receiver_failures_never_skip_or_reorder_entries() {
     let elsewhere = Server::start([], None).await;
     let script = [
         status(500, ""),
         status(302, &format!("location: {}\r\n", elsewhere.url())),
-        Act::Say("garbage\r\n\r\n".to_owned()),
-        Act::HangUp(String::new()),
-        Act::Drip,
+        Action::Send("garbage\r\n\r\n".to_owned()),
+        Action::HangUp(String::new()),
+        Action::Drip,
         status(429, "retry-after: 1\r\n"),
         status(200, ""),
-        Act::Silence,
+        Action::Silence,
         status(404, ""),
     ];
     let (host, server) = (Host::new(), Server::start(script, None).await);
@@ -167,7 +167,7 @@ async fn whatever_a_receiver_does_nothing_is_skipped_or_overtaken() {
 
 #[tokio::test]
 async fn a_receiver_that_hangs_holds_up_no_entry_and_shows_as_lag() {
-    let (host, server) = (Host::new(), Server::start([Act::Silence], None).await);
+    let (host, server) = (Host::new(), Server::start([Action::Silence], None).await);
     let sinks = host.hook(&server, "timeout = '5m'");
     host.append(0..1).await;
     until("called", || server.seen().len() == 1).await;
@@ -223,7 +223,7 @@ async fn a_file_goes_on_after_a_restart_a_rotation_a_failure_and_a_new_log() {
 }
 
 #[tokio::test]
-async fn a_table_has_one_header() {
+async fn csv_file_has_one_header() {
     let host = Host::new();
     let sinks = host.start("kind = 'file'\npath = 'table'\nformat = 'csv'");
     for n in 0..2 {
@@ -236,7 +236,7 @@ async fn a_table_has_one_header() {
 }
 
 #[test]
-fn every_mistake_in_the_settings_is_told() {
+fn every_settings_problem_is_reported() {
     let text = "[sink.a]\nkind = 'webhook'\nurl = 'http://siem.example'\nkey = 'k'\nformat = 'csv'\n\
                 [sink.b]\nkind = 'syslog'\naddress = 'siem.example'\ncert = 'c'\nkinds = ['freezes']\npath = 'p'\n";
     let mut reader = Reader::new(text);
@@ -255,7 +255,7 @@ impl Drop for Rsyslog {
 }
 
 #[tokio::test]
-async fn rsyslog_reads_every_field_and_refuses_a_stranger() {
+async fn rsyslog_reads_every_field_and_refuses_an_unknown_client() {
     const PROGRAM: &str = "/usr/sbin/rsyslogd";
     let mut libraries = std::fs::read_dir("/usr/lib").unwrap().flatten();
     if !libraries.any(|folder| folder.path().join("rsyslog/lmnsd_gtls.so").exists()) {

@@ -68,7 +68,8 @@ impl Contents {
     /// Reads the files. This blocks.
     ///
     /// # Errors
-    /// [`ConfigError::Unreadable`] or [`ConfigError::TooLarge`], for the first file that has the problem.
+    /// [`ConfigError::Unreadable`] or [`ConfigError::TooLarge`], for the first file that has the
+    /// problem.
     pub fn read(files: &Files) -> Result<Self, ConfigError> {
         Ok(Self {
             ca: read(FileKind::Ca, &files.ca)?,

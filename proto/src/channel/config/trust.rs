@@ -43,7 +43,8 @@ impl Trust {
     /// Checks the CA and revocation list files against each other and against `now`.
     ///
     /// # Errors
-    /// `CaNotValidNow`, every `Crl..` variant (`CrlRolledBack` for two lists with one number), and `Empty` or `Malformed` for either file.
+    /// `CaNotValidNow`, every `Crl..` variant (`CrlRolledBack` for two lists with one number), and
+    /// `Empty` or `Malformed` for either file.
     pub fn parse(ca_pem: &[u8], crl_pem: &[u8], now: UnixTime) -> Result<Self, ConfigError> {
         let authorities = certificates(FileKind::Ca, ca_pem)?;
         let crls = CertificateRevocationListDer::pem_slice_iter(crl_pem)

@@ -41,7 +41,8 @@ impl rustls::client::ResolvesClientCert for FixedCertificate {
     }
 }
 
-/// Accepts one certificate over exactly one Ed25519 key, and the handshake signature that key makes.
+/// Accepts one certificate over exactly one Ed25519 key, and the handshake signature that key
+/// makes.
 #[derive(Debug)]
 pub(super) struct PinnedVerifier {
     spki: Vec<u8>,

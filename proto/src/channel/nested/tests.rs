@@ -44,7 +44,8 @@ fn only(fed: &Fed) -> Vec<u8> {
     fed.messages[0].to_vec()
 }
 
-/// Every TLS record in a run of bytes: a header of 5 bytes with the length in its last two, and the body.
+/// Every TLS record in a run of bytes: a header of 5 bytes with the length in its last two, and the
+/// body.
 fn records(bytes: &[u8]) -> Vec<std::ops::Range<usize>> {
     let mut found = Vec::new();
     let mut rest = bytes;
@@ -259,9 +260,11 @@ fn a77_changing_any_byte_of_a_record_ends_the_session_without_plaintext() {
         bytes[position] ^= 0x10;
         let tampered = acceptor.feed(&bytes);
         match (position, tampered) {
-            // RFC 8446 section 5.1: the version bytes of a record are ignored; the content is still authentic.
+            // RFC 8446 section 5.1: the version bytes of a record are ignored; the content is still
+            // authentic.
             (1 | 2, Ok(fed)) => assert_eq!(only(&fed), message),
-            // A longer length waits for bytes that never come; whatever comes next does not decrypt.
+            // A longer length waits for bytes that never come; whatever comes next does not
+            // decrypt.
             (3 | 4, Ok(fed)) => {
                 assert!(fed.messages.is_empty());
                 let next = dialler.send(&vec![7; 20_000]).unwrap();
@@ -484,8 +487,8 @@ fn nothing_secret_is_in_debug_output() {
     }
 }
 
-/// Public keys whose product with every secret is zero or of small order: RFC 7748 section 7, and the same values with
-/// the top bit set, which the exchange ignores.
+/// Public keys whose product with every secret is zero or of small order: RFC 7748 section 7, and
+/// the same values with the top bit set, which the exchange ignores.
 fn low_order_points() -> Vec<[u8; 32]> {
     let p_minus_19 = |low: u8| {
         let mut point = [0xff; 32];
