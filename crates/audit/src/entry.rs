@@ -61,7 +61,7 @@ kinds! {
     POLICY = "policy";
     /// Signing was frozen or unfrozen.
     FREEZE = "freeze";
-    /// Somebody signed in, or tried to.
+    /// A user signed in, or tried to.
     SIGN_IN = "sign-in";
     /// A certificate was issued, admitted or revoked.
     CERTIFICATE = "certificate";

@@ -47,7 +47,7 @@ impl Offer {
     /// Verifies everything except the proof, and returns the checkpoint with only the log's
     /// signature.
     pub(crate) fn verify(&self, trust: &Trust) -> Result<Checkpoint, Invalid> {
-        // Otherwise two hashes could be joined into one word under the same signature.
+        // Otherwise two hashes could be merged into one list item under the same signature.
         self.hashes().ok_or(Invalid::Malformed("an offer"))?;
         trust.admit(&self.key)?;
         let signature: Vec<u8> = text::from_base64(&self.signature).unwrap_or_default();
