@@ -51,7 +51,7 @@ pub const MAX_CHUNK: usize = crate::limits::TUNNEL_DATA;
 pub const MAX_WAITING: usize = 4 << 20;
 
 /// An error that ended a tunnel or failed one call.
-#[derive(Clone, Debug, Error, PartialMessageEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum TunnelError {
     /// The session was closed by this side or ended by an earlier error.
     #[error("the tunnel has ended; start another")]
@@ -181,7 +181,7 @@ impl fmt::Debug for Fed {
 }
 
 /// A tunnel error, with the TLS alert to send to the peer, if any.
-#[derive(Clone, Debug, Error, PartialMessageEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{error}")]
 pub struct Failed {
     /// The error.
