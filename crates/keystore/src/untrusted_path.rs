@@ -23,9 +23,9 @@ impl UntrustedPath {
     /// Opens a file for reading. Also returns the first part of its path that another user
     /// controls, with links followed, or the file itself if that user owns it.
     ///
-    /// For root, that is anything from `/` down that another user owns, or that a group or everybody
-    /// can write, except folders with the sticky bit. Other users share folders with their groups
-    /// and administrators, so for them it is only a file or link of a third user.
+    /// For root, that is anything from `/` down that another user owns, or that a group or
+    /// everybody can write, except folders with the sticky bit. Other users share folders with
+    /// their groups and administrators, so for them it is only a file or link of a third user.
     ///
     /// # Errors
     /// The file cannot be opened, or a part of its path cannot be examined.
@@ -121,7 +121,7 @@ fn is_writable_by_others(found: &fs::Metadata) -> bool {
     mode.intersects(Mode::WGRP | Mode::WOTH) && !found.is_symlink() && !is_sticky_folder
 }
 
-/// Whether a link is one of this process's open files, such as a pipe, which has no path.
+/// Returns whether a link is one of this process's open files, such as a pipe, which has no path.
 fn is_descriptor(link: &Path) -> bool {
     link.parent() == Some(Path::new(&format!("/proc/{}/fd", std::process::id())))
 }

@@ -1,7 +1,7 @@
 //! Loosenings and unfreezes that wait to take effect, with their signers.
 //!
-//! A suspension does not recount the signatures of such a change, because the result would depend on the order of arrival. People veto it
-//! instead, so the CLI and the console list it.
+//! A suspension does not recount the signatures of such a change, because the result would depend
+//! on the order of arrival. People veto it instead, so the CLI and the console list it.
 
 use quorate_policy::{
     evaluate::MAX_SKEW_MS,
@@ -17,7 +17,7 @@ use crate::v1;
 pub struct WaitingChange {
     /// The policy version of a loosening; `None` for an unfreeze.
     pub version: Option<u64>,
-    /// When it takes effect, Unix milliseconds.
+    /// The time it takes effect, in Unix milliseconds.
     pub effective_ms: u64,
     statements: Vec<SignedStatement>,
 }
@@ -35,7 +35,8 @@ impl WaitingChange {
         })
     }
 
-    /// The unfreeze, if signing is about to resume. Its signers are those of every record that lifts a standing freeze.
+    /// The unfreeze, if signing is about to resume. Its signers are those of every record that
+    /// lifts a standing freeze.
     #[must_use]
     pub fn unfreeze<'a>(
         state: &v1::FreezeState,
@@ -67,7 +68,7 @@ impl WaitingChange {
         })
     }
 
-    /// Whether a credential signed it; `None` if its signatures are not known.
+    /// Returns whether a credential signed it, or `None` if its signatures are unknown.
     #[must_use]
     pub fn is_signed_by(&self, holder: &str, credential: &str) -> Option<bool> {
         let is_by =
