@@ -14,7 +14,7 @@ const MAX_DIGITS: usize = 78;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Amount(U256);
 
-/// Why a text is not an amount.
+/// Error parsing an amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AmountError {
     /// The text has no characters.
@@ -39,7 +39,7 @@ pub enum AmountError {
 impl Amount {
     /// The largest amount, 2^256 - 1.
     pub const MAX: Self = Self(U256::MAX);
-    /// Nothing.
+    /// Zero base units.
     pub const ZERO: Self = Self(U256::ZERO);
 
     /// Reads a decimal integer.
@@ -62,19 +62,19 @@ impl Amount {
         U256::from_str_radix(text, 10).map(Self).map_err(|_| AmountError::TooLarge)
     }
 
-    /// The amount of that many base units.
+    /// Creates an amount of `value` base units.
     #[must_use]
     pub fn from_u64(value: u64) -> Self {
         Self(U256::from(value))
     }
 
-    /// The amount whose 32 bytes, most significant first, are given.
+    /// Decodes an amount from 32 big-endian bytes.
     #[must_use]
     pub fn from_be_bytes(bytes: [u8; 32]) -> Self {
         Self(U256::from_be_bytes(bytes))
     }
 
-    /// The 32 bytes of the amount, most significant first.
+    /// Encodes the amount as 32 big-endian bytes.
     #[must_use]
     pub fn to_be_bytes(self) -> [u8; 32] {
         self.0.to_be_bytes()
@@ -112,13 +112,13 @@ impl Amount {
         self.0.checked_sub(other.0).map(Self)
     }
 
-    /// The sum, held at 2^256 - 1: for totals that are only compared with a limit.
+    /// Adds, saturating at 2^256 - 1. Meant for totals that are only compared with a limit.
     #[must_use]
     pub fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    /// The difference, held at zero: for what is left of a limit.
+    /// Subtracts, saturating at zero. Meant for the remainder of a limit.
     #[must_use]
     pub fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))

@@ -1,4 +1,4 @@
-//! One person's vote on one intent, bound to everything that decides what the vote does.
+//! An approver's vote on one intent, bound to everything that determines its effect.
 
 use crate::digest::{self, Tag};
 use crate::intent::Intent;
@@ -6,12 +6,12 @@ use crate::statement::text::{NOTE, TextReader, TextWriter, parse_hex};
 use crate::statement::{Common, StatementError, identifier, read_common};
 use crate::time::format_utc;
 
-/// Yes or no. A no ends the request.
+/// An approver's decision. A rejection ends the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Decision {
-    /// Sign it.
+    /// Approve the request.
     Approve,
-    /// Do not.
+    /// Reject the request.
     Reject,
 }
 
@@ -34,7 +34,8 @@ impl Decision {
     }
 }
 
-/// The body of an approval. The lines are the ones the approver's own side rendered from the raw transaction.
+/// The body of an approval statement. The approver renders its lines locally from the raw
+/// transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
     /// Cluster, person, credential, nonce, times.
@@ -43,26 +44,27 @@ pub struct Approval {
     pub request: [u8; 32],
     /// The vote.
     pub decision: Decision,
-    /// The hash of the policy under which it is given.
+    /// The hash of the policy that the vote applies to.
     pub policy: [u8; 32],
     /// The tagged hash of the lines; [`Approval::new`] computes it.
     pub display: [u8; 32],
     /// The wallet's id.
     pub wallet: String,
-    /// What the approver saw, line by line.
+    /// The lines shown to the approver.
     pub lines: Vec<String>,
 }
 
-/// Why an approval, whoever signed it, is not for this request as this side sees it.
+/// Error for an approval that does not match the request as rendered locally, regardless of who
+/// signed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the approval was given for another {field} than the one at hand")]
+#[error("the approval was given for a different {field}")]
 pub struct Mismatch {
     /// `cluster`, `request`, `policy`, `wallet` or `display`.
     pub field: &'static str,
 }
 
 impl Approval {
-    /// A vote on an intent by somebody who was shown `lines` (see [`summary_lines`]).
+    /// Creates the vote of an approver who was shown `lines` (see [`summary_lines`]).
     #[must_use]
     pub fn new(
         common: Common,
@@ -82,7 +84,8 @@ impl Approval {
         }
     }
 
-    /// Whether the vote is for this intent, under this policy, on exactly the lines that this side renders itself.
+    /// Checks that the vote is for this intent and policy, and covers exactly the locally rendered
+    /// lines.
     ///
     /// # Errors
     /// [`Mismatch`] names the first field that differs.
@@ -142,8 +145,8 @@ pub fn display_digest(lines: &[String]) -> [u8; 32] {
     digest::hash_list(Tag::DISPLAY, lines)
 }
 
-/// The lines an approver is shown and an approval carries: who asks, from which wallet, what the transaction does
-/// (`rendering`, from the chain's decoder), why, and until when.
+/// Builds the lines that an approver sees and an approval carries: initiator, wallet, expiry, the
+/// transaction's effects (`rendering`, from the chain's decoder) and the note.
 #[must_use]
 pub fn summary_lines(intent: &Intent, rendering: &[String]) -> Vec<String> {
     let mut lines = vec![

@@ -1,11 +1,12 @@
-//! What one node has booked of the limits that it keeps with others, meter by meter.
+//! One node's quota reservations against the windowed limits, per limit counter ([`Meter`]).
 //!
-//! A signer books the same part of everything that leaves, so that limits which a later policy sets find it there. On meters that the
-//! policy of the time limits, another part may have been booked because other nodes had booked the rest; a limit whose window is changed
-//! later finds that. A booking moves to the time at
-//! which it was last used, and can be given back; both for as long as the request is remembered, see [`Bookings::settle`].
+//! A signer reserves its share of every outgoing amount in every scope, so that limits added by a
+//! later policy count past spending. On counters that the current policy limits, it may reserve a
+//! different share because other nodes have reserved the rest; a limit whose window changes later
+//! counts that share too. A reservation is dated by its last use and can be refunded; both hold
+//! until the request is settled, see [`Bookings::settle`].
 //!
-//! Times are milliseconds of whichever clock the caller goes by.
+//! Times are milliseconds on the caller's clock.
 
 mod sums;
 mod totals;
@@ -21,23 +22,23 @@ use self::sums::Sums;
 
 pub use self::totals::{Steps, Totals};
 
-/// What is booked of one request.
+/// The quota reservation of one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Booking {
-    /// When.
+    /// The time of the reservation, in milliseconds.
     pub at_ms: u64,
-    /// What was booked as a signer, by the text of the scope.
+    /// The default signer shares, keyed by the scope's text form.
     pub shares: BTreeMap<String, Share>,
-    /// The meters on which another part was booked.
+    /// The counters on which a share other than the default was reserved.
     pub parts: BTreeMap<Meter, Part>,
 }
 
 /// A signer's share of a request in one scope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
-    /// Of its amounts.
+    /// The share of the request's amounts.
     pub amounts: Part,
-    /// Of the request as one.
+    /// The share of the request counted as one transaction.
     pub requests: Part,
 }
 
@@ -51,7 +52,8 @@ impl Share {
 }
 
 impl Booking {
-    /// What one of `threshold` signers books where nobody has booked anything before.
+    /// Creates the reservation of one of `threshold` signers when no other node has reserved
+    /// anything.
     #[must_use]
     pub fn of_signer(at_ms: u64, debits: &[Debit], threshold: u16) -> Self {
         let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
@@ -69,28 +71,29 @@ impl Booking {
         Self { at_ms, shares: shares.collect(), parts: BTreeMap::new() }
     }
 
-    /// What is booked on a meter.
+    /// Returns the share reserved on a counter.
     #[must_use]
     pub fn part(&self, meter: &Meter) -> Part {
         let named = self.parts.get(meter).copied();
         named.unwrap_or_else(|| self.of_later(meter.scope(), meter.counted()))
     }
 
-    /// What a limit finds that came later, or has another window since: the share, or the largest part beside it.
+    /// Returns the share that counts for a limit that was added, or given another window, later:
+    /// the larger of the default share and the explicit shares in the same scope.
     fn of_later(&self, scope: &str, counted: Counted) -> Part {
         let share = self.shares.get(scope).copied().unwrap_or_default();
         let beside = windows(&self.parts, scope, counted).map(|(_, part)| *part);
         beside.fold(share.of(counted), Part::max)
     }
 
-    /// The scopes in which something is booked.
+    /// The scopes that the reservation covers.
     #[must_use]
     pub fn scopes(&self) -> BTreeSet<&str> {
         let named = self.parts.keys().map(Meter::scope);
         self.shares.keys().map(String::as_str).chain(named).collect()
     }
 
-    /// The larger of both everywhere, at the later time.
+    /// Merges two reservations, taking the larger of each share and the later time.
     fn larger(&self, other: &Self) -> Self {
         let mut shares = self.shares.clone();
         for (scope, share) in &other.shares {
@@ -104,30 +107,33 @@ impl Booking {
     }
 }
 
-/// Requests of which the chain takes at most one, and what is counted of all of them together.
+/// Conflicting requests, of which the chain accepts at most one, and the reservation that counts
+/// for the whole set.
 #[derive(Clone, Debug, Default)]
 struct Versions {
     requests: BTreeSet<[u8; 32]>,
-    /// What is booked of those that are settled: one of them may be what the chain takes.
+    /// The merged reservation of the settled requests. It still counts, because the chain may
+    /// accept one of them.
     settled: Option<Booking>,
     counted: Booking,
 }
 
-/// Everything that one node has booked.
+/// All quota reservations of one node.
 #[derive(Clone, Debug, Default)]
 pub struct Bookings {
-    /// Requests whose bookings may still change, with the name of their versions.
+    /// Requests whose reservations may still change, each with the id of its conflict set.
     live: BTreeMap<[u8; 32], ([u8; 32], Booking)>,
     versions: BTreeMap<[u8; 32], Versions>,
-    /// What counts on meters that no booking names, by scope.
+    /// Usage on counters without explicit shares, by scope.
     unnamed: BTreeMap<String, [Sums; 2]>,
-    /// What counts on the others.
+    /// Usage on counters with explicit shares.
     named: BTreeMap<Meter, Sums>,
-    /// What counts for good, since the last time that somebody asked, by the name of its versions.
+    /// Reservations finalised since the last [`Self::take_closed`], each with the id of its
+    /// conflict set.
     closed: Vec<([u8; 32], Booking)>,
 }
 
-/// The entries of a scope, whatever their window.
+/// Returns the entries of a scope for all windows.
 fn windows<'a, T>(
     all: &'a BTreeMap<Meter, T>,
     scope: &'a str,
@@ -138,7 +144,7 @@ fn windows<'a, T>(
     beside.filter(move |(meter, _)| meter.counted() == counted)
 }
 
-/// The last moment of the step that a moment lies in.
+/// Returns the last millisecond of the step that contains `at_ms`.
 fn last_of_step(at_ms: u64, step_ms: u64) -> u64 {
     let step_ms = step_ms.max(1);
     let steps = at_ms.checked_div(step_ms).unwrap_or_default();
@@ -154,8 +160,9 @@ const fn place(counted: Counted) -> usize {
 }
 
 impl Bookings {
-    /// Books a request, in the place of what was booked for it before. Requests that use up the same thing on their chain bear the same
-    /// version and count once: the largest part, at the latest time. Any other request is its own version.
+    /// Reserves quota for a request, replacing its previous reservation. Requests that conflict on
+    /// their chain share a `version` and count once, with the largest share and the latest time.
+    /// Any other request is its own version.
     pub fn book(&mut self, request: [u8; 32], version: [u8; 32], booking: Booking) {
         let known = self.live.get(&request);
         if known.is_some_and(|(before, _)| *before != version) {
@@ -167,13 +174,13 @@ impl Bookings {
         self.count(&version);
     }
 
-    /// What is booked for a request that is remembered.
+    /// Returns the reservation of an unsettled request.
     #[must_use]
     pub fn booking(&self, request: &[u8; 32]) -> Option<&Booking> {
         self.live.get(request).map(|(_, booking)| booking)
     }
 
-    /// Forgets what was booked for a request, as if it had never been.
+    /// Refunds a request's reservation in full.
     pub fn give_back(&mut self, request: &[u8; 32]) {
         if let Some((version, _)) = self.live.remove(request) {
             if let Some(versions) = self.versions.get_mut(&version) {
@@ -183,7 +190,7 @@ impl Bookings {
         }
     }
 
-    /// Nothing about this request will change any more: what is booked stays until no window reaches it.
+    /// Finalises a request's reservation. It counts until it has left every window.
     pub fn settle(&mut self, request: &[u8; 32]) {
         let Some((version, booking)) = self.live.remove(request) else {
             return;
@@ -205,18 +212,20 @@ impl Bookings {
         }
     }
 
-    /// The name of the versions of a request that is remembered.
+    /// Returns the id of an unsettled request's conflict set.
     #[must_use]
     pub fn version(&self, request: &[u8; 32]) -> Option<&[u8; 32]> {
         self.live.get(request).map(|(version, _)| version)
     }
 
-    /// What has come to count for good since the last call: requests all of whose versions are settled, once each.
+    /// Takes the reservations finalised since the last call: one for each conflict set whose
+    /// requests are all settled.
     pub fn take_closed(&mut self) -> Vec<([u8; 32], Booking)> {
         core::mem::take(&mut self.closed)
     }
 
-    /// Counts some of what [`Self::take_closed`] gave no more, because it is counted elsewhere from now on.
+    /// Stops counting reservations returned by [`Self::take_closed`], because the caller now counts
+    /// them elsewhere.
     pub fn hand_over<'a>(&mut self, closed: impl IntoIterator<Item = &'a Booking>) {
         let mut scopes = BTreeSet::new();
         for booking in closed {
@@ -244,7 +253,7 @@ impl Bookings {
         }
     }
 
-    /// Counts all versions anew.
+    /// Recomputes the reservation that counts for a conflict set.
     fn count(&mut self, version: &[u8; 32]) {
         let Some(versions) = self.versions.get_mut(version) else {
             return;
@@ -291,7 +300,7 @@ impl Bookings {
         }
     }
 
-    /// Everything that counts on a meter since a moment.
+    /// Returns the usage of a counter since `since_ms`.
     #[must_use]
     pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
         let unnamed = || {
@@ -302,7 +311,8 @@ impl Bookings {
         sums.map_or(Part::ZERO, |sums| sums.since(since_ms))
     }
 
-    /// The same without a request and its other versions, and the largest part that one of these others has there.
+    /// Returns the usage without a request's conflict set, and the largest share that another
+    /// request of that set has on the counter.
     #[must_use]
     pub fn used_beside(
         &self,
@@ -325,7 +335,8 @@ impl Bookings {
         (used.saturating_sub(own), largest.unwrap_or(Part::ZERO))
     }
 
-    /// What counts on a meter since a moment, step by step of that many milliseconds: the last moment of each, and what was booked in it.
+    /// Returns the usage of a counter since `since_ms` in steps of `step_ms`: each step's last
+    /// millisecond and its sum.
     #[must_use]
     pub fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Vec<(u64, Part)> {
         let mut times = BTreeSet::new();
@@ -347,7 +358,7 @@ impl Bookings {
         found
     }
 
-    /// Forgets what was booked before a moment that no window reaches any more.
+    /// Drops reservations older than `at_ms`, which must be outside every window.
     pub fn forget_before(&mut self, at_ms: u64) {
         for sums in self.unnamed.values_mut().flatten() {
             sums.forget_before(at_ms);

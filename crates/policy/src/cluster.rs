@@ -1,6 +1,6 @@
-//! `cluster.toml`: who the nodes are, where the coordinator is, and whose signatures the first policy needs.
+//! `cluster.toml`: the nodes, the coordinator's address, and the signers of the first policy.
 //!
-//! The file is public and the same everywhere. Whoever can change it on a machine decides whom that machine trusts, so
+//! The file is public and identical everywhere. It defines whom a machine trusts, so
 //! operators compare it by hand when they set a cluster up.
 //!
 //! ```toml
@@ -40,37 +40,38 @@ use crate::document::reader::{Table, Value, shown};
 use crate::id::{ClusterId, CredentialId, PersonId};
 use crate::passkey;
 
-/// The largest file, in bytes.
+/// The maximum file size, in bytes.
 pub const MAX_FILE: usize = 256 * 1024;
-/// The most nodes of a cluster.
+/// The maximum number of nodes in a cluster.
 pub const MAX_NODES: usize = 32;
-/// The most coordinators of a cluster.
+/// The maximum number of coordinators in a cluster.
 pub const MAX_COORDINATORS: usize = 8;
-/// The least threshold: below it one node alone could sign.
+/// The minimum threshold. Below it, one node could sign alone.
 pub const MIN_THRESHOLD: u16 = 2;
 
-/// The cluster as everybody knows it.
+/// The public description of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterFile {
-    /// Its name; every intent, approval and policy carries it.
+    /// The cluster id. Every intent, approval and policy carries it.
     pub cluster_id: ClusterId,
-    /// How many nodes must sign, 2 to the number of nodes.
+    /// The number of nodes that must sign, from 2 to the number of nodes.
     pub threshold: u16,
-    /// Whether the threshold may be half of the nodes or fewer. Written only where people decided so: two quorums without a
-    /// common node can then sign at the same time, and a minority of hostile nodes has the key.
+    /// Explicit opt-in to a threshold of half the nodes or fewer. Two disjoint quorums can then
+    /// sign at the same time, and a malicious minority controls the key.
     pub minority_threshold: bool,
-    /// Where nodes and clients connect.
+    /// The coordinator that nodes and clients connect to.
     pub coordinator: CoordinatorEntry,
     /// The nodes in ascending order of their indices, which are 1, 2, and so on.
     pub nodes: Vec<NodeEntry>,
-    /// Who signs the first policy.
+    /// The signers of the first policy.
     pub genesis: GenesisEntry,
 }
 
-/// Where the coordinator is and how it is recognised. Several have the same name, and each a key of its own.
+/// The coordinator's address and TLS identity. Multiple coordinators share a server name, and each
+/// has its own key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoordinatorEntry {
-    /// `host:port` to dial; of several coordinators all, with a comma between them.
+    /// The `host:port` to connect to; comma-separated for multiple coordinators.
     pub addr: String,
     /// The name its TLS certificate must carry.
     pub server_name: String,
@@ -79,7 +80,7 @@ pub struct CoordinatorEntry {
 }
 
 impl CoordinatorEntry {
-    /// Where each coordinator is, `host:port`, in the order of the file.
+    /// Returns each coordinator's `host:port`, in file order.
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
         self.addr.split(',')
     }
@@ -92,16 +93,17 @@ pub struct NodeEntry {
     pub index: u16,
     /// Its Ed25519 identity key, 32 bytes.
     pub identity: [u8; 32],
-    /// Its ristretto255 exchange key, 32 bytes, as they stand: decoding the point is for those who use it.
+    /// Its ristretto255 exchange key, 32 bytes. The point is not validated here; users of the key
+    /// decode it.
     pub exchange: [u8; 32],
 }
 
-/// Whose signatures make the first policy.
+/// The signatures required for the first policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenesisEntry {
-    /// How many distinct people must sign.
+    /// The number of distinct people who must sign.
     pub min: u32,
-    /// The people and their keys; no key twice.
+    /// The governors and their keys. Keys are unique.
     pub governors: Vec<Governor>,
 }
 
@@ -116,10 +118,10 @@ pub struct Governor {
     pub key: CredentialKey,
 }
 
-/// A cluster file that is refused as a whole, with every fault that was found, in the order of lines.
+/// Error for an invalid cluster file. Lists every problem found, in line order.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ClusterError {
-    /// The faults; never empty.
+    /// The problems; never empty.
     pub problems: Vec<Problem>,
 }
 
@@ -134,11 +136,11 @@ impl fmt::Display for ClusterError {
 }
 
 impl ClusterFile {
-    /// Reads a file; total on any bytes.
+    /// Parses a cluster file. Never panics.
     ///
     /// # Errors
-    /// [`ClusterError`] with all the faults at once: what is not TOML, unknown and missing keys, values out of range,
-    /// indices with gaps, keys that stand twice.
+    /// [`ClusterError`] with all problems at once: invalid TOML, unknown or missing keys, values
+    /// out of range, gaps in the indices, duplicate keys.
     pub fn parse(bytes: &[u8]) -> Result<Self, ClusterError> {
         if bytes.len() > MAX_FILE {
             return Err(whole(format!(
@@ -157,7 +159,7 @@ impl ClusterFile {
             let offset = error.span().map_or(0, |span| span.start);
             problems.add(offset, "", format!("not valid TOML: {}", error.message()));
         }
-        // What could be recovered from broken text would only raise faults that are not there.
+        // A partial parse of invalid TOML would only produce spurious problems.
         let file = if broken { None } else { read(Table::root(root.get_ref()), &mut problems) };
         match file {
             Some(file) if problems.is_empty() => Ok(file),
@@ -165,7 +167,7 @@ impl ClusterFile {
         }
     }
 
-    /// The text that [`ClusterFile::parse`] reads back to the same value.
+    /// Renders the file so that [`ClusterFile::parse`] returns the same value.
     #[must_use]
     pub fn render(&self) -> String {
         let mut out = String::new();
@@ -174,7 +176,7 @@ impl ClusterFile {
         out
     }
 
-    /// Every text written here is of a form that holds no quote, backslash or control character.
+    /// No escaping is needed: no value can contain a quote, backslash or control character.
     fn write(&self, out: &mut String) -> fmt::Result {
         writeln!(
             out,
@@ -257,7 +259,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Cluster
                 } else {
                     value.fault(
                         format!(
-                            "threshold must be more than half of the {} nodes, or minority_threshold = true must say that fewer are meant",
+                            "threshold must be more than half of the {} nodes; set minority_threshold = true to allow a lower one",
                             nodes.len()
                         ),
                         problems,
@@ -266,7 +268,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Cluster
             }
             _ => value.fault(
                 format!(
-                    "threshold must be {MIN_THRESHOLD} to the number of nodes, {}",
+                    "threshold must be between {MIN_THRESHOLD} and the number of nodes, {}",
                     nodes.len()
                 ),
                 problems,
@@ -285,7 +287,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Cluster
     })
 }
 
-/// Whether any two quorums have a node in common.
+/// Returns whether any two quorums have a node in common.
 #[must_use]
 pub fn is_majority(threshold: u16, nodes: usize) -> bool {
     usize::from(threshold) > nodes / 2
@@ -353,13 +355,13 @@ fn read_nodes(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<
             if keys.insert(key.material()) {
                 Some(bytes)
             } else {
-                v.fault("this key is another node's too", p)
+                v.fault("this key is already used by another node", p)
             }
         });
         let exchange = table.required("exchange", problems, |v, p| {
             let bytes = v.parsed(p, parse_hex32)?;
             let fresh = keys.insert(format!("exchange {}", hex::encode(bytes)));
-            if fresh { Some(bytes) } else { v.fault("this key is another node's too", p) }
+            if fresh { Some(bytes) } else { v.fault("this key is already used by another node", p) }
         });
         table.finish(problems);
         Some(NodeEntry { index: index?, identity: identity?, exchange: exchange? })
@@ -385,7 +387,7 @@ fn read_genesis(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ge
                 return item.fault("this credential of this person is listed twice", problems);
             }
             if !keys.insert(governor.key.material()) {
-                return item.fault("this key is another credential's too", problems);
+                return item.fault("this key is already used by another credential", problems);
             }
             Some(governor)
         })
@@ -396,7 +398,7 @@ fn read_genesis(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ge
     let people: BTreeSet<&PersonId> = governors.iter().map(|governor| &governor.person).collect();
     if number == 0 || usize::try_from(number).is_ok_and(|number| number > people.len()) {
         return place.fault(
-            format!("min must be 1 to the number of distinct people, {}", people.len()),
+            format!("min must be between 1 and the number of distinct people, {}", people.len()),
             problems,
         );
     }
@@ -428,7 +430,8 @@ fn parse_hex32(text: &str) -> Result<[u8; 32], &'static str> {
     }
 }
 
-/// `host:port`, the host a name or an IPv4 address, or an IPv6 address in brackets; the port not zero.
+/// Parses `host:port`. The host is a name, an IPv4 address or a bracketed IPv6 address; the port is
+/// not zero.
 fn parse_addr(text: &str) -> Result<String, String> {
     let wrong = || {
         format!(
@@ -534,7 +537,7 @@ key = "{THIRD}"
             ["10.0.0.2:7443", "coordinator.example:7444"]
         );
         assert_eq!(file.render(), two);
-        // A list of one is one coordinator, as without a list.
+        // A one-item list is equivalent to a plain address.
         let one = ClusterFile::parse(listed("\"127.0.0.1:7443\"").as_bytes()).unwrap();
         assert_eq!(one.render(), good());
         assert_eq!(one.coordinator.addr, "127.0.0.1:7443");
@@ -596,7 +599,7 @@ key = "{THIRD}"
         assert!(!ClusterFile::parse(three.as_bytes()).unwrap().minority_threshold);
     }
 
-    /// Without a bound on what is reported, 40 kilobytes of this took minutes.
+    /// Without a cap on reported problems, 40 kilobytes of this input take minutes.
     #[test]
     fn a75_a_hostile_text_does_not_buy_work() {
         let error = ClusterFile::parse("=\n".repeat(20_000).as_bytes()).unwrap_err();
@@ -633,7 +636,7 @@ key = "{THIRD}"
             assert_eq!(problems(&text), [(line, path.to_owned())], "{text}");
         }
         assert!(ClusterFile::parse(&[0xff]).is_err());
-        // Whoever compares the file by hand sees all of it.
+        // Hidden characters would defeat a manual comparison of the file.
         let hidden = format!("# \u{9b}8m\n{}", good());
         assert_eq!(problems(&hidden), [(1, String::new())]);
     }

@@ -9,21 +9,21 @@ use crate::text::check_line;
 /// The longest identifier (person, credential, wallet, cluster, chain, initiator), in bytes.
 pub const MAX_IDENTIFIER: usize = MAX_LENGTH;
 
-/// Why bytes do not decode. The bytes are wrong; sending them again cannot help.
+/// Error decoding bytes. The input is malformed, so retrying cannot help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// A text field holds characters that may not stand there, or is no identifier where one is due.
-    #[error("field {field} holds text that is not allowed there")]
+    /// A text field contains a forbidden character, or is not a valid identifier.
+    #[error("field {field} contains invalid text")]
     BadText {
         /// The field's name.
         field: &'static str,
     },
     /// A field's length is above its bound.
-    #[error("field {field} says it is {len} bytes long, at most {max} are allowed")]
+    #[error("field {field} declares {len} bytes; at most {max} are allowed")]
     TooLong {
         /// The field's name.
         field: &'static str,
-        /// What the bytes claim.
+        /// The declared length.
         len: usize,
         /// The field's bound.
         max: usize,
@@ -31,16 +31,16 @@ pub enum CodecError {
     /// Bytes are left after the last field.
     #[error("{count} bytes follow the last field")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         count: usize,
     },
     /// The bytes end inside a field.
-    #[error("the bytes end inside field {field}")]
+    #[error("input is truncated in field {field}")]
     Truncated {
         /// The field's name.
         field: &'static str,
     },
-    /// A tag or version byte has no meaning.
+    /// A tag or version byte is unknown.
     #[error("field {field} has the unknown value {value}")]
     UnknownValue {
         /// The field's name.
@@ -57,7 +57,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads from the first byte.
+    /// Creates a reader at the first byte.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
@@ -79,7 +79,7 @@ impl<'a> Reader<'a> {
         self.array(field).map(u64::from_be_bytes)
     }
 
-    /// `N` bytes as they are.
+    /// Reads `N` raw bytes.
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
         Ok(*head)
     }
 
-    /// `len` bytes as they are.
+    /// Reads `len` raw bytes.
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
@@ -126,7 +126,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A byte string that is one line for people, possibly empty, see [`check_line`].
+    /// Reads a byte string that is one line of human-readable text, possibly empty; see
+    /// [`check_line`].
     ///
     /// # Errors
     /// [`CodecError::BadText`] and those of [`Reader::bytes`].
@@ -147,7 +148,7 @@ impl<'a> Reader<'a> {
         if is_identifier(&text) { Ok(text) } else { Err(CodecError::BadText { field }) }
     }
 
-    /// Ends the reading.
+    /// Checks that all input was consumed.
     ///
     /// # Errors
     /// [`CodecError::Trailing`] if bytes are left.
@@ -183,7 +184,7 @@ impl Writer {
         self.array(&value.to_be_bytes())
     }
 
-    /// Bytes of a fixed length, as they are.
+    /// Writes raw bytes without a length prefix.
     pub fn array(mut self, bytes: &[u8]) -> Self {
         self.out.extend_from_slice(bytes);
         self
@@ -191,7 +192,8 @@ impl Writer {
 
     /// A length-prefixed byte string.
     pub fn bytes(self, bytes: &[u8]) -> Self {
-        // Beyond 4 GiB the result is one that every reader refuses; no bound of this crate is near.
+        // Above 4 GiB this writes a length that every reader rejects. All limits in this crate are
+        // far lower.
         let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         self.array(&len.to_be_bytes()).array(bytes)
     }
@@ -203,13 +205,14 @@ impl Writer {
     }
 }
 
-/// Whether a text may name anything, by the rules of [`crate::id`]: 1 to 64 bytes of `[a-z0-9._:-]`.
+/// Returns whether a text is a valid identifier by the rules of [`crate::id`]: 1 to 64 bytes of
+/// `[a-z0-9._:-]`.
 #[must_use]
 pub fn is_identifier(text: &str) -> bool {
     PrincipalId::parse(text).is_ok()
 }
 
-/// Whether every byte is printable ASCII, 0x20 to 0x7e.
+/// Returns whether every byte is printable ASCII, 0x20 to 0x7e.
 #[must_use]
 pub fn is_printable(text: &str) -> bool {
     text.bytes().all(|byte| (0x20..=0x7e).contains(&byte))

@@ -1,4 +1,4 @@
-//! The public key with which one credential of a person, or a machine, signs.
+//! Public keys of the credentials of people and machines.
 
 #[cfg_attr(not(feature = "ssh"), path = "credential/absent.rs")]
 mod ssh;
@@ -17,11 +17,12 @@ use crate::passkey::{self, Passkey};
 pub enum CredentialKey {
     /// An Ed25519 key, 32 bytes.
     Ed25519([u8; 32]),
-    /// An OpenSSH key: its algorithm name and base64 part, the comment cut off. Or the line of a passkey; see [`CredentialKey::passkey`].
+    /// An OpenSSH key (algorithm name and base64 data, without the comment), or an encoded passkey;
+    /// see [`CredentialKey::passkey`].
     Ssh(String),
 }
 
-/// Why a text is not a public key.
+/// Error parsing a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// The kind is none of `ed25519`, `passkey` and `ssh`.
@@ -38,7 +39,8 @@ pub enum CredentialError {
         "ssh key must be ssh-ed25519, sk-ssh-ed25519@openssh.com, ecdsa-sha2-nistp256 or sk-ecdsa-sha2-nistp256@openssh.com"
     )]
     SshAlgorithm,
-    /// A point that is not on the curve, or one of small order, with which anything verifies, or one in another than its one encoding.
+    /// The point is not on the curve, has small order (so that any signature verifies), or is not
+    /// canonically encoded.
     #[error("ed25519 key is not a usable curve point")]
     WeakKey,
 }
@@ -53,7 +55,8 @@ pub(crate) fn p256_material(point: &[u8]) -> String {
 
 pub(crate) fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
     match VerifyingKey::from_bytes(bytes) {
-        // The library reads some points in a second encoding as well, which would be another key to whoever compares texts.
+        // The library also accepts non-canonical encodings of some points, which a text comparison
+        // would treat as different keys.
         Ok(key) if !key.is_weak() && key.to_edwards().compress().as_bytes() == bytes => Ok(()),
         _ => Err(CredentialError::WeakKey),
     }
@@ -85,8 +88,9 @@ impl CredentialKey {
         Ok(Self::Ed25519(bytes))
     }
 
-    /// As [`Self::parse`], for a first governor. Every client reads the cluster file and none needs these keys, so without the feature
-    /// `ssh` such a line is kept unread. Nothing verifies under it then.
+    /// Like [`Self::parse`], for a genesis governor. Every client reads the cluster file but none
+    /// needs these keys, so without the `ssh` feature an SSH key is stored unparsed. No signature
+    /// verifies under it then.
     pub(crate) fn parse_governor(kind: &str, text: &str) -> Result<Self, CredentialError> {
         if cfg!(feature = "ssh") || kind != "ssh" {
             return Self::parse(kind, text);
@@ -120,13 +124,14 @@ impl CredentialKey {
         }
     }
 
-    /// Whether it is neither a passkey nor a security key.
+    /// Returns whether the key is neither a passkey nor a security key.
     pub(crate) fn is_plain(&self) -> bool {
         let is_security_key = matches!(self, Self::Ssh(line) if line.starts_with("sk-"));
         !is_security_key && self.kind() != passkey::KIND
     }
 
-    /// The `name = value` pairs that enrol it in a policy or a cluster file, from `kind` on.
+    /// Returns the `name = value` pairs that enrol the key in a policy or cluster file, starting
+    /// with `kind`.
     #[must_use]
     pub fn toml_pairs(&self) -> Vec<String> {
         match self.passkey() {
@@ -135,8 +140,9 @@ impl CredentialKey {
         }
     }
 
-    /// What the key material is, whatever text it was written in: the curve and the point. An `ssh-ed25519` line, a security
-    /// key's line of any application, a passkey of any domain and the hexadecimal form of the same point give the same value. Two credentials of one document must differ in it, so that one key cannot vote for
+    /// Returns the curve and point, independent of the key's text format. The same point gives the
+    /// same value as an `ssh-ed25519` line, a security key of any application, a passkey of any
+    /// domain, or hexadecimal. It must be unique within a document, so that one key cannot vote for
     /// two people (attack A92).
     #[must_use]
     pub fn material(&self) -> String {
@@ -148,7 +154,8 @@ impl CredentialKey {
         }
     }
 
-    /// The first 80 bits of the SHA-256 of [`Self::material`], for the key's owner to read out to those who sign it in.
+    /// Returns the first 80 bits of the SHA-256 of [`Self::material`]. The key's owner reads this
+    /// code out to the governors who enrol the key.
     #[must_use]
     pub fn check_code(&self) -> String {
         let hash = crate::digest::sha256(self.material().as_bytes());
@@ -231,7 +238,7 @@ mod tests {
         let [one, other] = lines(&whole).map(|line| CredentialKey::parse("ssh", &line).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.material(), other.material());
-        // The other text of the same point.
+        // The compressed encoding of the same point.
         for line in lines(&hex::decode(format!("03{x}")).unwrap()) {
             assert_eq!(CredentialKey::parse("ssh", &line), Err(CredentialError::NotSsh));
         }
@@ -243,7 +250,7 @@ mod tests {
         let off_curve = "0200000000000000000000000000000000000000000000000000000000000000";
         assert_eq!(CredentialKey::parse("ed25519", identity), Err(CredentialError::WeakKey));
         assert_eq!(CredentialKey::parse("ed25519", off_curve), Err(CredentialError::WeakKey));
-        // The prime of the field and 3: on the curve, not of small order, and the same point as 3.
+        // p + 3, a non-canonical encoding of 3: on the curve and not of small order.
         let second = format!("f0{}7f", "ff".repeat(30));
         assert_eq!(CredentialKey::parse("ed25519", &second), Err(CredentialError::WeakKey));
         assert!(CredentialKey::parse("ed25519", &format!("03{}", "00".repeat(31))).is_ok());

@@ -1,4 +1,4 @@
-//! The one place of this crate that hashes: SHA-256 under a tag, over an encoding in which no two different inputs meet.
+//! All hashing of this crate: tagged SHA-256 over an unambiguous encoding.
 //!
 //! ```text
 //! tagh(tag)      = SHA256("quorate/policy/v1/" || tag)
@@ -6,56 +6,56 @@
 //! H(tag; f1..fk) = SHA256(tagh(tag) || tagh(tag) || enc(f1..fk))
 //! ```
 //!
-//! The shape is that of the signing protocols, under a prefix of its own, so that no value of one can ever stand for a
-//! value of the other.
+//! The signing protocols use the same construction with a different prefix, so that their hashes
+//! cannot collide with these.
 
 use sha2::{Digest as _, Sha256};
 
-/// What every tag of this crate starts with.
+/// The common prefix of this crate's tags.
 const PREFIX: &[u8] = b"quorate/policy/v1/";
 
-/// Says what is being hashed. The constants below are the whole registry.
+/// A domain separation tag. The constants below are the complete registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag(&'static str);
 
 impl Tag {
-    /// The entry of a governance attestation that says that it lists applied records only.
+    /// The marker entry of a governance attestation that lists only applied records.
     pub(crate) const APPLIED_ONLY: Self = Self("testimony/applied-only");
-    /// What a transaction uses up on its chain.
+    /// The on-chain resource that a transaction consumes.
     pub const CONFLICT_KEY: Self = Self("conflict-key");
-    /// Lines a person was shown before deciding.
+    /// The lines shown to an approver.
     pub const DISPLAY: Self = Self("display");
-    /// What people order when a key is handed out.
+    /// A key export operation.
     pub const EXPORT: Self = Self("export");
-    /// What an operator of one node signs to let it hand its share out.
+    /// A node operator's consent to export that node's share.
     pub const EXPORT_CONSENT: Self = Self("export/consent");
-    /// What a key signs to make one HTTP call.
+    /// The message signed to authenticate one HTTP call.
     pub const HTTP_TOKEN: Self = Self("http-token");
     /// An encoded intent; the result is the request id.
     pub const INTENT: Self = Self("intent");
-    /// What the initiator's key signs for an intent.
+    /// The message that the initiator signs for an intent.
     pub const INTENT_SIGNATURE: Self = Self("intent/signature");
-    /// What one windowed limit adds up.
+    /// The identity of a limit counter.
     pub const METER: Self = Self("meter");
     /// The exact bytes of a policy document.
     pub const POLICY: Self = Self("policy");
-    /// Whom a transaction pays and what else it does, without its fee.
+    /// A transaction's recipients and effects, without its fee.
     pub const PURPOSE: Self = Self("purpose");
-    /// What a node's identity key signs for the text of a reading.
+    /// The transaction summary that a node signs with its identity key.
     pub const READING: Self = Self("reading");
-    /// The statements of one order; the result names its record.
+    /// The statements of one governance action; the result is its record id.
     pub const RECORD: Self = Self("record");
-    /// The names of all records that a party has.
+    /// The ids of all governance records that a party has.
     pub const RECORDS: Self = Self("records");
-    /// The raw bytes of a transaction, to notice two intents for the same one.
+    /// The raw bytes of a transaction, to detect duplicate intents.
     pub const RAW_TRANSACTION: Self = Self("raw-transaction");
-    /// What an Ed25519 credential signs for a statement.
+    /// The message that an Ed25519 credential signs for a statement.
     pub const STATEMENT: Self = Self("statement");
-    /// What a node's identity key signs when it testifies to records.
+    /// The governance attestation that a node signs with its identity key.
     pub const TESTIMONY: Self = Self("testimony");
-    /// A key, a message and a signature that verified; never leaves the process.
+    /// A verified key, message and signature. The hash never leaves the process.
     pub(crate) const VERIFIED: Self = Self("verified");
-    /// The entry under which a governance attestation reports a record that still waits.
+    /// The entry under which a governance attestation reports a pending record.
     pub(crate) const WAITING: Self = Self("testimony/waiting");
 
     /// The tag's own text, without the prefix.
@@ -85,7 +85,7 @@ pub fn hash_list<I: AsRef<[u8]>>(tag: Tag, items: &[I]) -> [u8; 32] {
     hasher.finish()
 }
 
-/// Field by field, for statements whose fields are not all byte strings.
+/// An incremental tagged hasher, for inputs whose fields are not all byte strings.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Hasher(Sha256);
@@ -110,7 +110,7 @@ impl Hasher {
 
     /// The count that opens a list; its items follow as fields.
     pub fn count(self, count: usize) -> Self {
-        // Nothing in this crate is near 4 GiB: every decoder bounds its input far below.
+        // No input approaches 4 GiB: every decoder has a far lower limit.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         Self(self.0.chain_update(count.to_be_bytes()))
     }
@@ -122,12 +122,12 @@ impl Hasher {
     }
 }
 
-/// Without a tag: WebAuthn's hash, and that of an HTTP body.
+/// Untagged SHA-256, for WebAuthn and HTTP bodies.
 pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 
-/// Ethereum's hash.
+/// Keccak-256, as used by Ethereum.
 pub(crate) fn keccak256(bytes: &[u8]) -> [u8; 32] {
     sha3::Keccak256::digest(bytes).into()
 }

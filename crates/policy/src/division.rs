@@ -1,65 +1,72 @@
-//! How a request is divided among the nodes that keep the limits, so that a limit can be spent in full.
+//! Divides a request among the quota holders so that a limit can be spent in full.
 //!
-//! Each of `N` keepers lets `L / N` of a limit through. A request whose signers have room for its `t`-th part each needs nothing
-//! else, as long as what they have left stays even enough: no keeper may end up with more than a `h`-th of the room of all, `h`
-//! being the higher threshold of key and cluster, because nobody is believed to have booked a larger part than that. Otherwise the
-//! keepers with the most room book down to one level first, and the signers are shown their vouchers.
+//! Each of `N` quota holders may spend `L / N` of a limit. If each of the `t` signers has quota
+//! left for `1 / t` of the request, nothing else is needed, provided that the remaining quota stays
+//! balanced: no holder may end up with more than `1 / h` of the total, where `h` is the higher of
+//! the key's and the cluster's threshold, because no node is trusted to have reserved a larger
+//! share of a request. Otherwise the holders with the most remaining quota first reserve down to a
+//! common level, and the signers are shown their reservation proofs.
 //!
-//! Only whoever asks the nodes uses this. A wrong choice costs a refusal, never a payment above a limit: each node decides for itself.
+//! Only the party that drives signing uses this module. Each node checks limits itself, so a wrong
+//! division causes a refusal, never a payment above a limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::amount::Amount;
 use crate::part::Part;
 
-/// Who can be asked for a signature, and how many must agree.
+/// The available signers and their thresholds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
-    /// The members of the key's committee that can be asked now, by node number.
+    /// The reachable members of the key's committee, by node index.
     pub members: BTreeSet<u16>,
-    /// How many of them sign.
+    /// The number of members that sign.
     pub threshold: u16,
-    /// The higher threshold of key and cluster.
+    /// The higher of the key's and the cluster's threshold.
     pub highest: u16,
 }
 
-/// What a request asks on one meter, and the room that the keepers have there.
+/// A request's demand on one limit counter, and each quota holder's remaining quota there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rooms {
-    /// What the request asks.
+    /// The requested amount.
     pub asked: Amount,
-    /// The room of every keeper that can be asked now, by node number.
+    /// The remaining quota of each reachable quota holder, by node index.
     pub rooms: BTreeMap<u16, Part>,
 }
 
-/// What a signer must book itself of what a request asks: its share, or what is left of the whole where others have booked the rest.
+/// Returns the share that a signer must reserve itself: `asked / threshold`, or the remainder if
+/// other nodes have reserved the rest.
 #[must_use]
 pub fn own_part(asked: Amount, threshold: u16, booked_by_others: Part) -> Part {
     let rest = Part::of(asked, 1).saturating_sub(booked_by_others);
     Part::of(asked, threshold).min(rest)
 }
 
-/// The most that one node is believed to have booked of what a request asks; `highest` is the higher threshold of key and cluster.
+/// Returns the largest share of a request that one node is trusted to have reserved. `highest` is
+/// the higher of the key's and the cluster's threshold.
 #[must_use]
 pub fn most_believed(asked: Amount, highest: u16) -> Part {
     Part::of(asked, highest)
 }
 
-/// How a request is to be booked.
+/// A plan for reserving quota for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
-    /// Who may sign, those with the most room first.
+    /// The eligible signers, those with the most remaining quota first.
     pub signers: Vec<u16>,
-    /// What keepers are to vouch for before anybody signs, meter by meter; `None` where the signers' own bookings are enough.
+    /// For each counter, the shares that quota holders must reserve and prove before signing;
+    /// `None` if the signers' own reservations suffice.
     pub parts: Option<Vec<BTreeMap<u16, Part>>>,
 }
 
-/// The largest request that keepers with these rooms can divide, when none of them counts for more than the `highest`-th part.
+/// Returns the largest amount that holders with these remaining quotas can cover, if none
+/// contributes more than `1 / highest` of it.
 #[must_use]
 pub fn passes(rooms: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
     let mut rooms: Vec<Part> = rooms.into_iter().collect();
     rooms.sort_unstable_by(|one, other| other.cmp(one));
-    // With `full` keepers at the highest part, the others must make up the rest.
+    // If `full` holders contribute the maximum share, the others must cover the rest.
     let most = (0..highest.max(1)).map(|full| {
         let rest = rooms.iter().skip(full.into());
         let rest = rest.fold(Part::ZERO, |sum, room| sum.saturating_add(*room));
@@ -69,8 +76,8 @@ pub fn passes(rooms: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
     most.min().unwrap_or(Amount::ZERO)
 }
 
-/// Chooses signers and, where that is needed, parts. `None` if fewer members than the threshold can be asked, or if the keepers
-/// have no room for so much.
+/// Chooses the signers and, if necessary, explicit shares. Returns `None` if fewer members than the
+/// threshold are reachable, or if the remaining quota is insufficient.
 #[must_use]
 pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
     let threshold = usize::from(quorum.threshold);
@@ -93,12 +100,14 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
         meters.iter().map(|meter| level(&meter.rooms, meter.asked, quorum.highest)).collect();
     match parts {
         Some(parts) => Some(Division { signers, parts: Some(parts) }),
-        // Uneven, but it passes. That happens where keys have other thresholds than the cluster.
+        // Unbalanced but sufficient. This happens if the key's threshold differs from the
+        // cluster's.
         None => alone(false).then_some(Division { signers, parts: None }),
     }
 }
 
-/// How much of its own part of this request a member has room for, in thousandths, where that is least.
+/// Returns a member's remaining quota in thousandths of its share of the request, on its tightest
+/// counter.
 fn least_room(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
     let room = |meter: &Rooms| {
         let room = meter.rooms.get(&member).copied().unwrap_or(Part::ZERO);
@@ -107,7 +116,8 @@ fn least_room(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
     meters.iter().map(room).min().unwrap_or(u64::MAX)
 }
 
-/// Whether these signers have room for their own parts, and whether what is left then is even.
+/// Returns whether these signers have quota for their own shares and, if `even`, whether the
+/// remaining quota stays balanced.
 fn is_enough(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool) -> bool {
     let part = Part::of(meter.asked, quorum.threshold);
     if part.is_zero() {
@@ -126,8 +136,9 @@ fn is_enough(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool
     !even || most.times(quorum.highest) <= all
 }
 
-/// Takes an amount from those with the most room, nobody more than its `highest`-th part, so that what is left is as even as it can be.
-/// `None` if there is too little room.
+/// Takes an amount from the holders with the most remaining quota, at most `1 / highest` of it from
+/// each, and leaves the quotas as balanced as possible. Returns `None` if the quota is
+/// insufficient.
 fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTreeMap<u16, Part>> {
     let (whole, most) = (Part::of(asked, 1), most_believed(asked, highest));
     let taken = |line: Part| -> BTreeMap<u16, Part> {
@@ -140,7 +151,8 @@ fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTr
     if whole == Part::ENDLESS || sum(&taken(Part::ZERO)) < whole {
         return None;
     }
-    // The highest line above which there is enough. What has no end needs no line.
+    // Binary search for the highest level above which there is enough quota. Unlimited quotas do
+    // not bound the search.
     let finite = rooms.values().filter(|room| **room < Part::ENDLESS);
     let (mut low, mut high) = (Part::ZERO, Part::LEAST);
     high = finite.fold(high, |high, room| high.max(room.saturating_add(Part::LEAST)));
@@ -153,7 +165,8 @@ fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTr
         }
     }
     let mut parts = taken(low);
-    // One line higher would be too little, so what is too much are single units, one of each; more only where rooms have no end.
+    // The next level would give too little, so the excess is at most one unit per holder, unless a
+    // quota is unlimited.
     let mut over = sum(&parts).saturating_sub(whole);
     for step in [Part::LEAST, over] {
         for part in parts.values_mut() {
@@ -167,7 +180,7 @@ fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTr
 }
 
 #[cfg(test)]
-#[expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
+#[expect(clippy::arithmetic_side_effects, reason = "test values are small")]
 mod tests {
     use proptest::prelude::*;
 
@@ -185,7 +198,8 @@ mod tests {
         Rooms { asked: Amount::from_u64(asked), rooms: (1..).zip(rooms.iter().copied()).collect() }
     }
 
-    /// Books a payment; whether it passed, and whether keepers had to vouch before.
+    /// Reserves a payment. Returns `None` if it is refused, otherwise whether it needed reservation
+    /// proofs.
     fn pay(quorum: &Quorum, left: &mut [Part], asked: u64) -> Option<bool> {
         let division = divide(quorum, &[rooms(asked, left)])?;
         let own = Part::of(Amount::from_u64(asked), quorum.threshold);
@@ -230,7 +244,7 @@ mod tests {
 
     #[test]
     fn keepers_without_a_share_of_the_key_make_up_the_rest() {
-        // Nodes 1 and 2 have the key; alone they let half of the limit through.
+        // Nodes 1 and 2 hold the key; their own quotas cover half of the limit.
         let mut left = vec![share(100, 4); 4];
         let quorum = quorum([1, 2], 2, 2);
         assert_eq!(pay(&quorum, &mut left, 100), Some(true));
@@ -246,7 +260,8 @@ mod tests {
     }
 
     proptest! {
-        /// Any payment up to what is left passes while all keepers are up, whatever was paid before.
+        /// While all quota holders are up, any payment within the remaining limit passes, whatever
+        /// was paid before.
         #[test]
         fn any_payment_up_to_what_is_left_passes(
             nodes in 2_u16..6, threshold in 2_u16..6, limit in 1_u64..2_000, shares in proptest::collection::vec(1_u64..=40, 1..40),
@@ -265,7 +280,7 @@ mod tests {
             }
         }
 
-        /// What is said to pass can be divided, and one unit more cannot.
+        /// The amount reported by `passes` can be divided, and one unit more cannot.
         #[test]
         fn what_is_said_to_pass_is_the_most_that_does(
             units in proptest::collection::vec(0_u64..500, 2..7), highest in 2_u16..5,

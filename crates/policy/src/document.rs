@@ -1,20 +1,22 @@
-//! The policy document: one TOML text, signed as the bytes it is, that says who may move what.
+//! The policy document: a TOML file, signed byte for byte, that defines who may move which funds.
 //!
-//! # Meaning
-//! * Nothing is allowed unless a rule allows it. A `deny` rule that matches ends the matter.
-//! * Every transfer of a transaction needs a matching `allow` rule. The limits, approvals, delays and expiries of *every*
-//!   matching rule apply together, so the strictest of each kind decides.
-//! * Limits count everything that leaves, whichever rule let it through, the highest possible fee included.
-//! * Windows slide in 60 steps; the step that the window's beginning falls into counts whole (see [`crate::ledger`]).
-//! * Amounts are integers in base units, written as strings. Durations carry a unit. Instants are RFC 3339 in UTC.
+//! # Semantics
+//! * Nothing is allowed unless a rule allows it. A matching `deny` rule always wins.
+//! * Every transfer of a transaction needs a matching `allow` rule. The limits, approvals, delays
+//!   and expiries of *all* matching rules apply together, so the strictest of each kind decides.
+//! * Limits count all outgoing funds, whichever rule allowed them, including the maximum fee.
+//! * Windows slide in 60 steps; the step that contains the window's start counts in full (see
+//!   [`crate::ledger`]).
+//! * Amounts are integers in base units, written as strings. Durations carry a unit. Timestamps are
+//!   RFC 3339 in UTC.
 //!
 //! # Strictness
-//! An unknown key, a repeated name, a name without a thing, a key in two hands: the whole document is refused, and every
-//! fault is reported at once with its line and path.
+//! An unknown key, a duplicate name, an undefined reference or a public key with two holders
+//! invalidates the whole document. All problems are reported at once, each with its line and path.
 //!
 //! # Hash
-//! The hash of a document is taken over its exact bytes; no second encoding exists. Each version names the hash of the one
-//! before.
+//! A document's hash covers its exact bytes; there is no second encoding. Each version contains the
+//! hash of its predecessor.
 
 mod asset;
 mod authority;
@@ -65,10 +67,10 @@ use crate::records::RecordId;
 use crate::statement::MACHINE_CREDENTIAL;
 use crate::time::{Period, parse_utc};
 
-/// The largest document, in bytes.
+/// The maximum document size, in bytes.
 pub const MAX_DOCUMENT: usize = 1024 * 1024;
 
-/// The most rules of a document.
+/// The maximum number of rules in a document.
 pub const MAX_RULES: usize = 256;
 
 /// The hash of a document's exact bytes, 32 bytes; shown as 64 hexadecimal digits.
@@ -107,7 +109,7 @@ impl fmt::Debug for PolicyHash {
     }
 }
 
-/// A document that was read and found consistent. Whether its signatures suffice is for [`crate::governance`].
+/// A parsed and validated policy document. [`crate::governance`] checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Document {
     policy_id: PolicyId,
@@ -129,13 +131,13 @@ pub struct Document {
     lifts: BTreeSet<RecordId>,
     guardians: BTreeMap<MachineId, Guardian>,
     gate: Option<Gate>,
-    /// What holds beside the rules, whatever this document says.
+    /// The restrictions that apply in addition to the rules. They are not part of the text.
     restrictions: Arc<InForce>,
-    /// The keys whose word does not count, whatever this document says of them; see [`CredentialKey::material`].
+    /// The suspended keys, as [`CredentialKey::material`]. They are not part of the text.
     suspended: BTreeSet<String>,
 }
 
-/// Somebody whose word counts: a person, or a machine with the one key it has.
+/// A principal who can sign statements: a person, or a machine with its single key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Voter<'d> {
     /// A machine.
@@ -163,7 +165,7 @@ impl<'d> Voter<'d> {
         }
     }
 
-    /// True for a human being.
+    /// Returns whether the voter is a person.
     #[must_use]
     pub const fn is_person(&self) -> bool {
         matches!(self, Self::Person(_))
@@ -171,45 +173,45 @@ impl<'d> Voter<'d> {
 }
 
 impl Document {
-    /// Reads a document.
+    /// Parses and validates a document.
     ///
     /// # Errors
-    /// Every fault with its line and path; see the module documentation for what is one.
+    /// Every problem with its line and path; see the module documentation.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
         parse_toml(bytes, MAX_DOCUMENT, read)
     }
 
-    /// The chain of documents this one belongs to.
+    /// The id of the policy, shared by all its versions.
     #[must_use]
     pub const fn policy_id(&self) -> &PolicyId {
         &self.policy_id
     }
 
-    /// The number of the document in its chain, from 1.
+    /// The version number, from 1.
     #[must_use]
     pub const fn version(&self) -> u64 {
         self.version
     }
 
-    /// The hash of the version before; absent exactly in version 1.
+    /// The hash of the previous version; `None` only in version 1.
     #[must_use]
     pub const fn prev_hash(&self) -> Option<&PolicyHash> {
         self.prev_hash.as_ref()
     }
 
-    /// The cluster it is for.
+    /// The cluster that the document applies to.
     #[must_use]
     pub const fn cluster_id(&self) -> &ClusterId {
         &self.cluster_id
     }
 
-    /// It is not in force before this instant, Unix milliseconds.
+    /// The earliest activation time, in Unix milliseconds.
     #[must_use]
     pub const fn not_before_ms(&self) -> u64 {
         self.not_before_ms
     }
 
-    /// Who may change it, stop and resume.
+    /// The governance rules: who may change the policy, freeze and unfreeze.
     #[must_use]
     pub const fn authority(&self) -> &Authority {
         &self.authority
@@ -245,19 +247,20 @@ impl Document {
         &self.assets
     }
 
-    /// The rules, in the order of the text, which has no meaning.
+    /// The rules in document order. Their order does not affect evaluation.
     #[must_use]
     pub fn rules(&self) -> &[Rule] {
         &self.rules
     }
 
-    /// The numbers of the nodes that keep the windowed limits; absent where all nodes of the cluster do.
+    /// The indices of the quota holders for windowed limits; `None` means all nodes of the cluster.
     #[must_use]
     pub const fn keepers(&self) -> Option<&BTreeSet<u16>> {
         self.ledger.keepers.as_ref()
     }
 
-    /// How long an idempotency key stands for one request, whatever became of it.
+    /// The retention period of idempotency keys. A key stays bound to its request for this long,
+    /// whatever the outcome.
     #[must_use]
     pub const fn names(&self) -> Period {
         self.ledger.names
@@ -283,17 +286,17 @@ impl Document {
         &self.lifts
     }
 
-    /// From here on these keys do not count, and all others do; see [`CredentialKey::material`].
+    /// Replaces the set of suspended keys; see [`CredentialKey::material`].
     pub(crate) fn suspend(&mut self, keys: BTreeSet<String>) {
         self.suspended = keys;
     }
 
-    /// Whether the word of this key does not count.
+    /// Returns whether the key is suspended.
     pub(crate) fn is_suspended(&self, key: &CredentialKey) -> bool {
         !self.suspended.is_empty() && self.suspended.contains(&key.material())
     }
 
-    /// Whether a person has a credential that is not suspended and could count in a group.
+    /// Returns whether a person has an unsuspended credential that could count in a group.
     pub(crate) fn can_sign(&self, person: &PersonId, group: &GroupId) -> bool {
         let options = self.group_options(group);
         let person = self.people.get(person);
@@ -303,15 +306,15 @@ impl Document {
         })
     }
 
-    /// The voter of that name and the key that goes with that credential, if it is not suspended. A machine has one credential,
-    /// [`MACHINE_CREDENTIAL`].
+    /// Looks up a voter and the key of one of its credentials, unless the key is suspended. A
+    /// machine has one credential, [`MACHINE_CREDENTIAL`].
     #[must_use]
     pub fn credential(&self, name: &str, credential: &str) -> Option<(Voter<'_>, CredentialKey)> {
         let found = self.enrolled(name, credential);
         found.filter(|(_, key)| !self.is_suspended(key))
     }
 
-    /// As [`Self::credential`], suspended or not.
+    /// Like [`Self::credential`], but includes suspended keys.
     #[must_use]
     pub fn enrolled(&self, name: &str, credential: &str) -> Option<(Voter<'_>, CredentialKey)> {
         let voter = self.voter(name)?;
@@ -328,7 +331,7 @@ impl Document {
         key.map(|key| (voter, key))
     }
 
-    /// The passkeys of the person of that name that are not suspended.
+    /// Returns a person's unsuspended passkeys.
     #[must_use]
     pub fn passkeys(&self, person: &str) -> Vec<(&CredentialId, Passkey)> {
         let Some(Voter::Person(person)) = self.voter(person) else {
@@ -338,7 +341,8 @@ impl Document {
         usable.filter_map(|(id, key)| Some((id, key.passkey()?))).collect()
     }
 
-    /// Whether it has a passkey or a `[[group]]` table, for which a build from before passkeys refuses it.
+    /// Returns whether the document has a passkey or a `[[group]]` table. Builds without passkey
+    /// support reject such a document.
     #[must_use]
     pub fn needs_passkey_support(&self) -> bool {
         let mut keys = self.people.values().flat_map(|person| person.credentials.values());
@@ -367,8 +371,8 @@ impl Document {
         }
     }
 
-    /// Everybody in a group who counts there: its people, and its machines where the group has no people or the machine may
-    /// count as a human.
+    /// Returns the members who count in a group: its people, plus its machines if the group has no
+    /// people or the machine has `may_count_as_human`.
     #[must_use]
     pub fn members(&self, group: &GroupId) -> BTreeSet<PrincipalId> {
         let people = self.people.values().filter(|person| person.groups.contains(group));
@@ -391,7 +395,7 @@ impl Document {
     }
 }
 
-/// Reads a TOML text of at most `max` bytes strictly.
+/// Strictly parses a TOML text of at most `max` bytes.
 fn parse_toml<T>(
     bytes: &[u8],
     max: usize,
@@ -417,7 +421,7 @@ fn parse_toml<T>(
         problems.add(offset, "", format!("not valid TOML: {}", error.message()));
     }
     if !problems.is_empty() {
-        // What could be recovered from broken text would only raise faults that are not there.
+        // A partial parse of invalid TOML would only produce spurious problems.
         return Err(problems.into_error());
     }
     let document = read(Table::root(root.get_ref()), &mut problems);
@@ -430,7 +434,7 @@ fn parse_toml<T>(
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(()),
-        other => v.fault(format!("schema {other} is not known; this version reads schema 1"), p),
+        other => v.fault(format!("unsupported schema {other}; this build supports schema 1"), p),
     });
     let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
     let version = table.required("version", problems, |v, p| match v.number(p)? {
@@ -443,12 +447,12 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
             problems.add(
                 0,
                 "prev_hash",
-                "this key is missing: from version 2 on it names the hash of the version before",
+                "this key is missing: from version 2 on it must hold the hash of the previous version",
             );
             None
         }
         (Some(value), Some(1)) => {
-            value.fault("version 1 has no version before it; leave this key out", problems)
+            value.fault("version 1 has no predecessor; remove this key", problems)
         }
         (Some(value), _) => value.parsed(problems, parse_hex32).map(PolicyHash),
         (None, _) => None,
@@ -480,7 +484,8 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
     }
     table.finish(problems);
     if problems.is_empty() {
-        // A name whose definition is itself faulty would be reported as missing, so these checks wait.
+        // Cross-references are checked last, because a name with an invalid definition would also
+        // be reported as undefined.
         check::check(&parts, problems);
     }
     schema?;
@@ -517,7 +522,7 @@ fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTr
     list.set(problems, |item, p| item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes)))
 }
 
-/// Every entry of an array of tables that may be absent; faulty entries are noted and left out.
+/// Reads an optional array of tables. Invalid entries are reported and skipped.
 fn read_all<T>(
     table: &mut Table<'_, '_>,
     key: &'static str,

@@ -4,13 +4,14 @@ use ed25519_dalek::{Signature, VerifyingKey};
 
 use crate::verified;
 
-/// Strict Ed25519: a canonical signature, no small-order key or nonce point, cofactorless. Whether the key is in its one encoding is checked
-/// where it is read, see [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
+/// Verifies strict Ed25519: canonical signature, no small-order key or nonce point, cofactorless
+/// equation. The key's canonical encoding is checked when it is parsed, see
+/// [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
 pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     verified::once(key, message, signature, || verify_unremembered(key, message, signature))
 }
 
-/// The same for a signature that does not come again, and would only push out one that does.
+/// Verifies without the cache, for a one-time signature that would only evict a useful entry.
 pub(crate) fn verify_unremembered(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     VerifyingKey::from_bytes(key)
         .and_then(|key| key.verify_strict(message, &Signature::from_bytes(signature)))
@@ -28,7 +29,7 @@ mod tests {
         let signer = SigningKey::from_bytes(&[1; 32]);
         let key = signer.verifying_key().to_bytes();
         let other = SigningKey::from_bytes(&[2; 32]).verifying_key().to_bytes();
-        // So many that forgeries meet slots that are taken.
+        // Enough signatures that forgeries hit occupied cache slots.
         for number in 0..256_u32 {
             let message = number.to_be_bytes();
             let signature = signer.sign(&message).to_bytes();

@@ -1,10 +1,11 @@
-//! What a risk gate is asked, and what it answers.
+//! The risk gate's question and answer.
 //!
-//! The gate signs its answer together with the very text of the question. Whoever decides writes that text anew from the raw transaction,
-//! so an answer about anything else than what would be signed does not verify.
+//! The gate signs its answer together with the exact text of the question. Each verifier rebuilds
+//! that text from the raw transaction, so an answer about a different transaction does not verify.
 //!
-//! An answer travels among the approvals of its request, in the form of one. That form is an envelope: the signature in it is the gate's,
-//! over [`signed_bytes`], and only the answer counts of what the envelope says.
+//! An answer travels with the request's approvals, wrapped in an approval statement. That statement
+//! is only an envelope: its signature is the gate's, over [`signed_bytes`], and only the answer in
+//! it is trusted.
 
 use core::fmt;
 
@@ -17,28 +18,28 @@ use crate::statement::{
 };
 use crate::transaction::{Transaction, Transfer};
 
-/// The first line of what a gate signs.
+/// The first line of the message that a gate signs.
 const DOMAIN: &str = "quorate/gate/v1";
 
-/// What stands before the answer in the first line of an envelope.
+/// The prefix of the answer in the first line of an envelope.
 const ANSWER: &str = "risk gate: ";
 
-/// What an envelope has in the place of a policy's hash. A coordinator takes a vote only with the hash of the policy in force, so nobody
-/// can hand in an envelope as one.
+/// The policy hash of an envelope. A coordinator accepts a vote only with the active policy's hash,
+/// so an envelope cannot be submitted as a vote.
 const NO_POLICY: [u8; 32] = [0; 32];
 
-/// The most characters of a gate's reason that are kept.
+/// A gate's reason is truncated to this many characters.
 pub const MAX_REASON: usize = 200;
 
-/// What a gate says of a request; the strictest is the greatest.
+/// A gate's answer, ordered from most to least permissive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Answer {
     /// The rules alone decide.
     Go,
-    /// The people of the gate's `ask` must approve as well.
+    /// The approvers in the gate's `ask` must also approve.
     Ask,
-    /// It is not signed.
+    /// The request is denied.
     Refuse,
 }
 
@@ -53,7 +54,7 @@ impl Answer {
         }
     }
 
-    /// Reads such a word.
+    /// Parses `go`, `ask` or `refuse`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let all = [Self::Go, Self::Ask, Self::Refuse];
@@ -67,7 +68,8 @@ impl fmt::Display for Answer {
     }
 }
 
-/// The question about a request: JSON in one spelling, which every build must write byte for byte.
+/// Builds the question about a request: canonical JSON that every build must reproduce byte for
+/// byte.
 #[must_use]
 pub fn question(intent: &Intent, transaction: &Transaction) -> String {
     let transfer = |it: &Transfer| {
@@ -83,7 +85,7 @@ pub fn question(intent: &Intent, transaction: &Transaction) -> String {
         )
     };
     let transfers: Vec<String> = transaction.transfers.iter().map(transfer).collect();
-    // All of these are printable ASCII in a request that decodes.
+    // In a valid request, all these fields are printable ASCII.
     let text = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
     format!(
         r#"{{"version":1,"cluster":"{}","request":"{}","wallet":"{}","chain":"{}","initiator":"{}","idempotency_key":"{}","fee_max":"{}","transfers":[{}],"raw":"{}"}}"#,
@@ -99,26 +101,28 @@ pub fn question(intent: &Intent, transaction: &Transaction) -> String {
     )
 }
 
-/// What a gate signs with Ed25519: `quorate/gate/v1`, its answer, and the question, with a line feed between them.
+/// Builds the message that a gate signs with Ed25519: `quorate/gate/v1`, the answer and the
+/// question, separated by line feeds.
 #[must_use]
 pub fn signed_bytes(answer: Answer, question: &[u8]) -> Vec<u8> {
     [format!("{DOMAIN}\n{answer}\n").as_bytes(), question].concat()
 }
 
-/// What a gate has said about one request; nothing is verified yet.
+/// A gate's signed answer to one request, not yet verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Said {
     /// The answer.
     pub answer: Answer,
-    /// Why, in printable ASCII; may be empty. No signature covers it.
+    /// The reason, in printable ASCII; may be empty. The signature does not cover it.
     pub reason: String,
     /// Ed25519 over [`signed_bytes`].
     pub signature: [u8; 64],
 }
 
 impl Said {
-    /// A reason is cut and cleaned rather than refused: a refusal must not turn into silence over a character.
+    /// Creates an answer. The reason is truncated and sanitised instead of rejected, so that a bad
+    /// character cannot turn a refusal into a timeout.
     #[must_use]
     pub fn new(answer: Answer, reason: &str, signature: [u8; 64]) -> Self {
         let clean = |c: char| match c {
@@ -130,13 +134,13 @@ impl Said {
         Self { answer, reason: reason.trim().to_owned(), signature }
     }
 
-    /// What a statement in the name of this gate says about this request.
+    /// Extracts this gate's answer to a request from an envelope.
     #[must_use]
     pub fn read(gate: &Gate, request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
         Self::enclosed(request, signed).filter(|_| signed.person() == gate.id().as_str())
     }
 
-    /// What an envelope in any name says about this request.
+    /// Extracts the answer to a request from an envelope, whichever gate it names.
     pub(crate) fn enclosed(request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
         let (Statement::Approval(envelope), Signature::Ed25519(signature)) =
             (signed.statement(), signed.signature())
@@ -151,17 +155,18 @@ impl Said {
         Some(Self::new(answer, reason, *signature))
     }
 
-    /// Whether the gate has signed this answer to this question.
+    /// Returns whether the gate signed this answer to this question.
     #[must_use]
     pub fn verifies(&self, gate: &Gate, question: &str) -> bool {
         let bytes = signed_bytes(self.answer, question.as_bytes());
         verify_ed25519(gate.key(), &bytes, &self.signature)
     }
 
-    /// The envelope. It follows from answer and request alone, so that the same answer twice is one statement.
+    /// Wraps the answer in an envelope. The result depends only on the answer and the request, so a
+    /// repeated answer yields the same statement.
     ///
     /// # Errors
-    /// [`StatementError`] for a request whose names or times no statement may have.
+    /// [`StatementError`] if the request's identifiers or times are not valid in a statement.
     pub fn statement(
         &self,
         gate: &Gate,

@@ -1,11 +1,13 @@
-//! Who may change the policy, stop signing and resume it, and order things about keys.
+//! Authorisation of policy changes, freezes, unfreezes and key operations.
 //!
-//! Documents form a chain: each names the hash of the one before and carries the next version number. The first is signed by
-//! the people named in the cluster file, every later one by people of the document in force, who sign its hash, its
-//! version, the policy id and the cluster ([`PolicyConsent`](crate::statement::PolicyConsent)).
+//! Policy versions form a hash chain: each has the next version number and the hash of its
+//! predecessor. The governors in the cluster file sign the first version, and people of the active
+//! version sign each later one. They sign its hash, version, policy id and cluster
+//! ([`PolicyConsent`](crate::statement::PolicyConsent)).
 //!
-//! A change that provably permits nothing new ([`classify`]) takes the `tighten` clause, every other the `loosen` clause
-//! with its delay. While a loosening waits, a tightening of the document in force takes its place: that is the veto.
+//! A change that provably permits nothing new ([`classify`]) needs the `tighten` clause; any other
+//! needs the `loosen` clause and its delay. A tightening of the active version replaces, and so
+//! vetoes, a pending loosening.
 
 mod classify;
 mod error;

@@ -1,7 +1,7 @@
-//! Short names of the things a policy speaks of.
+//! Identifiers used in policies.
 //!
-//! A name is 1 to 64 characters of `a-z`, `0-9`, `.`, `_`, `:`, `-`. One case, no white space, no Unicode: two names that
-//! look alike are the same bytes.
+//! An identifier is 1 to 64 characters of `a-z`, `0-9`, `.`, `_`, `:`, `-`. Upper case, white space
+//! and Unicode are excluded, so that two identifiers that look alike are the same bytes.
 
 use core::fmt;
 use core::str::FromStr;
@@ -9,7 +9,7 @@ use core::str::FromStr;
 /// The longest name, in bytes.
 pub const MAX_LENGTH: usize = 64;
 
-/// Why a text is not a name.
+/// Error parsing an identifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
     /// A character outside the allowed set.
@@ -102,14 +102,14 @@ names! {
     CredentialId;
     /// A group of people or of machines.
     GroupId;
-    /// A service with a key of its own: it may start requests; it counts as an approver only where a rule names a group
-    /// of machines.
+    /// A service with its own key. It may initiate requests, and approves only where a rule
+    /// requires a group of machines.
     MachineId;
-    /// A human being; the unit that approval quorums count.
+    /// A person. Approval quorums count people.
     PersonId;
     /// A chain of policy documents.
     PolicyId;
-    /// A person or a machine: who started a request. People and machines share one name space.
+    /// The initiator of a request: a person or a machine. People and machines share one namespace.
     PrincipalId;
     /// One rule of a policy.
     RuleId;

@@ -1,4 +1,4 @@
-//! The key of an initiator, wherever it is kept: in this process, in a key service, in a device.
+//! An initiator's signing key, held in this process, a key service or a device.
 
 use core::{fmt, pin::Pin};
 
@@ -6,45 +6,46 @@ use ed25519_dalek::{Signer as _, SigningKey};
 
 use crate::ed25519::verify_ed25519;
 
-/// A signature that is being made: `Box::pin(async move { .. })`.
+/// A pending signature: `Box::pin(async move { .. })`.
 pub type Signing<'a> = Pin<Box<dyn Future<Output = Result<[u8; 64], KeyError>> + Send + 'a>>;
 
-/// An Ed25519 key that signs when asked.
+/// An Ed25519 signing key.
 pub trait InitiatorKey: Send + Sync {
-    /// The public half, as the policy has it.
+    /// The public key, as enrolled in the policy.
     fn public_key(&self) -> [u8; 32];
 
-    /// Signs these bytes as a whole message by RFC 8032. They are no digest for Ed25519ph.
+    /// Signs these bytes as a complete RFC 8032 message, not as an Ed25519ph digest.
     ///
-    /// Callers wait for as long as this takes, whatever their patience: give up by yourself, with [`KeyError::Unavailable`].
+    /// Callers apply no timeout. An implementation must time out itself and return
+    /// [`KeyError::Unavailable`].
     fn sign_message(&self, message: [u8; 32]) -> Signing<'_>;
 }
 
-/// Why a key gave no signature, by what the caller does next.
+/// Error of an initiator key. Each variant calls for a different reaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// Ask again later.
-    #[error("the initiator's key cannot sign now: {0}")]
+    /// The key is temporarily unavailable; retry later.
+    #[error("the initiator's key is unavailable: {0}")]
     Unavailable(String),
-    /// Whoever keeps the key does not let this caller use it.
+    /// The key's custodian denies this caller access.
     #[error("the initiator's key refuses to sign: {0}")]
     Refused(String),
-    /// What came back does not verify.
+    /// The returned signature does not verify.
     #[error(
         "the initiator's signature does not verify: it is by another key, or not plain Ed25519"
     )]
     WrongSignature,
 }
 
-/// Why something was not signed.
+/// Error signing an intent or statement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SignError<E> {
-    /// It is not well formed.
+    /// The input is malformed.
     #[error(transparent)]
     Invalid(E),
-    /// The key gave no signature.
+    /// The key failed to sign.
     #[error(transparent)]
     Key(#[from] KeyError),
 }
@@ -65,7 +66,8 @@ impl fmt::Debug for dyn InitiatorKey + '_ {
     }
 }
 
-/// A signature that verifies. A key service that is set up wrongly is found here, and not as a stranger by the cluster.
+/// Signs and verifies the result, so that a misconfigured key service is reported here and not as
+/// an unknown initiator by the cluster.
 pub(crate) async fn sign(key: &dyn InitiatorKey, message: [u8; 32]) -> Result<[u8; 64], KeyError> {
     let signature = key.sign_message(message).await?;
     let holds = verify_ed25519(&key.public_key(), &message, &signature);

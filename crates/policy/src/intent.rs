@@ -1,4 +1,4 @@
-//! What an initiator asks for: one raw transaction from one wallet, signed by the initiator's key.
+//! An initiator's signed request to sign one raw transaction from one wallet.
 
 use ed25519_dalek::{Signer as _, SigningKey};
 
@@ -24,11 +24,11 @@ pub const MAX_LIFETIME_MS: u64 = 30 * 24 * 3_600_000;
 /// The version byte of the encoding.
 const VERSION: u8 = 1;
 
-/// Why an intent is refused.
+/// Error for an invalid intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IntentError {
-    /// The bytes do not decode, or a field holds what no intent may hold.
-    #[error("the intent does not decode: {0}")]
+    /// The encoding is malformed, or a field has an invalid value.
+    #[error("malformed intent: {0}")]
     Codec(#[from] CodecError),
     /// It expires before it is created, or lives longer than 30 days.
     #[error("the intent must expire after its creation and within 30 days of it")]
@@ -41,9 +41,9 @@ pub enum IntentError {
 /// A request to sign one transaction. Its digest is the request id everywhere.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Intent {
-    /// The cluster that is asked; an identifier.
+    /// The target cluster; an identifier.
     pub cluster_id: String,
-    /// The key that is to sign.
+    /// The id of the signing key.
     pub key_id: [u8; 32],
     /// The wallet's id in the policy; an identifier.
     pub wallet: String,
@@ -51,15 +51,16 @@ pub struct Intent {
     pub chain: String,
     /// The unsigned transaction (Solana: the serialised message), or a [message](crate::message); 1 byte to 1 MiB.
     pub raw_tx: Vec<u8>,
-    /// The machine or person that asks; an identifier.
+    /// The requesting machine or person; an identifier.
     pub initiator: String,
-    /// The caller's own name for the request, 1 to 128 printable ASCII bytes: the same name never means two requests.
+    /// The caller's idempotency key, 1 to 128 printable ASCII bytes. One key never identifies two
+    /// requests.
     pub idempotency_key: String,
-    /// When it was made, unix milliseconds.
+    /// The creation time, in Unix milliseconds.
     pub created_ms: u64,
-    /// From when on it must not be signed, unix milliseconds.
+    /// The time from which it must not be signed, in Unix milliseconds.
     pub expires_ms: u64,
-    /// Why, for people: a line of up to 256 bytes, see [`crate::text`]; may be empty.
+    /// A note for approvers: one line of up to 256 bytes, see [`crate::text`]; may be empty.
     pub note: String,
 }
 
@@ -82,7 +83,7 @@ impl Intent {
             .finish()
     }
 
-    /// Decodes; total on any bytes. What decodes encodes to the same bytes.
+    /// Decodes an intent. Never panics. A decoded intent encodes to the same bytes.
     ///
     /// # Errors
     /// [`IntentError`].
@@ -116,7 +117,7 @@ impl Intent {
         Ok(intent)
     }
 
-    /// Whether every field is within its bounds.
+    /// Checks that every field is within its bounds.
     ///
     /// # Errors
     /// [`IntentError::Codec`] naming the field, [`IntentError::Lifetime`].
@@ -171,8 +172,9 @@ impl Intent {
         digest::hash(Tag::INTENT, &[&self.encode()])
     }
 
-    /// The tagged hash of the chain and the raw transaction, 32 bytes: equal for two intents that ask for the same bytes. Two
-    /// that ask for the same message have each its own: a second signature over it does no more than the first.
+    /// Returns the tagged hash of the chain and the raw transaction, which is equal for two intents
+    /// with the same transaction. Intents for the same message get different hashes, because a
+    /// second signature on a message has no further effect.
     ///
     /// On Ethereum it does not cover the sender. Use [`LedgerView::duplicate`](crate::ledger::LedgerView::duplicate) to detect duplicates.
     #[must_use]
@@ -191,7 +193,7 @@ pub(crate) fn raw_digest(chain: &str, raw_tx: &[u8]) -> [u8; 32] {
     digest::hash(Tag::RAW_TRANSACTION, &[chain.as_bytes(), raw_tx])
 }
 
-/// An intent with its initiator's signature. Holding one says that the intent is well-formed, *not* that the signature was
+/// An intent with its initiator's signature. The intent is well-formed, but the signature is *not*
 /// verified: that needs the initiator's key from the policy, see [`SignedIntent::verify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedIntent {
@@ -212,7 +214,7 @@ impl SignedIntent {
         Ok(Self { intent, digest, signature })
     }
 
-    /// As [`Self::sign`], with a key that is kept elsewhere.
+    /// Like [`Self::sign`], with an external key.
     ///
     /// # Errors
     /// [`SignError`].
@@ -226,7 +228,7 @@ impl SignedIntent {
         Ok(Self { intent, digest, signature })
     }
 
-    /// Decodes; total on any bytes.
+    /// Decodes. Never panics.
     ///
     /// # Errors
     /// [`IntentError`].
@@ -245,7 +247,7 @@ impl SignedIntent {
         Writer::new().array(&self.intent.encode()).array(&self.signature).finish()
     }
 
-    /// What is asked for.
+    /// The intent.
     #[must_use]
     pub const fn intent(&self) -> &Intent {
         &self.intent
@@ -263,7 +265,8 @@ impl SignedIntent {
         &self.signature
     }
 
-    /// Whether the signature is by this Ed25519 key. The caller looks the key up in the policy under `intent().initiator`.
+    /// Verifies the signature under this Ed25519 key. The caller looks the key up in the policy
+    /// under `intent().initiator`.
     ///
     /// # Errors
     /// [`IntentError::Signature`].

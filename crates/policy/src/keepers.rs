@@ -1,17 +1,18 @@
-//! Which nodes have kept the windowed limits, and when.
+//! The history of the quota holders for windowed limits.
 //!
-//! Each keeper lets the same part of a limit through. When the keepers change, what the ones before have let through still counts, so a
-//! limit is divided by the largest number of them that a window has seen, and a node that is newly named has no room until a whole window
-//! has passed.
+//! Each quota holder may spend an equal share of a limit. When the set changes, the spending of
+//! earlier holders still counts. A limit is therefore divided by the largest number of holders
+//! within the window, and a newly added node has no quota until a whole window has passed.
 
 use std::collections::BTreeSet;
 
-/// The keepers since each change of them. Times are milliseconds of whichever clock the caller goes by.
+/// The quota holders after each change. Times are milliseconds on the caller's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keepers(Vec<(u64, BTreeSet<u16>)>);
 
 impl Keepers {
-    /// These nodes keep the limits from this time on, whatever was said before of later times. The first ones always have.
+    /// Sets the quota holders from `from_ms` on, discarding any changes recorded for later times.
+    /// The first set applies from time zero.
     pub fn change(&mut self, from_ms: u64, nodes: BTreeSet<u16>) {
         while self.0.len() > 1 && self.0.last().is_some_and(|(at, _)| *at >= from_ms) {
             self.0.pop();
@@ -28,13 +29,13 @@ impl Keepers {
         self.0.get(..count).unwrap_or_default()
     }
 
-    /// Those of this moment.
+    /// Returns the quota holders at `now_ms`.
     #[must_use]
     pub fn at(&self, now_ms: u64) -> Option<&BTreeSet<u16>> {
         self.until(now_ms).last().map(|(_, nodes)| nodes)
     }
 
-    /// The largest number of them at any time since a moment; at least one.
+    /// Returns the largest number of quota holders at any time since `since_ms`; at least one.
     #[must_use]
     pub fn most(&self, since_ms: u64, now_ms: u64) -> u16 {
         let all = self.until(now_ms);
@@ -44,7 +45,8 @@ impl Keepers {
         most.and_then(|most| u16::try_from(most).ok()).unwrap_or(1).max(1)
     }
 
-    /// Since when a node has been one of them without a break; `None` if it is none.
+    /// Returns the time since which a node has continuously been a quota holder; `None` if it is
+    /// not one.
     #[must_use]
     pub fn since(&self, node: u16, now_ms: u64) -> Option<u64> {
         let all = self.until(now_ms).iter().rev();
@@ -93,7 +95,7 @@ mod tests {
         let mut keepers = Keepers::default();
         keepers.change(0, nodes(&[1, 2]));
         keepers.change(500, nodes(&[3, 4]));
-        // A tightening took the place of the one that waited.
+        // A tightening replaced the pending version.
         keepers.change(100, nodes(&[1, 2]));
         assert_eq!(keepers.at(600), Some(&nodes(&[1, 2])));
         assert_eq!(keepers.since(1, 600), Some(0));

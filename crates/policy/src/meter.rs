@@ -1,4 +1,4 @@
-//! What one windowed limit adds up, and what a request asks of it.
+//! Limit counters for windowed limits, and a request's demand on them.
 
 mod standing;
 
@@ -13,16 +13,17 @@ use crate::time::Period;
 /// The longest text of a [`ScopeKey`], in bytes.
 pub const MAX_SCOPE: usize = 512;
 
-/// What is added up.
+/// The quantity that a counter sums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Counted {
     /// The amounts of an asset.
     Amounts,
-    /// The requests, each as one.
+    /// The number of requests.
     Requests,
 }
 
-/// What one windowed limit adds up: a scope, a window, and amounts or requests. Limits of the same meter share their bookings.
+/// A limit counter: a scope, a window and the quantity summed. Limits with the same counter share
+/// their reservations.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Meter {
     scope: String,
@@ -31,19 +32,20 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// The meter of a scope.
+    /// Creates the counter for a scope.
     #[must_use]
     pub fn new(scope: &ScopeKey, window: Period, counted: Counted) -> Self {
         Self { scope: scope.to_string(), window, counted }
     }
 
-    /// Of all meters of a scope the first in their order.
+    /// Returns a scope's first counter in sort order, for range queries.
     pub(crate) fn first_of(scope: &str) -> Self {
         Self { scope: scope.to_owned(), window: Period::ZERO, counted: Counted::Amounts }
     }
 
-    /// A meter that somebody names; `None` for a scope above [`MAX_SCOPE`] bytes or with other characters than printable ASCII,
-    /// and for a window that no policy can have. Whether any limit is kept by it is another matter.
+    /// Creates a counter from untrusted input. Returns `None` if the scope is empty, longer than
+    /// [`MAX_SCOPE`] bytes or not printable ASCII, or if no policy can have the window. Does not
+    /// check that any limit uses the counter.
     #[must_use]
     pub fn named(scope: &str, window: Period, counted: Counted) -> Option<Self> {
         let plain = scope.bytes().all(|byte| byte.is_ascii_graphic());
@@ -52,7 +54,7 @@ impl Meter {
         (known && possible).then(|| Self { scope: scope.to_owned(), window, counted })
     }
 
-    /// Its name in statements of nodes, 32 bytes.
+    /// The counter's 32-byte id in statements signed by nodes.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         Hasher::new(Tag::METER)
@@ -68,13 +70,13 @@ impl Meter {
         &self.scope
     }
 
-    /// How far it looks back.
+    /// The length of the window.
     #[must_use]
     pub const fn window(&self) -> Period {
         self.window
     }
 
-    /// What is added up.
+    /// The quantity summed.
     #[must_use]
     pub const fn counted(&self) -> Counted {
         self.counted
@@ -91,27 +93,27 @@ impl fmt::Display for Meter {
     }
 }
 
-/// What a request adds to a meter that a limit is kept by.
+/// A request's demand on the counter of one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Metered {
-    /// The meter.
+    /// The counter.
     pub meter: Meter,
-    /// The limit in words: what it is about.
+    /// A description of the limit.
     pub name: String,
-    /// What the request adds: an amount, or one request.
+    /// The demand: an amount, or 1 for a request count.
     pub asked: Amount,
     /// The limit.
     pub limit: Amount,
 }
 
-/// Whether what a request asks fits into a limit.
+/// The result of checking a request against a limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Weighed {
-    /// It fits.
+    /// The request is within the limit.
     Fits,
-    /// It does not.
+    /// The request exceeds the limit.
     Exceeds {
-        /// What is the case.
+        /// A description of the violation.
         message: String,
         /// The smallest change that would pass, if there is one.
         remedy: Option<String>,

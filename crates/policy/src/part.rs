@@ -1,7 +1,7 @@
-//! Exact fractions of amounts: what one node books of a request, and how much of a limit it lets through.
+//! Quota shares: exact fractions of a request's amount or of a limit.
 //!
-//! A limit is divided by the number of nodes that keep it, and a request by the number of its signers. Both quotients are whole
-//! numbers of [`PER_UNIT`]ths of a base unit, so nothing is rounded anywhere and nothing is lost or gained by rounding.
+//! A limit is divided by the number of quota holders, and a request by the number of signers. Both
+//! quotients are whole multiples of 1/[`PER_UNIT`] of a base unit, so there is no rounding.
 
 use core::fmt;
 
@@ -9,28 +9,30 @@ use ruint::aliases::U256;
 
 use crate::amount::Amount;
 
-/// Parts in one base unit, or in one request: the least common multiple of 1 to 32, the most nodes of a cluster.
+/// The fixed-point denominator for a base unit or request: the least common multiple of 1 to 32,
+/// the maximum cluster size.
 pub const PER_UNIT: u64 = 144_403_552_893_600;
 
-/// The most that anything is divided by.
+/// The largest divisor.
 const MOST: u16 = 32;
 
-/// Amounts of more bits are not counted: their parts might not fit.
+/// Amounts with more bits saturate, because their fixed-point form could overflow.
 const COUNTED_BITS: usize = 208;
 
-/// An amount in [`PER_UNIT`]ths of a base unit. From 2^208 base units on it is [`Part::ENDLESS`], which fits into no limit.
+/// A quota share, in units of 1/[`PER_UNIT`] of a base unit. From 2^208 base units on it is
+/// [`Part::ENDLESS`], which exceeds every limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Part(U256);
 
 impl Part {
-    /// The smallest part that is not nothing.
+    /// The smallest non-zero share.
     pub(crate) const LEAST: Self = Self(U256::ONE);
-    /// More than any limit has room for.
+    /// The saturated value, which exceeds every limit.
     pub const ENDLESS: Self = Self(U256::MAX);
-    /// Nothing.
+    /// The zero share.
     pub const ZERO: Self = Self(U256::ZERO);
 
-    /// An amount divided by so many, exactly; by 1 for 0, and by 32 for more.
+    /// Divides an amount exactly by `among`, which is clamped to 1..=32.
     #[must_use]
     pub fn of(amount: Amount, among: u16) -> Self {
         if amount.to_u256().bit_len() > COUNTED_BITS {
@@ -41,43 +43,43 @@ impl Part {
         each.and_then(|each| amount.to_u256().checked_mul(each)).map_or(Self::ENDLESS, Self)
     }
 
-    /// The part whose 32 bytes, most significant first, are given.
+    /// Decodes a share from 32 big-endian bytes.
     #[must_use]
     pub const fn from_be_bytes(bytes: [u8; 32]) -> Self {
         Self(U256::from_be_bytes(bytes))
     }
 
-    /// The 32 bytes, most significant first.
+    /// Encodes the share as 32 big-endian bytes.
     #[must_use]
     pub const fn to_be_bytes(self) -> [u8; 32] {
         self.0.to_be_bytes()
     }
 
-    /// True for nothing.
+    /// Returns whether the share is zero.
     #[must_use]
     pub fn is_zero(self) -> bool {
         self.0.is_zero()
     }
 
-    /// The sum; endless if it does not fit.
+    /// Adds, saturating at [`Self::ENDLESS`].
     #[must_use]
     pub fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    /// The difference, at least nothing. What is endless stays so.
+    /// Subtracts, saturating at zero. [`Self::ENDLESS`] stays unchanged.
     #[must_use]
     pub fn saturating_sub(self, other: Self) -> Self {
         if self == Self::ENDLESS { self } else { Self(self.0.saturating_sub(other.0)) }
     }
 
-    /// So many times the part; endless if it does not fit.
+    /// Multiplies, saturating at [`Self::ENDLESS`].
     #[must_use]
     pub fn times(self, factor: u16) -> Self {
         Self(self.0.saturating_mul(U256::from(factor)))
     }
 
-    /// How many thousandths of `other` this is, rounded down; what is above 2^64 counts as that.
+    /// Returns this share in thousandths of `other`, rounded down and saturating at `u64::MAX`.
     #[must_use]
     pub fn thousandths_of(self, other: Self) -> u64 {
         let all = self.0.saturating_mul(U256::from(1_000));
@@ -85,13 +87,13 @@ impl Part {
         u64::try_from(all).unwrap_or(u64::MAX)
     }
 
-    /// The middle between this and something higher, rounded down.
+    /// Returns the midpoint between this share and a higher one, rounded down.
     pub(crate) fn midpoint(self, higher: Self) -> Self {
         let half = higher.0.saturating_sub(self.0).wrapping_shr(1);
         Self(self.0.saturating_add(half))
     }
 
-    /// The part divided by so many, rounded down; by 1 for 0.
+    /// Divides by `among`, rounding down. Zero is treated as 1.
     #[must_use]
     pub fn divided(self, among: u16) -> Self {
         let among = U256::from(among.max(1));
@@ -105,7 +107,7 @@ impl Part {
         Amount::from_u256(whole.unwrap_or(U256::ZERO))
     }
 
-    /// Whether so much more fits into a limit of which `used` is used.
+    /// Returns whether this share plus `used` is within `limit`.
     #[must_use]
     pub fn fits(self, used: Self, limit: Self) -> bool {
         let total = used.saturating_add(self);

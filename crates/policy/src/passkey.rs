@@ -1,10 +1,13 @@
-//! Passkeys: WebAuthn credentials, and the one verifier of what they sign.
+//! Passkeys: WebAuthn credentials and the verification of their assertions.
 //!
-//! An [`Assertion`] is verified as in section 7.2 of Web Authentication Level 3. User presence and user verification are always required,
-//! and a page inside another origin's frame never counts. The sign counter needs memory and is left to whoever takes fresh answers in.
+//! An [`Assertion`] is verified as in section 7.2 of Web Authentication Level 3. User presence and
+//! user verification are always required, and assertions from cross-origin frames are rejected.
+//! Checking the signature counter needs state and is left to the party that receives new
+//! assertions.
 //!
-//! [`CredentialKey`] and [`Signature`](crate::statement::Signature) cannot get variants, so their `Ssh` texts carry passkeys and
-//! assertions too, behind a first word that OpenSSH never writes. A build without passkeys decodes such a statement and does not count it.
+//! [`CredentialKey`] and [`Signature`](crate::statement::Signature) are released exhaustive enums,
+//! so their `Ssh` variants also carry passkeys and assertions, with a prefix that OpenSSH never
+//! writes. A build without passkey support decodes such a statement but does not count it.
 
 mod assertion;
 pub(crate) mod authenticator_data;
@@ -35,15 +38,15 @@ use crate::id::CredentialId;
 
 /// The COSE numbers of the accepted algorithms, ES256 and EdDSA, for a browser's `pubKeyCredParams`.
 pub const ALGORITHMS: [i32; 2] = [-7, -8];
-/// The most origins of one passkey.
+/// The maximum number of origins of one passkey.
 pub const MAX_ORIGINS: usize = 8;
 /// The longest credential id that WebAuthn allows, in bytes.
 pub const MAX_CREDENTIAL_ID: usize = 1023;
 
-/// The kind in a document, and the first word of a passkey's line.
+/// The credential kind in a document, and the first word of an encoded passkey.
 pub(crate) const KIND: &str = "passkey";
 
-/// A passkey as a policy enrols it.
+/// A passkey as enrolled in a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passkey {
     key: PublicKey,
@@ -54,8 +57,8 @@ pub struct Passkey {
 }
 
 impl Passkey {
-    /// A passkey from the `SubjectPublicKeyInfo` that a browser's `getPublicKey()` gives, the domain that it was made for, and the
-    /// origins of the pages that may use it.
+    /// Creates a passkey from the `SubjectPublicKeyInfo` returned by a browser's `getPublicKey()`,
+    /// its relying party id, and the origins that may use it.
     ///
     /// # Errors
     /// [`PasskeyError`].
@@ -77,7 +80,8 @@ impl Passkey {
         })
     }
 
-    /// With the id by which a browser finds it. The id is not signed, and no verdict depends on it.
+    /// Sets the credential id that a browser uses to find the passkey. The id is not signed and
+    /// affects no verdict.
     ///
     /// # Errors
     /// [`PasskeyError::CredentialId`].
@@ -89,14 +93,15 @@ impl Passkey {
         Ok(self)
     }
 
-    /// With the flag BE of its registration. A passkey is taken as synced if this or its assertion says so.
+    /// Sets the backup eligibility (BE) flag from registration. A passkey counts as synced if this
+    /// flag or that of its assertion is set.
     #[must_use]
     pub const fn with_synced(mut self, synced: bool) -> Self {
         self.synced = synced;
         self
     }
 
-    /// The domain that it was made for.
+    /// The relying party id: the domain that the passkey was created for.
     #[must_use]
     pub fn rp_id(&self) -> &str {
         &self.rp_id
@@ -114,22 +119,24 @@ impl Passkey {
         self.credential_id.as_deref()
     }
 
-    /// Whether it was enrolled as one that can be copied to other devices.
+    /// Returns whether the passkey was enrolled as one that can be copied to other devices.
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.synced
     }
 
-    /// Its entry in a person's list of credentials, as one inline table.
+    /// Renders the passkey as an inline table for a person's credential list.
     #[must_use]
     pub fn to_toml(&self, id: &CredentialId) -> String {
         format!("{{ id = \"{id}\", {} }}", table::pairs(self).join(", "))
     }
 
-    /// Whether this passkey answered this challenge, on one of its pages, for a person whom it verified.
+    /// Verifies that this passkey signed the challenge, at an enrolled origin and with user
+    /// verification.
     ///
     /// # Errors
-    /// [`AssertionError`]. The signature is checked first, so every other error is about an answer that this passkey did give.
+    /// [`AssertionError`]. The signature is checked first, so any other error concerns a genuine
+    /// assertion of this passkey.
     ///
     /// # Timing
     /// Variable, on public values.
@@ -161,7 +168,7 @@ impl Passkey {
         self.key.material()
     }
 
-    /// Reads the line that a [`CredentialKey`] holds.
+    /// Parses the one-line encoding stored in a [`CredentialKey`].
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         let words: Vec<&str> = line.splitn(6, ' ').collect();
         let [KIND, key, rp_id, origins, synced, id @ ..] = words.as_slice() else {
@@ -178,7 +185,7 @@ impl Passkey {
 }
 
 impl From<&Passkey> for CredentialKey {
-    /// The line holds all that is enrolled, so whoever compares credentials sees any change.
+    /// The encoding includes every enrolled field, so comparing credentials detects any change.
     fn from(passkey: &Passkey) -> Self {
         let origins: Vec<&str> = passkey.origins.iter().map(String::as_str).collect();
         let mut words = vec![

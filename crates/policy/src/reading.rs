@@ -1,7 +1,8 @@
-//! What a request says to people, and each node's signed word on what it reads in it.
+//! Transaction summaries for approvers, and their signed form for clear signing.
 //!
-//! The [`Lines`] of a request are headlines, in the names that the policy gives, and then the details, which follow from the intent alone.
-//! A node signs them as a [`Reading`]; [`Readings`] holds those of all nodes against what this side has decoded itself.
+//! A request's [`Lines`] consist of headlines, which use the policy's names, followed by details,
+//! which depend only on the intent. A node signs them as a [`Reading`], a signed transaction
+//! summary. [`Readings`] compares the summaries of all nodes with the locally decoded one.
 
 mod headlines;
 mod labels;
@@ -21,19 +22,20 @@ use crate::intent::Intent;
 use crate::statement::MAX_BODY;
 use crate::transaction::Transaction;
 
-/// More bytes than an approval or a reading has beside its lines, with every name at its longest.
+/// An upper bound on the bytes of an approval or signed summary other than its lines.
 const HEAD: usize = 704;
 
-/// What approvers are shown of one request under one policy.
+/// The transaction summary that approvers see for one request under one policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lines {
     all: Vec<String>,
-    /// How many of them, from the first, are headlines.
+    /// The number of leading lines that are headlines.
     headlines: usize,
 }
 
 impl Lines {
-    /// The lines of an intent whose raw bytes decode to `transaction`. Headlines take the room that the details leave in a statement.
+    /// Renders the summary of an intent whose raw bytes decode to `transaction`. Headlines are
+    /// limited to the space that the details leave in a statement.
     #[must_use]
     pub fn new(document: &Document, intent: &Intent, transaction: &Transaction) -> Self {
         let details = summary_lines(intent, &transaction.rendering);
@@ -46,7 +48,8 @@ impl Lines {
         Self::join(headlines.unwrap_or_default(), details)
     }
 
-    /// The details alone, for a side that cannot read the policy or has nobody to show them to.
+    /// Renders only the details, for a party that cannot parse the policy or does not display the
+    /// summary.
     #[must_use]
     pub fn without_headlines(intent: &Intent, transaction: &Transaction) -> Self {
         Self::join(Vec::new(), summary_lines(intent, &transaction.rendering))
@@ -64,7 +67,7 @@ impl Lines {
         &self.all
     }
 
-    /// What moves to whom. The first one is about the whole request.
+    /// The headlines: amounts and recipients. The first one covers the whole request.
     #[must_use]
     pub fn headlines(&self) -> &[String] {
         self.all.get(..self.headlines).unwrap_or_default()
@@ -80,8 +83,8 @@ impl Lines {
         self.all.split_off(self.headlines)
     }
 
-    /// As [`Approval::check`], for a vote over all lines or over the details alone. The second binds no less: the headlines follow from
-    /// the intent and the policy, and it names both.
+    /// Like [`Approval::check`], for a vote on all lines or on the details only. Both are equally
+    /// binding: the headlines are derived from the intent and the policy, and the vote names both.
     ///
     /// # Errors
     /// [`Mismatch`] names the first field that differs.
@@ -95,7 +98,8 @@ impl Lines {
         approval.check(intent, policy, own)
     }
 
-    /// Whether another side's lines are these, as far as this side has rendered them.
+    /// Returns whether another party's lines equal these. Headlines are compared only if they were
+    /// rendered locally.
     fn confirm(&self, theirs: &Self) -> bool {
         self.details() == theirs.details()
             && (self.headlines == 0 || self.headlines() == theirs.headlines())

@@ -25,7 +25,7 @@ pub use self::chain::Version;
 pub use self::error::RecordError;
 pub use self::freezes::Standing;
 pub use self::restrictions::{ROOM, Restricted, RestrictionError, Room};
-#[expect(deprecated, reason = "released programs import it from here")]
+#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
 pub use self::testimony::moment_of;
 pub use self::testimony::{MAX_ENTRIES, Testimony};
 
@@ -35,18 +35,19 @@ use crate::document::restriction::Restriction;
 use crate::governance::{MAX_SIGNATURES, Matter, SignedDocument};
 use crate::statement::{SignedStatement, Statement, StatementKind, signed_hash};
 
-/// The name of a record, 32 bytes: the hash of a policy document, or one over the statements of an order.
+/// The 32-byte id of a governance record: the hash of a policy document, or of the statements of a
+/// governance action.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordId([u8; 32]);
 
 impl RecordId {
-    /// A name from its 32 bytes.
+    /// Creates an id from its 32 bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// The name of a policy document or a restriction with these bytes.
+    /// Returns the id of the policy document or restriction with these bytes.
     #[must_use]
     pub fn of_text(text: &[u8]) -> Self {
         Self(*PolicyHash::of(text).as_bytes())
@@ -71,8 +72,8 @@ impl fmt::Debug for RecordId {
     }
 }
 
-/// A moment by the wall clock and in witnessed time, which never runs faster than real time. Whoever has only a wall clock uses it for
-/// both.
+/// A point in time on both the wall clock and the witnessed clock, which never runs faster than
+/// real time. A party with only a wall clock uses it for both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
     /// Unix milliseconds.
@@ -82,14 +83,15 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// A moment of the wall clock alone.
+    /// Creates a moment from the wall clock alone.
     #[must_use]
     pub const fn of_wall(wall_ms: u64) -> Self {
         Self { wall_ms, witnessed_ms: wall_ms }
     }
 
-    /// The wall time that has come for sure at `now` for something that began to wait here: neither a wall clock set ahead nor time that
-    /// nobody witnessed shortens a wait. What had come by then has come, though the wall clock may have gone back since.
+    /// Returns the wall time that has certainly been reached at `now`, for a delay that started at
+    /// `self`. Neither a wall clock set forward nor unwitnessed time shortens a delay. Times up to
+    /// `self` stay reached even if the wall clock has since been set back.
     #[must_use]
     pub fn reached(&self, now: &Self) -> u64 {
         let Some(passed) = now.witnessed_ms.checked_sub(self.witnessed_ms) else {
@@ -100,18 +102,18 @@ impl Moment {
     }
 }
 
-/// Something that people have decided. What it says is well-formed; whether enough people signed is judged by a [`Book`].
+/// A governance record. It is well-formed; a [`Book`] checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// A policy document, or a [restriction](crate::document::restriction) of the policy.
     Policy(SignedDocument),
-    /// The statements of one order; see [`Record::order`].
+    /// The statements of one governance action; see [`Record::order`].
     Order(Vec<SignedStatement>),
 }
 
 impl Record {
-    /// An order: one freeze, one suspension, or the statements of a quorum that all resume signing, or all retire the same key. `None` for
-    /// anything else.
+    /// Creates a governance action: one freeze, one suspension, or a quorum's statements that all
+    /// unfreeze or all retire the same key. Returns `None` for anything else.
     #[must_use]
     pub fn order(statements: Vec<SignedStatement>) -> Option<Self> {
         let first = statements.first()?.statement().clone();
@@ -127,8 +129,8 @@ impl Record {
         fits.then_some(Self::Order(statements))
     }
 
-    /// The orders in a stored row. Earlier builds kept several freezes as one, and statements of other kinds with them, which counted for
-    /// nothing.
+    /// Splits a stored row into governance actions. Earlier builds stored several freezes in one
+    /// row, along with statements of other kinds, which had no effect.
     #[must_use]
     pub fn stored(mut statements: Vec<SignedStatement>) -> Vec<Self> {
         let kind = statements.first().map(|first| first.statement().kind());
@@ -139,7 +141,7 @@ impl Record {
         }
     }
 
-    /// Its name.
+    /// The record's id.
     #[must_use]
     pub fn id(&self) -> RecordId {
         match self {
@@ -153,7 +155,7 @@ impl Record {
         }
     }
 
-    /// What its statements are about.
+    /// The kind of its statements.
     #[must_use]
     pub fn kind(&self) -> StatementKind {
         match self {
@@ -188,7 +190,7 @@ impl Record {
         signatures
     }
 
-    /// When the last of its people signed, Unix milliseconds.
+    /// The time of the latest signature, in Unix milliseconds.
     #[must_use]
     pub fn signed_ms(&self) -> u64 {
         let issued = self.statements().iter();
@@ -196,14 +198,15 @@ impl Record {
         issued.max().unwrap_or_default()
     }
 
-    /// The last moment at which all its signatures are in force, Unix milliseconds.
+    /// The last time at which all its signatures are valid, in Unix milliseconds.
     fn last_ms(&self) -> u64 {
         let expires = self.statements().iter();
         let expires = expires.map(|one| one.statement().common().expires_ms);
         expires.min().unwrap_or_default().saturating_sub(1)
     }
 
-    /// Whether it can only stop something: then the word of one node is enough, because to stop is cheap.
+    /// Returns whether the record is a freeze or suspension. These can only block, so one node's
+    /// attestation suffices.
     #[must_use]
     pub fn only_stops(&self) -> bool {
         matches!(self.kind(), StatementKind::Freeze | StatementKind::Suspend)

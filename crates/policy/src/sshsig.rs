@@ -17,27 +17,28 @@ pub const NAMESPACE: &str = "quorate";
 /// The longest armoured signature, in bytes.
 pub const MAX_PEM: usize = 4096;
 
-/// Why an SSH signature is refused.
+/// Error verifying an SSH signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SshSigError {
-    /// The signature is well-formed, by the enrolled key as it says, and does not verify over this text.
+    /// The signature is well-formed and names the enrolled key, but does not verify over this text.
     #[error("it does not verify over this text; the text or the signature was changed")]
     Invalid,
     /// Not exactly the armour that `ssh-keygen` writes, or not of version 1, or with data in the reserved field.
     #[error("it is not an armoured ssh signature of version 1")]
     Malformed,
     /// The security key was not touched.
-    #[error("the security key says that nobody touched it; sign again and touch the key")]
+    #[error("the security key was not touched; sign again and touch the key")]
     NotTouched,
-    /// Made for another purpose.
+    /// The signature has a different namespace.
     #[error("it was made in another namespace; sign with `-n quorate`")]
     WrongNamespace,
-    /// Made by another key than the enrolled one.
-    #[error("it was made by another key than the enrolled one")]
+    /// The signature is by a key other than the enrolled one.
+    #[error("it was made by a key other than the enrolled one")]
     WrongKey,
 }
 
-/// Whether a text could be an armoured signature by its characters alone: printable ASCII and line feeds.
+/// Returns whether a text has only the characters of an armoured signature: printable ASCII and
+/// line feeds.
 pub(crate) fn is_armour_text(pem: &str) -> bool {
     pem.bytes().all(|byte| byte == b'\n' || (0x20..=0x7e).contains(&byte))
 }

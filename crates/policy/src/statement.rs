@@ -1,4 +1,5 @@
-//! What people sign: one text form for approvals, cancellations, freezes, suspensions, policies and orders about keys.
+//! Signed statements: one text format for approvals, cancellations, freezes, suspensions, policy
+//! consents and key operations.
 //!
 //! A statement is plain text that its signer can read before signing:
 //!
@@ -12,9 +13,9 @@
 //! expires: 2026-11-20T11:00:00Z
 //! ```
 //!
-//! Each kind has its keys in a fixed order, every line ends with LF, values are printable ASCII, at most 16 KiB in all. Only the note of
-//! a request, which people write, may be in other scripts ([`crate::text`]).
-//! What is parsed must render to the same bytes, so a statement has exactly one spelling. An Ed25519 credential signs the
+//! Each kind has its keys in a fixed order, every line ends with LF, values are printable ASCII, at most 16 KiB in all. Only a request's
+//! note may use other scripts ([`crate::text`]).
+//! A parsed statement must render to the same bytes, so the encoding is canonical. An Ed25519 credential signs the
 //! tagged hash of these bytes, and a passkey takes that hash as its challenge; an SSH credential signs the bytes as a file,
 //! `ssh-keygen -Y sign -n quorate`.
 
@@ -40,7 +41,7 @@ use crate::initiator::{self, InitiatorKey, SignError};
 use crate::sshsig::{self, SshSigError};
 use crate::time::format_utc;
 
-/// The most bytes a statement's text may have.
+/// The maximum size of a statement's text, in bytes.
 pub const MAX_BODY: usize = text::MAX_BODY;
 /// The longest encoding of a signed statement, in bytes.
 pub const MAX_SIGNED: usize = MAX_BODY.saturating_add(sshsig::MAX_PEM).saturating_add(64);
@@ -49,18 +50,18 @@ pub const MACHINE_CREDENTIAL: &str = "key";
 /// The longest time between issue and expiry of a statement, in milliseconds: 30 days.
 pub const MAX_LIFETIME_MS: u64 = 30 * 24 * 3_600_000;
 
-/// What a statement is about.
+/// The kind of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StatementKind {
     /// A person's vote on one intent.
     Approval,
-    /// The initiator takes an intent back.
+    /// The initiator cancels an intent.
     Cancel,
-    /// Hand the shares of a key to one recipient.
+    /// Export a key's shares to one recipient.
     Export,
     /// Stop signing; one person is enough.
     Freeze,
-    /// The initiator puts in the blockhash that a Solana message left open.
+    /// The initiator supplies the blockhash that a Solana message left unset.
     LateBlockhash,
     /// Resume signing by lifting the freezes that it names.
     Lift,
@@ -68,9 +69,9 @@ pub enum StatementKind {
     Policy,
     /// Replace the shares of keys.
     Reshare,
-    /// Take a key out of use.
+    /// Retire a key.
     Retire,
-    /// One credential's word counts no more; one person is enough.
+    /// Suspend a credential; one person is enough.
     Suspend,
     /// Resume signing.
     Unfreeze,
@@ -115,28 +116,28 @@ impl StatementKind {
     }
 }
 
-/// Why a statement is refused before its signature is looked at.
+/// Error for a malformed statement, found before its signature is checked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StatementError {
-    /// A value is not of its key's form.
-    #[error("the value of {key} is not of the form due there")]
+    /// A value is invalid for its key.
+    #[error("invalid value for {key}")]
     BadValue {
         /// The key.
         key: &'static str,
     },
-    /// The frame around the text does not decode.
-    #[error("the signed statement does not decode: {0}")]
+    /// The binary encoding around the text is malformed.
+    #[error("malformed signed statement: {0}")]
     Codec(#[from] CodecError),
-    /// A line does not start with the key that is due there.
+    /// A line does not start with the expected key.
     #[error("line {line} must be `{key}: ` and a value")]
     Expected {
         /// The line's number, from 1.
         line: usize,
-        /// The key due.
+        /// The expected key.
         key: &'static str,
     },
-    /// The text parses, but the same statement is spelled differently.
-    #[error("the text is not the one spelling of its statement")]
+    /// The text parses, but is not the canonical encoding of its statement.
+    #[error("the statement is not in canonical form")]
     NotCanonical,
     /// The text does not end with a line feed.
     #[error("the last line does not end with a line feed")]
@@ -144,11 +145,11 @@ pub enum StatementError {
     /// A byte is neither printable ASCII nor a line feed, nor part of a note.
     #[error("the byte at offset {offset} is not printable ascii")]
     NotText {
-        /// Where it is.
+        /// The byte's offset.
         offset: usize,
     },
-    /// The person or credential beside the text is not the one in the text.
-    #[error("the {field} named beside the statement is not the one in it")]
+    /// The person or credential in the encoding differs from the one in the text.
+    #[error("the {field} in the encoding differs from the one in the statement")]
     SignerMismatch {
         /// `person` or `credential`.
         field: &'static str,
@@ -168,17 +169,17 @@ pub enum StatementError {
         line: usize,
     },
     /// The first line names no kind of statement.
-    #[error("the first line names no known kind of statement")]
+    #[error("the first line is not a known kind of statement")]
     UnknownKind,
 }
 
-/// Why a statement with a well-formed text is not its signer's.
+/// Error verifying the signature of a well-formed statement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
     /// The Ed25519 signature does not verify under the enrolled key.
     #[error("the ed25519 signature does not verify under the enrolled key")]
     Ed25519,
-    /// The SSH signature, or a passkey's answer, does not verify; the inner error says why.
+    /// The SSH signature or passkey assertion does not verify; the inner error says why.
     #[error("the signature is refused: {0}")]
     Ssh(#[from] SshSigError),
     /// The signature is of another kind than the enrolled key.
@@ -186,46 +187,47 @@ pub enum SignatureError {
     WrongKind,
 }
 
-/// Why a well-signed statement is not in force.
+/// Error for a statement that is outside its validity period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
-    /// Its time is over.
-    #[error("the statement expired at {expires_ms} ms, it is {now_ms} ms")]
+    /// The statement has expired.
+    #[error("the statement expired at {expires_ms} ms; the current time is {now_ms} ms")]
     Expired {
-        /// From the statement.
+        /// The statement's expiry, in Unix milliseconds.
         expires_ms: u64,
-        /// The clock.
+        /// The current time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// It was issued further in the future than clocks may differ.
-    #[error("the statement was issued at {issued_ms} ms, it is only {now_ms} ms")]
+    /// The issue time is further in the future than the allowed clock skew.
+    #[error("the statement was issued at {issued_ms} ms, in the future; the current time is {now_ms} ms")]
     FromTheFuture {
-        /// From the statement.
+        /// The statement's issue time, in Unix milliseconds.
         issued_ms: u64,
-        /// The clock.
+        /// The current time, in Unix milliseconds.
         now_ms: u64,
     },
 }
 
-/// What every statement says: where it counts, who speaks, and for how long.
+/// The fields common to all statements: cluster, signer and validity period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Common {
     /// The cluster it is for.
     pub cluster: String,
-    /// The person (or, for a cancellation, the machine) who speaks.
+    /// The signing person or machine.
     pub person: String,
-    /// Which of the person's credentials signs.
+    /// The name of the signing credential.
     pub credential: String,
     /// 16 fresh random bytes, so that no two statements are equal.
     pub nonce: [u8; 16],
-    /// When it was made, unix milliseconds.
+    /// The issue time, in Unix milliseconds.
     pub issued_ms: u64,
-    /// From when on it does not count any more, unix milliseconds.
+    /// The time from which it is no longer valid, in Unix milliseconds.
     pub expires_ms: u64,
 }
 
 impl Common {
-    /// Whether the statement is in force at `now_ms`, allowing the signer's clock to be ahead by `skew_ms`.
+    /// Checks that the statement is valid at `now_ms`, allowing the signer's clock to be ahead by
+    /// `skew_ms`.
     ///
     /// # Errors
     /// [`TimingError`].
@@ -270,13 +272,13 @@ impl Common {
 pub enum Statement {
     /// A vote on an intent.
     Approval(Approval),
-    /// An intent taken back.
+    /// The cancellation of an intent.
     Cancel(Cancel),
-    /// The shares of a key for one recipient.
+    /// The export of a key's shares to one recipient.
     Export(Export),
     /// Stop signing.
     Freeze(Freeze),
-    /// The blockhash that a message left open.
+    /// The blockhash that a message left unset.
     LateBlockhash(LateBlockhash),
     /// Freezes that are lifted.
     Lift(Lift),
@@ -284,16 +286,16 @@ pub enum Statement {
     Policy(PolicyConsent),
     /// New shares for keys.
     Reshare(Reshare),
-    /// A key taken out of use.
+    /// The retirement of a key.
     Retire(Retire),
-    /// A credential that counts no more.
+    /// The suspension of a credential.
     Suspend(Suspend),
     /// Resume signing.
     Unfreeze(Unfreeze),
 }
 
 impl Statement {
-    /// What it is about.
+    /// The statement's kind.
     #[must_use]
     pub const fn kind(&self) -> StatementKind {
         match self {
@@ -311,7 +313,7 @@ impl Statement {
         }
     }
 
-    /// Who speaks, where, and for how long.
+    /// The cluster, signer and validity period.
     #[must_use]
     pub const fn common(&self) -> &Common {
         match self {
@@ -329,7 +331,8 @@ impl Statement {
         }
     }
 
-    /// The text that is signed. A value no statement may have renders to a text that [`Statement::parse`] refuses.
+    /// Renders the text to sign. An invalid value produces a text that [`Statement::parse`]
+    /// rejects.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
         let writer =
@@ -353,10 +356,10 @@ impl Statement {
         .finish()
     }
 
-    /// Reads a text; total on any bytes.
+    /// Parses a statement. Never panics.
     ///
     /// # Errors
-    /// [`StatementError`]; a text that is not the one spelling of its statement is refused.
+    /// [`StatementError`], also for a text that is not canonical.
     pub fn parse(body: &[u8]) -> Result<Self, StatementError> {
         let (first, mut reader) = TextReader::new(body)?;
         let kind = StatementKind::from_first_line(first)?;
@@ -400,7 +403,7 @@ pub(crate) fn identifier(
     if is_identifier(value) { Ok(value.to_owned()) } else { Err(StatementError::BadValue { key }) }
 }
 
-/// Whether a text may be one line of what an approver is shown.
+/// Returns whether a text is valid as one line of a transaction summary.
 #[must_use]
 pub fn is_display_line(text: &str) -> bool {
     is_value(text) || is_note(text)
@@ -411,13 +414,13 @@ pub fn is_display_line(text: &str) -> bool {
 pub enum Signature {
     /// Ed25519 (64 bytes, strict) over the tagged hash of the text.
     Ed25519([u8; 64]),
-    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB. Or the line of a passkey's answer; see
-    /// [`SignedStatement::assertion`].
+    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB, or an
+    /// encoded passkey assertion; see [`SignedStatement::assertion`].
     Ssh(String),
 }
 
-/// A statement with its signature. Holding one says that the text is well-formed and names its signer, *not* that the
-/// signature was verified: that needs the enrolled key, see [`SignedStatement::verify`].
+/// A statement with its signature. The text is well-formed and names its signer, but the signature
+/// is *not* verified: that needs the enrolled key, see [`SignedStatement::verify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedStatement {
     statement: Statement,
@@ -431,10 +434,10 @@ const ED25519: u8 = 1;
 const SSH: u8 = 2;
 
 impl SignedStatement {
-    /// Puts a text and a signature together.
+    /// Combines a text and a signature.
     ///
     /// # Errors
-    /// [`StatementError`] if the text is no statement or the signature is too long.
+    /// [`StatementError`] if the text is not a valid statement or the signature is too long.
     pub fn new(body: Vec<u8>, signature: Signature) -> Result<Self, StatementError> {
         let statement = Statement::parse(&body)?;
         if let Signature::Ssh(pem) = &signature
@@ -448,14 +451,14 @@ impl SignedStatement {
     /// Signs with an Ed25519 credential.
     ///
     /// # Errors
-    /// [`StatementError`] if a field holds what no statement may hold.
+    /// [`StatementError`] if a field has an invalid value.
     pub fn sign(statement: &Statement, key: &SigningKey) -> Result<Self, StatementError> {
         let body = statement.render();
         let signature = key.sign(&signed_hash(&body)).to_bytes();
         Self::new(body, Signature::Ed25519(signature))
     }
 
-    /// As [`Self::sign`], with a key that is kept elsewhere.
+    /// Like [`Self::sign`], with an external key.
     ///
     /// # Errors
     /// [`SignError`].
@@ -469,7 +472,7 @@ impl SignedStatement {
         Self::new(body, Signature::Ed25519(signature)).map_err(SignError::Invalid)
     }
 
-    /// Decodes; total on any bytes.
+    /// Decodes. Never panics.
     ///
     /// # Errors
     /// [`StatementError`].
@@ -522,7 +525,7 @@ impl SignedStatement {
         .finish()
     }
 
-    /// What is said.
+    /// The parsed statement.
     #[must_use]
     pub const fn statement(&self) -> &Statement {
         &self.statement
@@ -540,13 +543,13 @@ impl SignedStatement {
         &self.signature
     }
 
-    /// Who claims to speak.
+    /// The claimed signer.
     #[must_use]
     pub fn person(&self) -> &str {
         &self.statement.common().person
     }
 
-    /// Which of that person's credentials claims to sign.
+    /// The claimed signing credential.
     #[must_use]
     pub fn credential(&self) -> &str {
         &self.statement.common().credential

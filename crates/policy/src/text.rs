@@ -1,19 +1,21 @@
-//! What people write for people to read before they sign: one line, in any script that shows it in one way only.
+//! Validation of free text shown to approvers: one line, in any script that renders unambiguously.
 //!
-//! An approver reads the note of a request among lines that say where money goes, on a terminal or in an editor that this crate does not
-//! know. So [`check_line`] lets through what looks the same everywhere and leaves its surroundings alone:
+//! An approver reads a request's note among lines that say where funds go, in an unknown terminal
+//! or editor. [`check_line`] therefore accepts only text that looks the same everywhere and does
+//! not affect the text around it:
 //!
 //! | | |
 //! |---|---|
-//! | taken | letters, digits, punctuation, symbols and emoji of every script that is written from left to right; the space U+0020 |
-//! | refused | what is not in Normalization Form C; control and format characters, joiners among them, which put several emoji into one; everything else that cannot be seen; spaces that look like the ordinary one or wider; private and unassigned characters |
-//! | refused | right-to-left scripts: beside digits and other letters they change the order in which the line is read, and each program orders it in its own way |
-//! | refused | combining marks that stand on no letter, strike it through, enclose it, or pile up |
+//! | accepted | letters, digits, punctuation, symbols and emoji of all left-to-right scripts; the space U+0020 |
+//! | rejected | text not in Normalization Form C; control and format characters, including emoji joiners; other invisible characters; other spaces; private-use and unassigned characters |
+//! | rejected | right-to-left scripts: next to digits and other letters they reorder the line, and programs differ in how |
+//! | rejected | combining marks that have no base letter, strike it through, enclose it, or stack too high |
 //!
-//! A selector U+FE0F directly behind an emoji is taken: keyboards write it, and it only asks for the coloured picture.
+//! The variation selector U+FE0F is accepted directly after an emoji: keyboards insert it, and it
+//! only selects the colour presentation.
 //!
-//! Which characters are assigned follows the Unicode version of the tables that are built in. Sides with older tables refuse newer
-//! characters; nothing is read in two ways.
+//! The set of assigned characters depends on the Unicode version of the built-in tables. Builds
+//! with older tables reject newer characters, so no text has two interpretations.
 
 use core::fmt;
 
@@ -21,60 +23,62 @@ use unicode_normalization::char::canonical_combining_class;
 use unicode_normalization::{UnicodeNormalization as _, is_nfc};
 use unicode_properties::{GeneralCategory, UnicodeEmoji as _, UnicodeGeneralCategory as _};
 
-/// The most marks in a row that take no room of their own, by the advice of UTS 39, section 5.4.
+/// The maximum number of consecutive non-spacing marks, following UTS 39, section 5.4.
 const MAX_MARKS: usize = 4;
-/// The most of them that stand above or below each other and so come near other lines.
+/// The maximum number of marks stacked above or below a letter, where they approach other lines.
 const MAX_PILED: usize = 2;
 /// The lowest combining class of marks that are placed around a letter instead of being part of it.
 const PLACED: u8 = 200;
 /// The combining class of marks that are drawn over a letter.
 const OVERLAY: u8 = 1;
-/// Asks for the coloured picture of the emoji before it.
+/// Selects the colour presentation of the preceding emoji.
 const EMOJI_STYLE: char = '\u{fe0f}';
 
-/// Why a text may not be a line that people are shown.
+/// Error for a text that is not safe to display as a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LineError {
-    /// A character that may not stand there.
+    /// A character is not allowed.
     #[error("character {position} is U+{:04X}, {flaw}", u32::from(*.character))]
     Character {
-        /// Which one, counted from 1.
+        /// The character's position, counted from 1.
         position: usize,
         /// The character.
         character: char,
-        /// What is wrong with it.
+        /// The reason why it is not allowed.
         flaw: Flaw,
     },
-    /// A space at the beginning or end, which nobody would see.
+    /// The text has a leading or trailing space, which would be invisible.
     #[error("it begins or ends with a space")]
     Edge,
-    /// Equal to the eye and another text to a program: see [`composed`].
+    /// The text is not in NFC, so it looks the same as a text with different bytes; see
+    /// [`composed`].
     #[error("it is not in Unicode's composed form (NFC)")]
     NotComposed,
 }
 
-/// What is wrong with a character.
+/// The reason why a character is not allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Flaw {
-    /// It cannot be seen, or changes how others are shown.
+    /// It is invisible, or changes how other characters are displayed.
     Hidden,
-    /// It stands on no letter, over it, or on top of too many others.
+    /// It is a combining mark without a base letter, one that covers the letter, or one of too
+    /// many.
     Mark,
     /// It is written from right to left.
     RightToLeft,
-    /// It is a space and not the ordinary one.
+    /// It is a space other than U+0020.
     Space,
-    /// It is not assigned, or everybody gives it a meaning of their own.
+    /// It is unassigned or for private use.
     Unknown,
 }
 
 impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Hidden => "which cannot be seen or changes how others are shown",
-            Self::Mark => "a mark that stands on no letter, covers it, or is one of too many",
+            Self::Hidden => "which is invisible or changes how other characters are displayed",
+            Self::Mark => "a combining mark that has no base letter, covers it, or is one of too many",
             Self::RightToLeft => {
                 "of a script that is written from right to left, which changes the order in which the line is read"
             }
@@ -84,16 +88,16 @@ impl fmt::Display for Flaw {
     }
 }
 
-/// The same text in Normalization Form C: letters with their accents in one character.
+/// Converts a text to Normalization Form C, which composes letters with their accents.
 #[must_use]
 pub fn composed(text: &str) -> String {
     text.nfc().collect()
 }
 
-/// Whether a text may be one line of what people are shown. It may be empty.
+/// Checks that a text is safe to display as one line. It may be empty.
 ///
 /// # Errors
-/// [`LineError`] with the first character that may not stand there.
+/// [`LineError`] for the first character that is not allowed.
 pub fn check_line(text: &str) -> Result<(), LineError> {
     let mut before = Before::default();
     for (position, character) in (1..).zip(text.chars()) {
@@ -112,14 +116,14 @@ pub fn check_line(text: &str) -> Result<(), LineError> {
     }
 }
 
-/// What a character is judged by besides itself.
+/// The context of preceding characters in which the next one is checked.
 #[derive(Clone, Copy, Debug, Default)]
 struct Before {
     is_letter: bool,
     is_emoji: bool,
-    /// Marks in a row that take no room.
+    /// The number of consecutive non-spacing marks.
     marks: usize,
-    /// Those of them that are placed around the letter.
+    /// The number of those marks that stack around the letter.
     piled: usize,
 }
 
@@ -155,7 +159,7 @@ impl Before {
         }
     }
 
-    /// One more mark that takes no room of its own.
+    /// Adds a non-spacing mark.
     fn marked(self, class: u8) -> Result<Self, Flaw> {
         let piled = self.piled.saturating_add(usize::from(class >= PLACED));
         let marks = self.marks.saturating_add(1);
@@ -166,8 +170,8 @@ impl Before {
     }
 }
 
-/// Characters that let a text look like another one to the person who is asked to sign it: invisible ones, those that change
-/// the direction, and the second set of control characters, which terminals obey.
+/// Returns whether a character could disguise a text from its signer: invisible characters,
+/// direction controls, and C1 controls, which terminals interpret.
 pub(crate) const fn is_hidden(c: char) -> bool {
     matches!(c,
         '\u{0080}'..='\u{009f}' | '\u{00ad}' | '\u{034f}' | '\u{061c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}'
@@ -175,7 +179,8 @@ pub(crate) const fn is_hidden(c: char) -> bool {
         | '\u{fe00}'..='\u{fe0f}' | '\u{feff}' | '\u{ffa0}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e0fff}')
 }
 
-/// Letters and symbols by their category, and nothing or a stand-in for something lost to the eye.
+/// Returns whether a character is classed as a letter or symbol but renders as blank or as a
+/// replacement glyph.
 const fn is_blank(c: char) -> bool {
     matches!(
         c,
@@ -189,8 +194,8 @@ const fn is_blank(c: char) -> bool {
     )
 }
 
-/// The blocks whose characters are of a right-to-left class unless Unicode says otherwise (DerivedBidiClass.txt). It says so of none that
-/// is a letter.
+/// Returns whether a character is in a block that defaults to a right-to-left class
+/// (DerivedBidiClass.txt). No letter in these blocks is an exception.
 const fn is_right_to_left(c: char) -> bool {
     matches!(c,
         '\u{0590}'..='\u{08ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefe}' | '\u{10800}'..='\u{10fff}'
@@ -270,7 +275,7 @@ mod tests {
         }
         assert_eq!(
             check_line("a\u{202e}").unwrap_err().to_string(),
-            "character 2 is U+202E, which cannot be seen or changes how others are shown"
+            "character 2 is U+202E, which is invisible or changes how other characters are displayed"
         );
     }
 
@@ -280,7 +285,7 @@ mod tests {
         assert_eq!(check_line(apart), Err(LineError::NotComposed));
         assert_eq!(composed(apart), "Prüfung");
         assert_eq!(check_line(&composed(apart)), Ok(()));
-        // The sign of the unit and the letter look alike.
+        // The angstrom sign and the letter look alike.
         assert_eq!(check_line("\u{212b}"), Err(LineError::NotComposed));
         assert_eq!(composed("\u{212b}"), "\u{c5}");
     }

@@ -1,7 +1,8 @@
-//! Durations and instants as text.
+//! Durations and timestamps as text.
 //!
-//! An instant is a `u64` of milliseconds since 1970-01-01T00:00:00Z, a duration is a [`Period`]. Only UTC is spoken: there
-//! is no time zone data in anything that nodes must agree on, and leap seconds do not exist.
+//! A timestamp (instant) is a `u64` of milliseconds since 1970-01-01T00:00:00Z; a duration is a
+//! [`Period`]. Only UTC is supported, so that nothing that nodes must agree on depends on time zone
+//! data. Leap seconds are ignored.
 
 use core::fmt;
 
@@ -17,7 +18,7 @@ pub const MAX_INSTANT_MS: u64 = 253_402_207_200_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Period(u64);
 
-/// Why a text is not a duration or an instant.
+/// Error parsing a duration or a timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimeError {
     /// The text is not a whole number followed by one of the units s, m, h, d.
@@ -32,13 +33,13 @@ pub enum TimeError {
 }
 
 impl Period {
-    /// No time at all.
+    /// The zero duration.
     pub const ZERO: Self = Self(0);
 
     /// Reads a duration: a whole number without a leading zero and one unit, `s`, `m`, `h` or `d`; at most 366 days.
     ///
     /// # Errors
-    /// Another shape, or a longer duration.
+    /// [`TimeError`] for any other format or a longer duration.
     pub fn parse(text: &str) -> Result<Self, TimeError> {
         let unit = text.chars().last().ok_or(TimeError::BadPeriod)?;
         let factor: u64 = match unit {
@@ -60,7 +61,7 @@ impl Period {
         }
     }
 
-    /// The duration of that many milliseconds.
+    /// Creates a duration of `ms` milliseconds.
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms)
@@ -91,10 +92,10 @@ impl fmt::Display for Period {
 
 /// Reads an RFC 3339 instant in UTC as Unix milliseconds.
 ///
-/// One instant has one text: `YYYY-MM-DDTHH:MM:SSZ`, with `.mmm` before the `Z` only where the milliseconds are not zero.
+/// The format is canonical: `YYYY-MM-DDTHH:MM:SSZ`, with `.mmm` before the `Z` only where the milliseconds are not zero.
 ///
 /// # Errors
-/// Another shape, a date that does not exist, or an instant before 1970.
+/// [`TimeError::BadInstant`] for any other format, a date that does not exist, or an instant before 1970.
 pub fn parse_utc(text: &str) -> Result<u64, TimeError> {
     let shape = match text.len() {
         20 => b"dddd-dd-ddTdd:dd:ddZ".as_slice(),
@@ -113,7 +114,8 @@ pub fn parse_utc(text: &str) -> Result<u64, TimeError> {
     if format_utc(ms) == text { Ok(ms) } else { Err(TimeError::BadInstant) }
 }
 
-/// The text of an instant, the exact inverse of [`parse_utc`]. An instant past [`MAX_INSTANT_MS`] is shown as that one.
+/// Formats a timestamp; the exact inverse of [`parse_utc`]. Values above [`MAX_INSTANT_MS`] are
+/// clamped.
 #[must_use]
 pub fn format_utc(ms: u64) -> String {
     let held = i64::try_from(ms.min(MAX_INSTANT_MS)).unwrap_or(i64::MAX);

@@ -1,12 +1,13 @@
-//! Tokens: how the holder of a key of the policy says who makes one HTTP call, where no certificate reaches the coordinator.
+//! Tokens that authenticate one HTTP call with a policy key, for deployments in which client
+//! certificates do not reach the coordinator.
 //!
 //! ```text
 //! <name>.<expires_ms>.<SHA-256 of the body>.<signature>
 //! signature = Ed25519(H("http-token"; cluster, name, u64be(expires_ms), method, target, SHA-256 of the body))
 //! ```
 //!
-//! A token admits, as a certificate does, and orders nothing. It carries the digest of its body so that it is verified before a
-//! stranger's body is read.
+//! Like a certificate, a token grants access but authorises no action. It carries the body's digest so that it can be verified before an
+//! unauthenticated body is read.
 
 use core::{fmt, str::FromStr};
 
@@ -18,25 +19,26 @@ use crate::ed25519::verify_unremembered;
 
 /// The scheme in the header `Authorization`.
 pub const SCHEME: &str = "Quorate";
-/// How far ahead a token may expire, in milliseconds. One that lives half as long passes with clocks a minute apart.
+/// The maximum remaining lifetime of a token, in milliseconds. A token issued for half of it
+/// tolerates one minute of clock skew.
 pub const MAX_LIFETIME_MS: u64 = 120_000;
 
 /// The call that a token is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call<'a> {
-    /// The cluster that is asked.
+    /// The target cluster.
     pub cluster_id: &'a str,
-    /// In upper case.
+    /// The HTTP method, in upper case.
     pub method: &'a str,
     /// Path and query, exactly as sent.
     pub target: &'a str,
 }
 
-/// Why a token is refused.
+/// Error for an invalid token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// It is not of the form of one.
+    /// The token is malformed.
     #[error(
         "a token is <name>.<expires_ms>.<SHA-256 of the body>.<signature>, the last two hexadecimal"
     )]
@@ -46,17 +48,18 @@ pub enum TokenError {
         "the token expires at {expires_ms} ms, which is not within {MAX_LIFETIME_MS} ms after now, {now_ms} ms"
     )]
     Time {
-        /// From the token.
+        /// The token's expiry, in Unix milliseconds.
         expires_ms: u64,
-        /// The clock.
+        /// The current time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// One error for an unknown name, another key and another call, so that it does not say which names there are.
-    #[error("the token is not signed for this call by a key that counts for its name")]
+    /// The name is unknown, or the key or the call does not match. One error covers all three, so
+    /// that it does not reveal which names exist.
+    #[error("the token is not signed for this call by a valid key of the named caller")]
     Signature,
 }
 
-/// A token. Holding one does not say that it was verified.
+/// An HTTP authentication token, not necessarily verified.
 pub struct Token {
     name: String,
     expires_ms: u64,
@@ -86,7 +89,8 @@ impl Token {
         &self.name
     }
 
-    /// Which of these keys has signed it for this call, if it is in force. [`Self::covers`] checks the body.
+    /// Checks the expiry and returns the key among `keys` that signed the token for this call.
+    /// [`Self::covers`] checks the body.
     ///
     /// # Errors
     /// [`TokenError::Time`], [`TokenError::Signature`].
@@ -105,7 +109,7 @@ impl Token {
         signer.copied().ok_or(TokenError::Signature)
     }
 
-    /// Whether it was made for this body.
+    /// Returns whether the token was made for this body.
     #[must_use]
     pub fn covers(&self, body: &[u8]) -> bool {
         self.body == sha256(body)
@@ -150,7 +154,7 @@ impl fmt::Display for Token {
 }
 
 impl fmt::Debug for Token {
-    /// Whoever has the signature can repeat the call, so it stays out of logs.
+    /// Omits the signature, because anyone who reads it in a log could replay the call.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Token({})", self.name)
     }

@@ -1,19 +1,22 @@
-//! Signatures of people and machines, each verified once.
+//! A cache of verified signatures of people and machines.
 //!
-//! A request is judged anew at every step and for each of its signatures, an order for each of its keys. Whether a key counts is asked
-//! every time; only the equation, which depends on nothing but its three inputs, is remembered.
+//! A request is evaluated again at every step and for each of its signatures, and a key operation
+//! for each of its keys. Only the signature equation is cached, which depends on nothing but its
+//! three inputs. Whether a key is authorised is checked every time.
 
 use std::sync::{Mutex, PoisonError};
 
 use crate::digest::{self, Tag};
 
-/// How many signatures are remembered at most.
+/// The number of cache slots.
 const SLOTS: usize = 4_096;
 
-/// Digests of key, message and signature that have verified, each in the slot that its first bytes name.
+/// Digests of verified (key, message, signature) triples, each in the slot selected by its first
+/// bytes.
 static VERIFIED: [Mutex<Option<[u8; 32]>>; SLOTS] = [const { Mutex::new(None) }; SLOTS];
 
-/// Whether the equation `holds`, or has held for the same inputs. The length of the key tells the algorithms apart.
+/// Runs `holds` unless the same inputs are cached as valid. The key's length distinguishes the
+/// algorithms.
 pub(crate) fn once(
     key: &[u8],
     message: &[u8],

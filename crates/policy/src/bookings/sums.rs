@@ -1,13 +1,14 @@
-//! Sums by time, from which single entries can be taken out again.
+//! Time-bucketed sums that support removing individual entries.
 
 use crate::part::Part;
 
-/// Entries of one second are one sum.
+/// Entries within one second share a bucket.
 const SECOND_MS: u64 = 1_000;
-/// Seconds of one hour are added up beforehand, so that a window of a year takes thousands of steps and not millions.
+/// Seconds per hourly bucket. Hourly sums let a one-year window take thousands of additions instead
+/// of millions.
 const HOUR: u64 = 3_600;
 
-/// What was booked in each second that has something, and in each hour; oldest first.
+/// Reserved totals per second and per hour, oldest first. Buckets are created on demand.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sums {
     seconds: Vec<(u64, Part)>,
@@ -28,12 +29,13 @@ const fn hour(second: u64) -> u64 {
     }
 }
 
-/// Whether what was booked at a moment counts since another one: seconds count whole.
+/// Returns whether a reservation at `at_ms` counts in a window that starts at `since_ms`, at
+/// one-second resolution.
 pub(super) const fn counts(at_ms: u64, since_ms: u64) -> bool {
     second(at_ms) >= second(since_ms)
 }
 
-/// The sum of a time, made if there is none.
+/// Returns the bucket for `at`, creating it if necessary.
 fn sum_at(sums: &mut Vec<(u64, Part)>, at: u64) -> Option<&mut Part> {
     let place = sums.partition_point(|(other, _)| *other < at);
     if sums.get(place).is_none_or(|(other, _)| *other != at) {
@@ -58,20 +60,20 @@ impl Sums {
         }
     }
 
-    /// Takes out what was added. A sum that had no end keeps having none.
+    /// Removes a previously added share. A saturated sum stays saturated.
     pub(super) fn remove(&mut self, at_ms: u64, part: Part) {
         if !part.is_zero() {
             self.change(at_ms, |sum| sum.saturating_sub(part));
         }
     }
 
-    /// Forgets the times at which nothing is left.
+    /// Drops empty buckets.
     pub(super) fn tidy(&mut self) {
         self.seconds.retain(|(_, part)| !part.is_zero());
         self.hours.retain(|(_, part)| !part.is_zero());
     }
 
-    /// Everything since a moment; its second counts whole.
+    /// Returns the total since `since_ms`, including the whole second that contains it.
     pub(super) fn since(&self, since_ms: u64) -> Part {
         let first = second(since_ms);
         let whole = hour(first).saturating_add(1);
@@ -84,7 +86,7 @@ impl Sums {
         all.fold(Part::ZERO, Part::saturating_add)
     }
 
-    /// When something was booked since a moment, in milliseconds.
+    /// Returns the times of the non-empty buckets since `since_ms`, in milliseconds.
     pub(super) fn times(&self, since_ms: u64) -> impl Iterator<Item = u64> {
         let first = second(since_ms);
         let place = self.seconds.partition_point(|(at, _)| *at < first);
@@ -97,7 +99,7 @@ impl Sums {
         self.seconds.is_empty()
     }
 
-    /// Forgets all hours that end before a moment.
+    /// Drops all hours that end before `at_ms`.
     pub(super) fn forget_before(&mut self, at_ms: u64) {
         let first = hour(second(at_ms));
         self.seconds.retain(|(at, _)| hour(*at) >= first);

@@ -1,4 +1,4 @@
-#![expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
+#![expect(clippy::arithmetic_side_effects, reason = "test values are small")]
 
 use proptest::prelude::*;
 
@@ -112,7 +112,7 @@ fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
     bookings.book([1; 32], [9; 32], pay(5_000, 100));
     bookings.book([2; 32], [9; 32], pay(6_000, 60));
-    // The first may be signed, and the chain may take it.
+    // The first request may have been signed, and the chain may accept it.
     bookings.settle(&[1; 32]);
     bookings.book([2; 32], [9; 32], pay(7_000, 60));
     assert_eq!(bookings.used(&meter, 0), units(50));
@@ -123,7 +123,8 @@ fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
 }
 
 proptest! {
-    /// Whatever is booked, moved and given back: what counts is never less than a plain list says, and no more than a second too much.
+    /// After any sequence of reservations and refunds, usage is at least that of a naive list, and
+    /// includes at most one extra second.
     #[test]
     fn sums_agree_with_a_plain_list(
         steps in proptest::collection::vec((0_u64..9_000_000, 0_u8..6, 0_u64..100, 0_u8..4), 1..80), since in 0_u64..90_000_000,

@@ -1,4 +1,4 @@
-//! What counts of requests that are over, scope by scope, fit for a store: in steps that grow with their age.
+//! Compact per-scope totals of finished requests, for storage. Buckets grow with age.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,27 @@ use super::{Booking, last_of_step, place, sums};
 use crate::meter::{Counted, Meter};
 use crate::part::Part;
 
-/// The shortest step: a sixtieth of the shortest window that reaches back to its age.
+/// The shortest step: a sixtieth of the shortest window that reaches back to the step's age.
 const SHORTEST_MS: u64 = 1_200_000;
-/// A step is at most so small a part of its age.
+/// A step is at most `1 / STEPS` of its age.
 const STEPS: u64 = 60;
 
-/// Sums by the last moment of their steps, milliseconds.
+/// Sums keyed by the last millisecond of their step.
 pub type Steps = BTreeMap<u64, Part>;
 
-/// What was booked in one scope for requests of which nothing will change any more.
+/// The finalised reservations of one scope.
 ///
-/// Sums move to the end of their step as they grow older, so that a year has some 600 of them. A window may count one for up to a
-/// sixtieth of its length longer, never shorter.
+/// As a sum ages it moves to the end of its step, so a year needs about 600 entries. A window may
+/// therefore count a sum for up to a sixtieth of its length too long, but never too briefly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// On meters that no booking names: amounts, and requests.
+    /// Usage on counters without explicit shares: amounts, then request counts.
     pub unnamed: [Steps; 2],
-    /// On the others.
+    /// Usage on counters with explicit shares.
     pub named: BTreeMap<Meter, Steps>,
 }
 
-/// Where a sum belongs once it has some age.
+/// Returns the time under which a sum of this age is stored.
 fn settled(at_ms: u64, now_ms: u64) -> u64 {
     let age_ms = now_ms.saturating_sub(at_ms);
     let long = |step_ms: u64| age_ms >= step_ms.saturating_mul(STEPS);
@@ -48,7 +48,7 @@ fn add(steps: &mut Steps, at_ms: u64, part: Part) {
 }
 
 impl Totals {
-    /// Adds what a booking has in this scope.
+    /// Adds a reservation's shares in this scope.
     pub fn add(&mut self, scope: &str, booking: &Booking) {
         let parts = booking.parts.keys();
         for meter in parts.filter(|meter| meter.scope() == scope) {
@@ -67,7 +67,8 @@ impl Totals {
         }
     }
 
-    /// Brings the steps to the length that they have at this moment, and forgets those that end before another one.
+    /// Merges steps to the length appropriate at `now_ms`, and drops those that end before
+    /// `forget_ms`.
     pub fn age(&mut self, now_ms: u64, forget_ms: u64) {
         for steps in self.unnamed.iter_mut().chain(self.named.values_mut()) {
             for (at_ms, part) in core::mem::take(steps) {
@@ -84,7 +85,7 @@ impl Totals {
         self.named.get(meter).or_else(unnamed)
     }
 
-    /// Everything that counts on a meter of this scope since a moment.
+    /// Returns the usage of a counter of this scope since `since_ms`.
     #[must_use]
     pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
         let steps = self.of(meter).into_iter().flatten();
@@ -92,7 +93,7 @@ impl Totals {
         counted.fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part))
     }
 
-    /// The same step by step of that many milliseconds, as [`super::Bookings::steps`] has it.
+    /// Returns the usage in steps of `step_ms`, like [`super::Bookings::steps`].
     #[must_use]
     pub fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
         let mut found = Steps::new();

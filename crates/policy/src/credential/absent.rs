@@ -1,4 +1,5 @@
-//! Without the feature `ssh` a policy that enrols such a key is refused: its holder's rejections could not be verified, and would not count.
+//! Stand-in for builds without the `ssh` feature. A policy that enrols an SSH key is rejected,
+//! because its holder's rejections could not be verified and would be ignored.
 
 use super::CredentialError;
 

@@ -1,16 +1,16 @@
-//! Public keys as OpenSSH writes them.
+//! Public keys in OpenSSH format.
 
 use ssh_key::public::KeyData;
 use ssh_key::{Algorithm, EcdsaCurve};
 
 use super::{CredentialError, check_ed25519, ed25519_material, p256_material};
 
-/// Whether a SEC 1 point is not in the form `04 || x || y`.
+/// Returns whether a SEC 1 point is not in the form `04 || x || y`.
 const fn is_compressed(sec1: &[u8]) -> bool {
     !matches!(sec1, [0x04, ..])
 }
 
-/// The one text of an accepted key.
+/// Validates a key and returns its canonical text.
 pub(super) fn parse(text: &str) -> Result<String, CredentialError> {
     let mut key = ssh_key::PublicKey::from_openssh(text).map_err(|_| CredentialError::NotSsh)?;
     match key.algorithm() {
@@ -23,7 +23,7 @@ pub(super) fn parse(text: &str) -> Result<String, CredentialError> {
     match key.key_data() {
         KeyData::Ed25519(public) => check_ed25519(&public.0)?,
         KeyData::SkEd25519(public) => check_ed25519(&public.public_key().0)?,
-        // OpenSSH neither writes nor reads the compressed form, which would be a second text for the same key.
+        // OpenSSH does not support the compressed form, and it would give one key two encodings.
         KeyData::Ecdsa(public) if is_compressed(public.as_sec1_bytes()) => {
             return Err(CredentialError::NotSsh);
         }

@@ -1,4 +1,4 @@
-//! Who may change the document, stop signing and resume it, and have shares replaced or handed out.
+//! The `[governance]` table: who may change the policy, freeze, unfreeze, reshare and export keys.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +11,18 @@ use crate::time::Period;
 /// The governance table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
-    /// For a change that provably permits nothing new.
+    /// The clause for a change that provably permits nothing new.
     pub tighten: Clause,
-    /// For any other change.
+    /// The clause for any other change.
     pub loosen: Clause,
-    /// Any one member of any of these groups may stop signing.
+    /// Any single member of these groups may freeze signing.
     pub freeze: BTreeSet<GroupId>,
-    /// For resuming.
+    /// The clause for lifting a freeze.
     pub unfreeze: Clause,
-    /// For giving the shares of a key to other nodes or under another threshold, and for retiring a key; so many distinct people
-    /// of each group. Left out, the quorum of `loosen` stands in.
+    /// The quorum for resharing a key to other nodes or another threshold, and for retiring a key.
+    /// Defaults to the quorum of `loosen`.
     pub reshare: Option<Vec<Requirement>>,
-    /// For handing out a key. Left out, nobody may.
+    /// The quorum for exporting a key. If absent, export is disabled.
     pub export: Option<Vec<Requirement>>,
 }
 
@@ -35,12 +35,12 @@ impl Authority {
     }
 }
 
-/// People who must agree, and how long their agreement waits.
+/// A quorum, and the delay before its decision takes effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {
-    /// So many distinct people of each group; never empty. Machines do not count here.
+    /// The required number of distinct people from each group; never empty. Machines do not count.
     pub quorum: Vec<Requirement>,
-    /// The wait after the quorum is complete.
+    /// The delay after the quorum is complete.
     pub delay: Period,
 }
 

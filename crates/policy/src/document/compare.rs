@@ -1,7 +1,8 @@
-//! What a document changes, for the people who are to sign it.
+//! The differences between two policy versions, for the governors who sign the new one.
 //!
-//! Only [`classify`] says what tightens. It is asked about each difference by itself: made alone in the old document, and taken back alone
-//! in the new one. A loosening has at least one difference that loosens, and a tightening has none.
+//! Only [`classify`] decides what counts as a tightening. It is run on each difference in
+//! isolation, both applied to the old document and reverted in the new one. A loosening has at
+//! least one difference that loosens; a tightening has none.
 
 mod cautions;
 mod parts;
@@ -18,55 +19,56 @@ use crate::governance::{Change, classify};
 use crate::id::{GroupId, PersonId};
 use crate::time::Period;
 
-/// Bounds the time spent on each part of a document: the differences that are classified one by one, times the [`size`] of the
-/// document. Further differences count as what the whole change is.
+/// The work budget per document section: the number of individually classified differences times
+/// the document's [`size`]. Further differences inherit the classification of the whole change.
 const WORK: usize = 150_000;
 
-/// What a document changes, and what it takes to put it in force.
+/// The changes that a document makes, and the requirements for activating it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Comparison {
-    /// What the whole change is.
+    /// The classification of the whole change.
     pub change: Change,
-    /// All but `version`, `prev_hash` and what has no meaning: comments, spelling and the order of entries.
+    /// All differences, except `version`, `prev_hash`, comments, formatting and the order of
+    /// entries.
     pub differences: Vec<Difference>,
-    /// Why it is a loosening, in the sentences of [`classify`].
+    /// The reasons why it is a loosening, from [`classify`].
     pub reasons: Vec<String>,
-    /// All of these must sign.
+    /// The required signers. Every entry must be satisfied.
     pub signers: Vec<Signers>,
-    /// How long it waits once it is installed. Its `not_before` may be later still.
+    /// The delay after installation. The document's `not_before` may be later still.
     pub delay: Period,
 }
 
-/// So many people of a group of the old document.
+/// The signatures required from one group of the old document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Signers {
     /// The group.
     pub group: GroupId,
-    /// How many.
+    /// The number of signatures required.
     pub min: u32,
-    /// Who is in it.
+    /// The members of the group.
     pub people: BTreeSet<PersonId>,
 }
 
-/// An entry that comes or goes, or one key of it that changes. It is displayed in English.
+/// An added or removed entry, or a change to one of its keys. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
     /// One of [`PARTS`].
     pub part: &'static str,
-    /// Which entry; empty where a document has only one.
+    /// The entry's name; empty for a section that occurs only once.
     pub name: String,
-    /// What happens to it.
+    /// The kind of edit.
     pub action: Action,
-    /// The one key that changes, or all that the entry says.
+    /// The changed key, or all keys of an added or removed entry.
     pub fields: Vec<FieldChange>,
-    /// What that counts as.
+    /// The classification of this difference.
     pub direction: Direction,
 }
 
-/// What happens to an entry.
+/// The kind of edit made to an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Only the new document has it.
@@ -77,18 +79,18 @@ pub enum Action {
     Removed,
 }
 
-/// What a difference counts as.
+/// The classification of one difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// It cannot be shown to permit nothing new.
+    /// It may permit something new.
     Loosens,
-    /// It permits the same, or other differences make up for it.
+    /// It permits the same, or other differences compensate for it.
     Neutral,
-    /// It permits nothing new, and to take it back would be a loosening.
+    /// It permits nothing new, and reverting it would be a loosening.
     Tightens,
 }
 
-/// What a key says in each document; an empty list is "none".
+/// A key's value in both documents. An empty list means "none".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FieldChange {
@@ -100,7 +102,7 @@ pub struct FieldChange {
     pub after: Vec<Value>,
 }
 
-/// One thing that a key says. It is displayed in English.
+/// One value of a key. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Value {
@@ -116,20 +118,20 @@ pub enum Value {
     Limit(Limit),
     /// A duration.
     Period(Period),
-    /// So many of a group.
+    /// A number of approvals from a group.
     Quorum(Requirement),
-    /// A name, an address, a key or an instant: the same in every language.
+    /// A name, address, key or timestamp. It is never translated.
     Text(String),
 }
 
 impl FieldChange {
-    /// What only the old document says.
+    /// Returns the values that only the old document has.
     #[must_use]
     pub fn removed(&self) -> Vec<Value> {
         without(&self.before, &self.after)
     }
 
-    /// What only the new document says.
+    /// Returns the values that only the new document has.
     #[must_use]
     pub fn added(&self) -> Vec<Value> {
         without(&self.after, &self.before)
@@ -152,7 +154,7 @@ fn without(all: &[Value], others: &[Value]) -> Vec<Value> {
     all.iter().filter(is_kept).cloned().collect()
 }
 
-/// Compares a document with the one that it follows.
+/// Compares a document with its predecessor.
 #[must_use]
 pub fn compare(old: &Document, new: &Document) -> Comparison {
     let whole = classify(old, new);
@@ -171,7 +173,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     if whole.change == Change::Loosen
         && differences.iter().all(|one| one.direction != Direction::Loosens)
     {
-        // They only do so together.
+        // The differences loosen only in combination.
         for one in &mut differences {
             one.direction = Direction::Loosens;
         }
@@ -194,7 +196,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     }
 }
 
-/// All that a document says, as if it were added to nothing.
+/// Lists the whole content of a document as additions.
 #[must_use]
 pub fn describe(document: &Document) -> Vec<Difference> {
     struct All<'d>(&'d Document, Vec<Difference>);
@@ -254,7 +256,7 @@ fn size(document: &Document) -> usize {
     rules.chain(others).sum()
 }
 
-/// The keys of an entry that say something.
+/// Returns the keys of an entry whose values differ.
 fn said<T>(part: &Part<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
     let fields = part.keys.iter().map(|key| key.compare(before, after));
     fields.filter(|field| field.before != field.after).collect()
@@ -264,9 +266,9 @@ struct Walk<'d> {
     old: &'d Document,
     new: &'d Document,
     change: Change,
-    /// How many differences of each part are classified by themselves.
+    /// The number of differences per section that are classified individually.
     per_part: usize,
-    /// How many of those are left for the current part.
+    /// The number of classifications left for the current section.
     judgements: usize,
     found: Vec<Difference>,
 }
@@ -309,7 +311,8 @@ impl Visitor for Walk<'_> {
 }
 
 impl Walk<'_> {
-    /// `made` is the old entry with the difference, `unmade` the new one without it.
+    /// Classifies one difference. `applied` is the old entry with the difference, `reverted` the
+    /// new entry without it.
     fn direction<T>(
         &mut self,
         part: &Part<T>,

@@ -1,6 +1,6 @@
-//! The machines that defend a policy: guardians, which may only stop things, and the risk gate, which is asked about requests.
+//! Guardians, which may only freeze and restrict, and the risk gate, which screens requests.
 //!
-//! Neither is a [`Voter`](super::Voter), so nothing that asks for a person or a machine finds one.
+//! Neither is a [`Voter`](super::Voter), so a lookup of a person or machine never returns one.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::id::{MachineId, RuleId, WalletId};
 use crate::statement::MACHINE_CREDENTIAL;
 use crate::time::Period;
 
-/// The most guardians of a document.
+/// The maximum number of guardians in a document.
 pub const MAX_GUARDIANS: usize = 8;
 
 /// A machine that may freeze and sign [restrictions](super::restriction), and nothing else.
@@ -29,21 +29,21 @@ pub struct Guardian {
     pub key: [u8; 32],
 }
 
-/// A service that is asked about every request of some wallets; see [`crate::gate`].
+/// A service that screens every request of certain wallets; see [`crate::gate`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gate {
     pub(super) key: [u8; 32],
     pub(super) timeout: Period,
     pub(super) silence: Answer,
-    /// Its name, its wallets, and who must approve where it asks for people.
+    /// The gate's name, its wallets, and the approvals required when it answers `ask`.
     pub(super) rule: Rule,
 }
 
 impl Gate {
-    /// The longest time that a gate may have to answer.
+    /// The maximum timeout.
     pub const MAX_TIMEOUT: Period = Period::from_ms(5 * 60 * 1000);
 
-    /// The name, which reasons give as their rule.
+    /// The gate's name. Verdict reasons report it as their rule.
     #[must_use]
     pub const fn id(&self) -> &RuleId {
         &self.rule.id
@@ -55,25 +55,25 @@ impl Gate {
         &self.key
     }
 
-    /// How long it has to answer, from when a request was first seen.
+    /// The time that the gate has to answer, from when a request was first seen.
     #[must_use]
     pub const fn timeout(&self) -> Period {
         self.timeout
     }
 
-    /// What no answer within that time counts as.
+    /// The answer assumed after a timeout.
     #[must_use]
     pub const fn silence(&self) -> Answer {
         self.silence
     }
 
-    /// Who must approve where it asks for people.
+    /// The approvals required when the gate answers `ask`.
     #[must_use]
     pub fn ask(&self) -> &[Requirement] {
         &self.rule.require
     }
 
-    /// Whether it is asked about the requests of a wallet.
+    /// Returns whether the gate screens a wallet's requests.
     #[must_use]
     pub fn covers(&self, wallet: &WalletId) -> bool {
         let wallets = self.rule.matches.wallets.as_ref();
@@ -116,14 +116,15 @@ impl Document {
         guardians.chain(self.gate().map(|gate| (gate.id().as_str(), gate.key)))
     }
 
-    /// The names of the guardians and of the gate, but those whose key is suspended.
+    /// The names of the guardians and the gate whose keys are not suspended.
     pub fn active_defenders(&self) -> impl Iterator<Item = &str> {
         self.defenders()
             .filter(|(_, key)| !self.is_suspended(&CredentialKey::Ed25519(*key)))
             .map(|(name, _)| name)
     }
 
-    /// The key that a suspension of this credential is about: that of a person, a machine, a guardian or the gate.
+    /// Returns the key that suspending this credential would affect: that of a person, a machine, a
+    /// guardian or the gate.
     #[must_use]
     pub fn suspendable(&self, holder: &str, credential: &str) -> Option<CredentialKey> {
         let of_voter = self.enrolled(holder, credential).map(|(_, key)| key);
@@ -134,14 +135,15 @@ impl Document {
         })
     }
 
-    /// Whether it has a guardian, a gate or `lift`, for which a build from before them refuses it.
+    /// Returns whether the document has a guardian, a gate or `lift`. Builds that predate them
+    /// reject such a document.
     #[must_use]
     pub fn needs_defence_support(&self) -> bool {
         self.defenders().next().is_some() || !self.lifts.is_empty()
     }
 }
 
-/// The tables `[[guardian]]` and `[gate]`, before they are part of a document.
+/// The parsed `[[guardian]]` and `[gate]` tables, before validation.
 #[derive(Debug)]
 pub(super) struct Defence {
     pub(super) guardians: Vec<Placed<Guardian>>,
@@ -161,7 +163,7 @@ impl Defence {
         Self { guardians, gate: gate.flatten() }
     }
 
-    /// Name and key of each, with its place.
+    /// Returns the name, key and source position of each guardian and the gate.
     pub(super) fn keys(&self) -> impl Iterator<Item = (&str, [u8; 32], usize, &str)> {
         let guardians = self.guardians.iter().map(|it| {
             let Guardian { id, key } = &it.value;
@@ -175,7 +177,7 @@ impl Defence {
     }
 }
 
-/// What the gate names must be there.
+/// Checks that the gate's wallets and groups exist and that no rule has its name.
 pub(super) fn check_gate(parts: &Parts, problems: &mut Problems<'_>) {
     let Some(Placed { value, offset, .. }) = &parts.defence.gate else {
         return;

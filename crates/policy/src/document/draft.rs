@@ -1,4 +1,5 @@
-//! The text of a next version. Whatever is not changed stays byte for byte, comments included.
+//! Drafts the text of the next policy version. Unchanged text, including comments, is preserved
+//! byte for byte.
 
 use core::ops::Range;
 use std::collections::BTreeSet;
@@ -10,22 +11,24 @@ use crate::credential::CredentialKey;
 use crate::id::{CredentialId, PersonId};
 use crate::records::RecordId;
 
-/// Why there is no draft.
+/// Error drafting a policy version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DraftError {
-    /// The text is no document, or would be none afterwards: a credential's name or key may be there already.
+    /// The document is invalid before or after the edit, for example because of a duplicate
+    /// credential name or key.
     #[error(transparent)]
     Document(#[from] DocumentError),
     /// The document has no such person.
     #[error("the policy has no person {0}; add the person first")]
     NoPerson(PersonId),
-    /// The place of the change was not found in the text.
-    #[error("the document is written in a way that cannot be changed here; use an editor")]
+    /// The position for the edit was not found in the text.
+    #[error("the document's layout cannot be edited automatically; edit it by hand")]
     Unusual,
 }
 
-/// The document that follows this one and says the same: `version` is one more, and `prev_hash` the hash of these bytes.
+/// Returns an otherwise identical successor: `version` is incremented and `prev_hash` is the hash
+/// of `active`.
 ///
 /// # Errors
 /// [`DraftError`].
@@ -40,7 +43,7 @@ pub fn successor(active: &[u8]) -> Result<String, DraftError> {
     }))
 }
 
-/// The same text with one more credential of a person, written as that person's others are.
+/// Adds a credential to a person, in the same TOML style as that person's other credentials.
 ///
 /// # Errors
 /// [`DraftError`].
@@ -58,7 +61,7 @@ pub fn with_credential(
     checked(add_credential(text, person, pairs))
 }
 
-/// The same text with these restrictions under `lift` as well.
+/// Adds these restrictions to `lift`.
 ///
 /// # Errors
 /// [`DraftError`].
@@ -95,7 +98,7 @@ fn add_credential(text: &str, person: &PersonId, mut pairs: Vec<String>) -> Opti
     add_lines(text, values.max_by_key(|span| span.end)?, &pairs)
 }
 
-/// Where the value of a key at the top of a document stands.
+/// Returns the position of a top-level key's value.
 fn span_of(text: &str, key: &str) -> Option<Range<usize>> {
     Some(DeTable::parse(text).ok()?.get_ref().get(key)?.span())
 }
@@ -108,7 +111,7 @@ fn replace(text: &str, span: Range<usize>, new: &str) -> Option<String> {
     Some([text.get(..span.start)?, new, text.get(span.end..)?].concat())
 }
 
-/// Adds lines below a value, with its indentation and the line ends of the text.
+/// Inserts lines below a value, matching its indentation and the text's line endings.
 fn add_lines(text: &str, value: Range<usize>, lines: &[String]) -> Option<String> {
     let line = text.get(..value.start)?.rsplit('\n').next()?;
     let indent = line.strip_suffix(line.trim_start())?;

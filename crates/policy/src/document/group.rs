@@ -1,4 +1,4 @@
-//! What a group asks of the credentials with which its people agree.
+//! Per-group requirements on the credentials with which members approve.
 
 use super::Document;
 use super::problem::Problems;
@@ -7,14 +7,14 @@ use crate::credential::CredentialKey;
 use crate::id::GroupId;
 use crate::statement::Assurance;
 
-/// The options of one group. They hold wherever the group is counted, and never for what only stops something: a rejection, a freeze, a
-/// suspension.
+/// The options of one group. They apply wherever the group's approvals are counted, but never to a
+/// rejection, freeze or suspension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupOptions {
-    /// Whether passkeys count that can be copied to other devices. They do unless the document says otherwise.
+    /// Whether passkeys that can be copied to other devices count. Defaults to true.
     pub synced_passkeys: bool,
-    /// Whether an SSH security key must have verified its user, as a passkey always must.
+    /// Whether an SSH security key must verify its user, as a passkey always must.
     pub user_verification: bool,
     /// Whether passkeys count at all. A passkey has no screen, so its holder cannot see the text that it signs.
     pub passkeys: bool,
@@ -36,7 +36,7 @@ impl Default for GroupOptions {
 }
 
 impl GroupOptions {
-    /// Whether a signature by this credential could count, as far as the document tells.
+    /// Returns whether a signature by this credential could count, judging by the document alone.
     #[must_use]
     pub fn may_count(self, key: &CredentialKey) -> bool {
         key.passkey()
@@ -56,13 +56,14 @@ impl Document {
         self.groups.keys()
     }
 
-    /// Whether a `[[group]]` table has the key `passkeys`, for which a build from before that key refuses the document.
+    /// Returns whether a `[[group]]` table has the key `passkeys`. Builds that predate the key
+    /// reject such a document.
     #[must_use]
     pub const fn needs_passkey_option_support(&self) -> bool {
         self.has_passkeys_key
     }
 
-    /// Why a valid signature does not count in a group, if it does not.
+    /// Returns the reason why a valid signature does not count in a group, if any.
     pub(crate) fn objection(&self, group: &GroupId, assurance: Assurance) -> Option<String> {
         let options = self.group_options(group);
         match assurance {
@@ -70,18 +71,19 @@ impl Document {
                 "group {group} accepts no passkeys; sign with the quorate CLI and an SSH or Ed25519 key"
             )),
             Assurance::Passkey { synced: true } if !options.synced_passkeys => Some(format!(
-                "group {group} takes no synced passkey; sign with one that is bound to its device"
+                "group {group} does not accept synced passkeys; sign with a device-bound passkey"
             )),
             Assurance::SecurityKey { user_verified: false } if options.user_verification => {
                 Some(format!(
-                    "group {group} asks for user verification; sign with a security key made with `-O verify-required`"
+                    "group {group} requires user verification; sign with a security key made with `-O verify-required`"
                 ))
             }
             _ => None,
         }
     }
 
-    /// Why a valid signature counts in none of these groups; `None` if it counts in one, or there is none.
+    /// Returns the reason why a valid signature counts in none of these groups; `None` if it counts
+    /// in one or `groups` is empty.
     pub(crate) fn objection_of_all<'g>(
         &self,
         groups: impl Iterator<Item = &'g GroupId>,

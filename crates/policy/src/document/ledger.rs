@@ -1,4 +1,5 @@
-//! What nodes keep together: which of them keep the windowed limits, and how long they remember what requests were called.
+//! The `[ledger]` table: the quota holders for windowed limits, and the retention of idempotency
+//! keys.
 
 use std::collections::BTreeSet;
 
@@ -7,15 +8,15 @@ use super::reader::Value;
 use crate::cluster::{MAX_NODES, MIN_THRESHOLD};
 use crate::time::Period;
 
-/// How long an idempotency key stands for one request if a document does not say.
+/// The default retention period of idempotency keys.
 const NAMES: &str = "365d";
 
 /// The table `[ledger]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ledger {
-    /// The numbers of the keepers, at least two; absent where all nodes are.
+    /// The node indices of the quota holders, at least two; `None` means all nodes.
     pub(super) keepers: Option<BTreeSet<u16>>,
-    /// How long an idempotency key stands for one request.
+    /// The retention period of idempotency keys.
     pub(super) names: Period,
 }
 
@@ -25,7 +26,8 @@ impl Default for Ledger {
     }
 }
 
-/// Reads it. Whether the cluster has the nodes is for [`check_keepers`](crate::governance::check_keepers).
+/// Parses the table. [`check_keepers`](crate::governance::check_keepers) checks that the cluster
+/// has these nodes.
 pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ledger> {
     let mut table = value.table(problems)?;
     let keepers = table.optional("nodes", problems, |list, problems| {
@@ -34,7 +36,7 @@ pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
             let known = u16::try_from(number).ok();
             match known.filter(|node| (1..=MAX_NODES).contains(&usize::from(*node))) {
                 Some(node) => Some(node),
-                None => item.fault(format!("a node is a number from 1 to {MAX_NODES}"), problems),
+                None => item.fault(format!("a node index must be from 1 to {MAX_NODES}"), problems),
             }
         })?;
         if nodes.len() < usize::from(MIN_THRESHOLD) {

@@ -8,7 +8,7 @@ use crate::credential::{CredentialError, CredentialKey};
 use crate::id::{CredentialId, GroupId, MachineId, PersonId};
 use crate::passkey;
 
-/// A human being. A person, not a credential, counts in a quorum.
+/// A human principal. Quorums count people, not credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Person {
     /// The name.
@@ -28,8 +28,8 @@ pub struct Machine {
     pub groups: BTreeSet<GroupId>,
     /// Its Ed25519 public key, 32 bytes.
     pub key: [u8; 32],
-    /// Whether the machine counts beside people in a group that has both. Off unless the document says otherwise: then a
-    /// group is either of people or of machines.
+    /// Whether the machine counts in a group that also has people. Defaults to false, so that a
+    /// group consists of either people or machines.
     pub may_count_as_human: bool,
 }
 
@@ -82,7 +82,7 @@ fn read_credential(
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, CredentialId::parse));
     let kind = table.required("kind", problems, |v, p| match v.text(p)? {
-        // Its holder's rejections could not be verified, and would not count.
+        // Its holder's rejections could not be verified and would be ignored.
         passkey::KIND if !cfg!(feature = "passkey") => {
             v.fault("this program was built without the feature `passkey`", p)
         }

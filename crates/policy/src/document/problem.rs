@@ -1,10 +1,10 @@
-//! What is wrong with a document, and where.
+//! Validation problems of a document, with their positions.
 
 use core::fmt;
 
 use crate::text::is_hidden;
 
-/// One fault of a document.
+/// One validation problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
     /// Line, counted from 1.
@@ -13,7 +13,7 @@ pub struct Problem {
     pub column: usize,
     /// The key, such as `rule[2].limits[0].max`; empty for the document as a whole.
     pub path: String,
-    /// What is wrong and what would be right.
+    /// The problem and how to fix it.
     pub message: String,
 }
 
@@ -27,10 +27,10 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A document that is refused as a whole, with every fault that was found, in the order of lines.
+/// Error for an invalid document. Lists every problem found, in line order.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct DocumentError {
-    /// The faults; never empty.
+    /// The problems; never empty.
     pub problems: Vec<Problem>,
 }
 
@@ -44,11 +44,11 @@ impl fmt::Display for DocumentError {
     }
 }
 
-/// The most faults that are noted. Each costs a walk over the source to find its line, so that without a bound a hostile
-/// text could buy hours of work with a few kilobytes.
+/// The maximum number of reported problems. Finding each one's line scans the source, so without a
+/// cap a few kilobytes of malicious input could cost hours.
 pub const MAX_PROBLEMS: usize = 100;
 
-/// Collects faults while a document is read, up to [`MAX_PROBLEMS`].
+/// Collects up to [`MAX_PROBLEMS`] problems while a document is parsed.
 #[derive(Debug)]
 pub(crate) struct Problems<'s> {
     source: &'s str,
@@ -60,7 +60,7 @@ impl<'s> Problems<'s> {
         Self { source, list: Vec::new() }
     }
 
-    /// Notes a fault at a byte offset of the source.
+    /// Records a problem at a byte offset of the source.
     pub(crate) fn add(&mut self, offset: usize, path: &str, message: impl Into<String>) {
         if self.list.len() >= MAX_PROBLEMS {
             return;
@@ -71,7 +71,7 @@ impl<'s> Problems<'s> {
         self.list.push(Problem { line, column, path: path.to_owned(), message: message.into() });
     }
 
-    /// Notes each character that lets the source look like another text to the person who reads it.
+    /// Reports each character that could make the source look like a different text to a reviewer.
     pub(crate) fn add_deceptive(&mut self) {
         for (offset, hidden) in self.source.char_indices().filter(|(_, c)| is_hidden(*c)) {
             let message = if (offset, hidden) == (0, '\u{feff}') {
@@ -87,7 +87,7 @@ impl<'s> Problems<'s> {
         self.list.is_empty()
     }
 
-    /// The error with everything that was noted.
+    /// Converts the collected problems into an error.
     pub(crate) fn into_error(mut self) -> DocumentError {
         self.list.sort();
         self.list.dedup();

@@ -1,5 +1,5 @@
-//! A strict reader over parsed TOML: every key is asked for by name, what was not asked for is a fault, and reading goes on
-//! after a fault so that all of them are reported at once.
+//! A strict reader over parsed TOML. Keys are requested by name, and any other key is an error.
+//! Reading continues after an error so that all problems are reported at once.
 
 use core::fmt::Display;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::problem::Problems;
 
-/// The most items that one list of a document may have.
+/// The maximum number of items in a list.
 const MAX_ITEMS: usize = 4096;
 
 /// One value with its path.
@@ -18,18 +18,18 @@ pub(crate) struct Value<'t, 'i> {
     value: &'t DeValue<'i>,
     /// Byte offset in the source.
     pub(crate) offset: usize,
-    /// The key that leads to it.
+    /// The key path of the value.
     pub(crate) path: String,
 }
 
-/// One table whose keys are taken one by one.
+/// A table whose keys are consumed one by one.
 #[derive(Debug)]
 pub(crate) struct Table<'t, 'i> {
     entries: &'t DeTable<'i>,
     known: BTreeSet<&'static str>,
     /// Byte offset in the source.
     pub(crate) offset: usize,
-    /// The key that leads to it; empty for the document.
+    /// The key path of the table; empty for the root.
     pub(crate) path: String,
 }
 
@@ -42,14 +42,14 @@ impl<'t, 'i> Table<'t, 'i> {
         if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
     }
 
-    /// The value of a key, if it is there.
+    /// Returns the value of a key, if present.
     pub(crate) fn take(&mut self, key: &'static str) -> Option<Value<'t, 'i>> {
         self.known.insert(key);
         let found: &Spanned<DeValue<'i>> = self.entries.get(key)?;
         Some(Value { value: found.get_ref(), offset: found.span().start, path: self.path_of(key) })
     }
 
-    /// The value of a key that must be there.
+    /// Returns the value of a required key, or reports it as missing.
     pub(crate) fn need(
         &mut self,
         key: &'static str,
@@ -62,7 +62,7 @@ impl<'t, 'i> Table<'t, 'i> {
         found
     }
 
-    /// Reads a key that must be there.
+    /// Reads a required key.
     pub(crate) fn required<T>(
         &mut self,
         key: &'static str,
@@ -73,7 +73,7 @@ impl<'t, 'i> Table<'t, 'i> {
         read(&value, problems)
     }
 
-    /// Reads a key that may be absent; `Some(None)` is absence, `None` a fault already noted.
+    /// Reads an optional key. `Some(None)` means absent; `None` means that a problem was reported.
     pub(crate) fn optional<T>(
         &mut self,
         key: &'static str,
@@ -86,20 +86,21 @@ impl<'t, 'i> Table<'t, 'i> {
         }
     }
 
-    /// Notes every key that nobody asked for.
+    /// Reports every key that was not requested.
     pub(crate) fn finish(self, problems: &mut Problems<'_>) {
         for key in self.entries.keys() {
             let name = key.get_ref().as_ref();
             if !self.known.contains(name) {
                 let known: Vec<&str> = self.known.iter().copied().collect();
-                let message = format!("unknown key; known here: {}", known.join(", "));
+                let message = format!("unknown key; expected one of: {}", known.join(", "));
                 problems.add(key.span().start, &self.path_of(&shown(name)), message);
             }
         }
     }
 }
 
-/// A text of the document as it may stand in a message: printable ASCII, the rest escaped, cut at 80 characters.
+/// Sanitises document text for a message: truncates it to 80 characters and escapes everything but
+/// printable ASCII.
 pub(crate) fn shown(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars().take(80) {
@@ -122,7 +123,7 @@ impl<'t, 'i> Value<'t, 'i> {
         None
     }
 
-    /// Notes a fault at this value.
+    /// Reports a problem at this value.
     pub(crate) fn fault<T>(
         &self,
         message: impl Into<String>,
@@ -132,7 +133,7 @@ impl<'t, 'i> Value<'t, 'i> {
         None
     }
 
-    /// Whether the value is a string.
+    /// Returns whether the value is a string.
     pub(crate) const fn is_text(&self) -> bool {
         matches!(self.value, DeValue::String(_))
     }
@@ -187,17 +188,17 @@ impl<'t, 'i> Value<'t, 'i> {
         }
     }
 
-    /// Whether the value is a list.
+    /// Returns whether the value is a list.
     pub(crate) const fn is_list(&self) -> bool {
         matches!(self.value, DeValue::Array(_))
     }
 
-    /// Whether the value is a table.
+    /// Returns whether the value is a table.
     pub(crate) const fn is_table(&self) -> bool {
         matches!(self.value, DeValue::Table(_))
     }
 
-    /// The entries of a table whose keys are the author's own.
+    /// The entries of a table with user-defined keys.
     pub(crate) fn entries(&self, problems: &mut Problems<'_>) -> Option<Vec<(&'t str, Self)>> {
         let DeValue::Table(entries) = self.value else {
             return self.wrong("a table", problems);
@@ -246,7 +247,8 @@ impl<'t, 'i> Value<'t, 'i> {
         Some(list.collect())
     }
 
-    /// Every item of a list, read in turn; `None` if one of them is faulty, after all were read.
+    /// Reads every item of a list. Returns `None` if any is invalid, but only after reading all of
+    /// them.
     pub(crate) fn list<T>(
         &self,
         problems: &mut Problems<'_>,
@@ -257,7 +259,7 @@ impl<'t, 'i> Value<'t, 'i> {
         read.into_iter().collect()
     }
 
-    /// A list without repetition.
+    /// A list without duplicates.
     pub(crate) fn set<T: Ord + Display>(
         &self,
         problems: &mut Problems<'_>,
@@ -280,7 +282,7 @@ impl<'t, 'i> Value<'t, 'i> {
         good.then_some(all)
     }
 
-    /// One string, or a list of at least one, without repetition.
+    /// One string, or a non-empty list of strings without duplicates.
     pub(crate) fn one_or_more<T: Ord + Display, E: Display>(
         &self,
         problems: &mut Problems<'_>,

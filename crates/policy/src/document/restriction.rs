@@ -1,4 +1,5 @@
-//! A restriction: one deny, limit, delay or block list that holds beside the policy, under every version, until a version lifts it.
+//! A restriction: one deny rule, limit, delay or block list that applies on top of every policy
+//! version until a version lifts it.
 //!
 //! ```toml
 //! restriction = 1
@@ -10,8 +11,8 @@
 //! delay = "2h"
 //! ```
 //!
-//! The text has no key by which anything could be allowed, and it is no version of the policy: it takes no number, voids no approval and
-//! takes the place of nothing that waits. It is signed, kept and handed on as a version is, by the hash of its bytes.
+//! The format cannot allow anything. A restriction is not a policy version: it has no version number, invalidates no approval and
+//! replaces no pending version. Like a version, it is signed, stored and replicated under the hash of its bytes.
 
 mod in_force;
 
@@ -30,87 +31,91 @@ use crate::records::RecordId;
 use crate::statement::{Common, PolicyConsent};
 use crate::time::{Period, parse_utc};
 
-/// How the text of a restriction begins, and that of no policy.
+/// The prefix that distinguishes a restriction from a policy.
 const BEGINNING: &str = "restriction = ";
 
 /// The first line of a restriction.
 pub const FIRST_LINE: &str = "restriction = 1";
 
-/// The version that a consent to a restriction names. No policy has it.
+/// The version number in a consent to a restriction. No policy version has it.
 pub const VERSION: u64 = 0;
 
-/// The most bytes of a restriction that is no block list.
+/// The maximum size of a restriction other than a block list, in bytes.
 pub const MAX_RULE_BYTES: usize = 4 << 10;
 
-/// The most bytes of a block list: it must fit one message between two nodes, beside their testimonies.
+/// The maximum size of a block list, in bytes. It must fit in one message between nodes, together
+/// with their attestations.
 pub const MAX_LIST_BYTES: usize = 704 << 10;
 
-/// The most addresses of one restriction. A longer list is several with one name.
+/// The maximum number of addresses in one restriction. A longer list is split into several
+/// restrictions with the same name.
 pub const MAX_ADDRESSES: usize = 10_000;
 
-/// The most characters of a reason or a source.
+/// The maximum length of a reason or source, in characters.
 pub const MAX_LABEL: usize = 200;
 
-/// A restriction that was read. Whether its signatures suffice is for a [`Book`](crate::records::Book).
+/// A parsed restriction. A [`Book`](crate::records::Book) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restriction {
     /// The hash of its bytes, which a policy names to lift it.
     pub record: RecordId,
-    /// The chain of policies that it restricts.
+    /// The policy that it restricts.
     pub policy_id: PolicyId,
-    /// The cluster it is for.
+    /// The cluster that it applies to.
     pub cluster_id: ClusterId,
-    /// When its author says it was written, Unix milliseconds. It tells apart two that order the same.
+    /// The issue time claimed by its author, in Unix milliseconds. It distinguishes otherwise
+    /// identical restrictions.
     pub issued_ms: u64,
-    /// Why, in printable ASCII.
+    /// The reason, in printable ASCII.
     pub reason: Option<String>,
-    /// What it orders.
+    /// The measure that it imposes.
     pub measure: Measure,
 }
 
-/// What a restriction orders. It is displayed in English.
+/// The measure that a restriction imposes. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Measure {
-    /// Nothing is signed that names one of these addresses.
+    /// Blocks every request that mentions one of these addresses.
     BlockList(BlockList),
     /// A deny rule.
     Deny(Box<Rule>),
-    /// A limit or a delay that applies to all that the policy allows the rule's wallets. The rule itself allows nothing.
+    /// A limit or delay on everything that the policy allows for the rule's wallets. The rule
+    /// itself allows nothing.
     Bound(Box<Rule>),
 }
 
-/// Addresses with their origin.
+/// Blocked addresses and their source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BlockList {
-    /// The list that they belong to.
+    /// The name of the list.
     pub name: RuleId,
-    /// Who published them, in printable ASCII.
+    /// The publisher, in printable ASCII.
     pub source: String,
-    /// When, as `2026-12-01`.
+    /// The publication date, such as `2026-12-01`.
     pub date: String,
-    /// At least one, of any chains.
+    /// The addresses, on any chains; at least one.
     pub addresses: BTreeSet<Address>,
 }
 
 impl Restriction {
-    /// Whether a text is meant as a restriction and not as a version of the policy.
+    /// Returns whether a text is a restriction rather than a policy version, judging by its prefix.
     #[must_use]
     pub fn is_one(bytes: &[u8]) -> bool {
         bytes.starts_with(BEGINNING.as_bytes())
     }
 
-    /// Reads a restriction.
+    /// Parses a restriction.
     ///
     /// # Errors
-    /// Every fault with its line and path.
+    /// Every problem with its line and path.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
         parse_toml(bytes, MAX_LIST_BYTES, |table, problems| read(table, bytes, problems))
     }
 
-    /// What its signer says.
+    /// Builds the consent statement for this restriction.
     #[must_use]
     pub fn consent(&self, common: Common) -> PolicyConsent {
         PolicyConsent {
@@ -130,7 +135,8 @@ impl Restriction {
         }
     }
 
-    /// The rule, if it is no block list. Its name is `restriction:` and the first 16 digits of the record.
+    /// Returns the rule, or `None` for a block list. Its id is `restriction:` followed by the first
+    /// 16 digits of the record id.
     #[must_use]
     pub fn rule(&self) -> Option<&Rule> {
         match &self.measure {
@@ -141,7 +147,7 @@ impl Restriction {
 }
 
 impl BlockList {
-    /// How many of the addresses are Solana's, each of which stands for token accounts too.
+    /// Returns the number of Solana addresses. Each also covers its token accounts.
     #[must_use]
     pub fn solana(&self) -> usize {
         let addresses = self.addresses.iter();
@@ -189,14 +195,14 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
             Measure::Bound(rule(Effect::Allow, matches, limit, delay))
         }
         _ => {
-            let message = "a restriction has exactly one of deny, limit, delay and blocklist; wallet stands beside limit or delay";
+            let message = "a restriction must have exactly one of deny, limit, delay and blocklist; wallet is allowed only with limit or delay";
             p.add(0, "", message);
             return None;
         }
     };
     if bytes.len() > MAX_RULE_BYTES && !matches!(measure, Measure::BlockList(_)) {
         let message = format!(
-            "it has {} bytes; at most {MAX_RULE_BYTES} are allowed, and many addresses belong in a block list",
+            "the restriction has {} bytes; at most {MAX_RULE_BYTES} are allowed; use a block list for many addresses",
             bytes.len()
         );
         p.add(0, "", message);
@@ -215,7 +221,7 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
 fn read_deny(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Match> {
     let matches = read_match(value, problems)?;
     if matches.to == Destinations::Allowlist || !matches.fields.is_empty() {
-        return value.fault("a deny names neither the allow-list nor fields", problems);
+        return value.fault("a deny restriction cannot use the allow-list or fields", problems);
     }
     Some(matches)
 }
@@ -236,16 +242,16 @@ fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Block
     Some(BlockList { name: name?, source: source?, date: date?, addresses: addresses? })
 }
 
-/// One text with an address on each line: a list of TOML would take several times the memory to read.
+/// Parses one address per line. A TOML array would take several times as much memory to parse.
 fn parse_addresses(text: &str) -> Result<BTreeSet<Address>, String> {
     if !(1..=MAX_ADDRESSES).contains(&text.lines().count()) {
-        return Err(format!("a block list has 1 to {MAX_ADDRESSES} lines, each one address"));
+        return Err(format!("a block list must have 1 to {MAX_ADDRESSES} lines, each with one address"));
     }
     let read = |line| Address::read(line).map_err(|error| format!("`{}`: {error}", shown(line)));
     text.lines().map(read).collect()
 }
 
-/// ` name a, b` for a key of a match that is there.
+/// Writes `; name a, b` if the match has this key.
 fn write_key<T: fmt::Display>(
     f: &mut fmt::Formatter<'_>,
     name: &str,

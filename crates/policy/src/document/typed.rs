@@ -1,4 +1,4 @@
-//! What a rule says of typed data: its type, and what may stand in its fields.
+//! Rule conditions on typed data: the primary type and the allowed field values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,20 +8,21 @@ use crate::amount::Amount;
 use crate::chain::Address;
 use crate::message::Field;
 
-/// The longest name of a type, and path of a field.
+/// The maximum length of a type name or field path.
 const MAX_NAME: usize = 256;
 
-/// What may stand in a field.
+/// The allowed values of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Allowed {
-    /// A whole number from zero up to this one.
+    /// An integer from zero up to this bound.
     AtMost(Amount),
-    /// One of these, as approvers are shown it. Addresses and other bytes in either case.
+    /// One of these values, as shown to approvers. Addresses and other byte strings are compared
+    /// case-insensitively.
     OneOf(BTreeSet<String>),
 }
 
 impl Allowed {
-    /// Whether a value is one of them.
+    /// Returns whether a field's value is allowed.
     pub(crate) fn has(&self, field: &Field) -> bool {
         match self {
             Self::AtMost(max) => field.amount.is_some_and(|amount| amount <= *max),
@@ -32,7 +33,7 @@ impl Allowed {
         }
     }
 
-    /// Whether it provably has all that the other one has.
+    /// Returns whether this provably allows every value that `other` allows.
     pub(crate) fn has_all_of(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::AtMost(own), Self::AtMost(other)) => other <= own,
@@ -62,7 +63,7 @@ pub(super) fn read_fields(
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
         if path.is_empty() || path.len() > MAX_NAME || !path.chars().all(is_plain) {
             let message = format!(
-                "{} is no field: write names with dots between, without numbers of lists",
+                "{} is not a field path: write dot-separated names without array indices",
                 shown(path)
             );
             allowed.fault::<()>(message, problems);
@@ -88,16 +89,16 @@ fn read_allowed(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Al
     }
     if !value.is_text() && !value.is_list() {
         return value.fault(
-            "a field is held to a text in quotes, a list of them, or { max = \"1000\" }",
+            "a field constraint must be a string, a list of strings, or { max = \"1000\" }",
             problems,
         );
     }
     value
         .one_or_more(problems, |text| {
-            // A mistyped address would match nothing, and nobody would know why.
+            // A mistyped address would silently match nothing.
             let is_address = text.len() == 42 && text.starts_with("0x");
             if is_address && Address::parse(text).is_err() {
-                return Err("an address must be in the case of EIP-55");
+                return Err("an address must have a valid EIP-55 checksum");
             }
             Ok(text.to_owned())
         })

@@ -1,23 +1,30 @@
-//! Tighter or looser, by proof and not by what the author says.
+//! Classifies a policy change as a tightening or a loosening, independently of its author's claims.
 //!
-//! A change is a tightening only if it can be shown here, part by part, that whatever the new document lets through the old
-//! one lets through as well, that nobody loses the means to stop anything, and that nobody gains a say. What cannot be shown
-//! is a loosening, even where it happens to be harmless.
+//! A change is a tightening only if this module can prove, section by section, that the old
+//! document allows everything that the new one allows, that nobody loses the ability to block
+//! anything, and that nobody gains authority. Anything that cannot be proved is a loosening, even
+//! if it is harmless.
 //!
-//! # What is shown
-//! * Cluster, policy, governance, its quorums' members, and people with their keys are the same; more groups may freeze.
-//! * Machines may go, unless they could freeze or reject. Nobody joins a group that a rule of the old document asks.
-//! * A group may ask more of credentials, unless governance counts it.
-//! * Wallets may go, lose kinds, pay less. Allow-list entries may go, lose assets, wait longer.
-//! * Labels, and the names and decimals of assets, are the same: people approve by them.
-//! * Guardians are the same, and no restriction is lifted. A risk gate may come, and hold more back.
-//! * Each new allow rule matches within an old one: nothing new is let through.
+//! # Conditions for a tightening
+//! * The cluster, policy id, governance table, members of its quorums, and people and their keys
+//!   are unchanged. More groups may be allowed to freeze.
+//! * Machines may be removed, unless they could freeze or reject. Nobody joins a group whose
+//!   approval an old rule requires.
+//! * A group may have stricter credential options, unless it is part of a governance quorum.
+//! * Wallets may be removed, lose kinds or get lower fee caps. Allow-list entries may be removed,
+//!   lose assets or become usable later.
+//! * Labels, asset names and decimals are unchanged, because approvers rely on them.
+//! * Guardians are unchanged and no restriction is lifted. A risk gate may be added or made
+//!   stricter.
+//! * Each new allow rule is contained in an old one.
 //! * Each old deny rule is contained in a new one.
-//! * What an old allow rule asks is asked by new rules wherever it matched, or nothing is let through there any more.
+//! * Wherever an old allow rule matched, new rules impose its conditions, or nothing is allowed any
+//!   more.
 //!
 //! # Stability
-//! Nodes classify their stored history again at each start. For two documents that a release reads, [`Classification::change`] must
-//! therefore never change, not even towards a more precise result. The reasons may.
+//! Nodes classify their stored history again at each start. For two documents that a release reads,
+//! [`Classification::change`] must therefore never change, not even towards a more precise result.
+//! The reasons may.
 
 mod allow_list;
 mod defence;
@@ -34,12 +41,12 @@ use self::rules::compare_rules;
 use crate::document::{Clause, Document, Gate, Requirement};
 use crate::id::{GroupId, MachineId};
 
-/// What sort of change a document is.
+/// The kind of a policy change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It may let something through that was not let through before.
+    /// The change may allow something that was not allowed before.
     Loosen,
-    /// It provably lets nothing new through.
+    /// The change provably allows nothing new.
     Tighten,
 }
 
@@ -52,16 +59,17 @@ impl fmt::Display for Change {
     }
 }
 
-/// A change with the parts that could not be shown to be tighter or equal.
+/// The kind of a change, with the reasons if it is a loosening.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Classification {
-    /// What sort of change.
+    /// The kind of change.
     pub change: Change,
-    /// The parts that make it a loosening, one sentence each; empty for a tightening.
+    /// The reasons why it is a loosening, one sentence each; empty for a tightening.
     pub loosened: Vec<String>,
 }
 
-/// Compares two documents of one chain. Version, hash chain and `not_before` are not compared.
+/// Classifies the change between two versions of one policy. Ignores `version`, `prev_hash` and
+/// `not_before`.
 #[must_use]
 pub fn classify(old: &Document, new: &Document) -> Classification {
     let mut loosened = Vec::new();
@@ -102,14 +110,14 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
         [("reshare", &before.reshare, &after.reshare), ("export", &before.export, &after.export)];
     for (name, before, after) in quorums {
         let kept = before == after && same_people(old, before.as_deref().unwrap_or_default(), new);
-        // That nobody may hand out a key any more is tighter whoever could before.
+        // Disabling export is always a tightening.
         let closed = name == "export" && after.is_none();
         if !kept && !closed {
             loosened.push(format!("governance.{name} or the people of its groups change"));
         }
     }
     if new.names() < old.names() {
-        loosened.push("idempotency keys are free again earlier".to_owned());
+        loosened.push("idempotency keys are retained for a shorter time".to_owned());
     }
     if !new.reinstates().is_subset(old.reinstates()) {
         loosened.push("a suspended credential is reinstated".to_owned());
@@ -132,7 +140,7 @@ fn same_people(old: &Document, quorum: &[Requirement], new: &Document) -> bool {
     quorum.iter().all(|one| old.people_of(&one.group) == new.people_of(&one.group))
 }
 
-/// Every person and machine that lists the group, whether or not it counts there.
+/// Returns every person and machine that lists the group, whether or not it counts there.
 fn everybody(document: &Document, group: &GroupId) -> BTreeSet<String> {
     let people = document.people().values().filter(|person| person.groups.contains(group));
     let machines = document.machines().values().filter(|machine| machine.groups.contains(group));
@@ -154,7 +162,7 @@ fn compare_people(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     }
     for person in old.people().keys().filter(|id| !new.people().contains_key(id)) {
         loosened.push(format!(
-            "{person} is gone and can no longer reject; leave the person in, without groups"
+            "{person} is removed and can no longer reject; keep the person, without groups"
         ));
     }
 }
@@ -167,7 +175,7 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
                 if before.key != machine.key
                     || before.may_count_as_human != machine.may_count_as_human =>
             {
-                loosened.push(format!("the key or the standing of machine {} changes", machine.id));
+                loosened.push(format!("the key or may_count_as_human of machine {} changes", machine.id));
             }
             Some(_) => {}
         }
@@ -183,7 +191,7 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
     };
     for machine in old.machines().keys().filter(asked) {
         loosened.push(format!(
-            "machine {machine} leaves a group that a rule asks and can no longer reject"
+            "machine {machine} leaves a group that a rule requires and can no longer reject"
         ));
     }
 }
@@ -201,7 +209,7 @@ fn required_groups(document: &Document) -> BTreeSet<&GroupId> {
 fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for group in required_groups(old) {
         if !new.members(group).is_subset(&old.members(group)) {
-            loosened.push(format!("somebody new counts in group {group}"));
+            loosened.push(format!("group {group} gains a member"));
         }
     }
 }
@@ -217,11 +225,11 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
             loosened.push(format!("synced passkeys count in group {group}"));
         }
         if before.user_verification && !after.user_verification {
-            loosened.push(format!("group {group} no longer asks for user verification"));
+            loosened.push(format!("group {group} no longer requires user verification"));
         }
-        // Otherwise the few who may tighten could shut the other governors out.
+        // Otherwise the smaller `tighten` quorum could lock out the other governors.
         if before != after && old.authority().quorum_groups().any(|one| one == group) {
-            loosened.push(format!("other credentials count in group {group}, which governs"));
+            loosened.push(format!("the credential options of governance group {group} change"));
         }
     }
 }
@@ -238,7 +246,7 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
                 && wallet.refresh_every == before.refresh_every
         });
         if !tighter {
-            loosened.push(format!("wallet {} is new, another, or may do more", wallet.id));
+            loosened.push(format!("wallet {} is new, redefined, or less restricted", wallet.id));
         }
     }
 }
@@ -252,6 +260,6 @@ fn compare_assets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     let all = before.keys().chain(after.keys());
     let changed: BTreeSet<_> = all.filter(|key| before.get(key) != after.get(key)).collect();
     loosened.extend(changed.into_iter().map(|(chain, asset)| {
-        format!("approvers see {asset} on {chain} under another name or with other decimals")
+        format!("the name or decimals shown to approvers for {asset} on {chain} change")
     }));
 }

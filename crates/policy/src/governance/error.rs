@@ -1,4 +1,4 @@
-//! Why a change of the policy, a freeze or an unfreeze is refused.
+//! Errors of policy changes, freezes and unfreezes.
 
 use crate::document::{DocumentError, PolicyHash};
 use crate::governance::Change;
@@ -6,60 +6,61 @@ use crate::id::{ClusterId, PolicyId};
 use crate::statement::{SignatureError, TimingError};
 use crate::time::format_utc;
 
-/// Why a document is not installed. What is in force stays in force.
+/// Error installing a document. The active policy is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GovernanceError {
-    /// This very document is installed already; nothing is left to do.
+    /// This exact document is already installed.
     #[error("policy version {version} with this hash is installed already")]
     AlreadyInstalled {
         /// Its version.
         version: u64,
     },
-    /// The document does not read.
+    /// The document is invalid.
     #[error(transparent)]
     Document(#[from] DocumentError),
-    /// A later document without one in force.
-    #[error("version {version} was offered first; a chain starts with version 1")]
+    /// A later version was submitted before version 1.
+    #[error("version {version} was submitted first; a policy must start with version 1")]
     NotFirst {
         /// The version offered.
         version: u64,
     },
-    /// Another change waits for its delay, and this one is not a tightening that could take its place.
+    /// Another version is pending, and this one is not a tightening that could replace it.
     #[error(
-        "version {version} waits to come into force at {}; until then only a tightening of the version in force is accepted",
+        "version {version} is pending until {}; until then only a tightening of the active version is accepted",
         format_utc(*effective_ms)
     )]
     Pending {
-        /// The version that waits.
+        /// The pending version.
         version: u64,
-        /// When it comes into force, Unix milliseconds.
+        /// Its activation time, in Unix milliseconds.
         effective_ms: u64,
     },
-    /// The document continues another one.
-    #[error("the document continues {found}, in force is {expected}")]
+    /// The document's `prev_hash` is not the hash of the active version.
+    #[error("the document's prev_hash is {found}, but the active policy is {expected}")]
     PrevHash {
-        /// The hash in force.
+        /// The hash of the active version.
         expected: PolicyHash,
-        /// The hash it names.
+        /// The document's `prev_hash`.
         found: PolicyHash,
     },
-    /// Not enough of the right people signed.
+    /// The quorum is incomplete.
     #[error("a {change} needs {}{}", missing.join(" and "), listed(ignored))]
     Quorum {
-        /// What sort of change it is.
+        /// The kind of change.
         change: Change,
-        /// What is missing.
+        /// The missing signatures.
         missing: Vec<String>,
-        /// The signatures that were handed in and do not count, with the reason.
+        /// The submitted signatures that do not count, each with the reason.
         ignored: Vec<String>,
     },
-    /// Nobody who governs the document in force signed.
-    #[error("nobody who may change the policy in force signed this document{}", listed(ignored))]
+    /// No governor of the active policy signed.
+    #[error("no governor of the active policy signed this document{}", listed(ignored))]
     Unsigned {
-        /// The signatures that were handed in and do not count, with the reason.
+        /// The submitted signatures that do not count, each with the reason.
         ignored: Vec<String>,
     },
-    /// The version is not the next one: an older document again (attack A94), or one that skips.
+    /// The version is not the next one: it replays an older document (attack A94) or skips a
+    /// number.
     #[error("version {found} was offered; the next version is {expected}")]
     Version {
         /// The next version.
@@ -68,24 +69,24 @@ pub enum GovernanceError {
         found: u64,
     },
     /// The document is for another cluster.
-    #[error("the document is for cluster {found}, this is {expected}")]
+    #[error("the document is for cluster {found}, but this is cluster {expected}")]
     WrongCluster {
         /// This cluster.
         expected: ClusterId,
         /// The cluster it names.
         found: ClusterId,
     },
-    /// The document belongs to another chain.
-    #[error("the document belongs to policy {found}, this is {expected}")]
+    /// The document has a different policy id.
+    #[error("the document belongs to policy {found}, but the active policy is {expected}")]
     WrongPolicy {
-        /// The chain in force.
+        /// The id of the active policy.
         expected: PolicyId,
-        /// The chain it names.
+        /// The document's policy id.
         found: PolicyId,
     },
 }
 
-/// Why a freeze or an unfreeze is refused. The state stays as it was.
+/// Error of a freeze or unfreeze. The state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FreezeError {
     /// The signer is in none of the groups that may freeze, or is a machine and suspends another key.
@@ -97,29 +98,29 @@ pub enum FreezeError {
         name: String,
     },
     /// Nothing is frozen.
-    #[error("signing is not stopped; there is nothing to resume")]
+    #[error("signing is not frozen; there is nothing to unfreeze")]
     NotFrozen,
-    /// Not enough of the right people signed.
+    /// The quorum is incomplete.
     #[error("an unfreeze needs {}{}", missing.join(" and "), listed(ignored))]
     Quorum {
-        /// What is missing.
+        /// The missing signatures.
         missing: Vec<String>,
-        /// The signatures that were handed in and do not count, with the reason.
+        /// The submitted signatures that do not count, each with the reason.
         ignored: Vec<String>,
     },
-    /// The same statement was followed before.
-    #[error("this freeze was followed before; sign a new one")]
+    /// The same statement was already applied.
+    #[error("this freeze was already applied; sign a new one")]
     Replayed,
-    /// The signature is not the signer's.
+    /// The signature is invalid.
     #[error(transparent)]
     Signature(#[from] SignatureError),
-    /// The wait before resumption has begun already.
-    #[error("signing resumes at {}; there is nothing more to order", format_utc(*resumes_ms))]
+    /// The unfreeze delay is already running.
+    #[error("signing resumes at {}; no further unfreeze is needed", format_utc(*resumes_ms))]
     Thawing {
-        /// When it resumes, Unix milliseconds.
+        /// The time at which signing resumes, in Unix milliseconds.
         resumes_ms: u64,
     },
-    /// The statement is not in force.
+    /// The statement has expired or is not yet valid.
     #[error(transparent)]
     Timing(#[from] TimingError),
     /// The policy has no such person or credential.
@@ -134,9 +135,9 @@ pub enum FreezeError {
     #[error("the statement is for another cluster")]
     WrongCluster,
     /// The statement is of another kind.
-    #[error("the statement is no {expected}")]
+    #[error("wrong kind of statement; expected {expected}")]
     WrongKind {
-        /// What is due: `freeze` or `unfreeze`.
+        /// The expected kind: `freeze` or `unfreeze`.
         expected: &'static str,
     },
 }

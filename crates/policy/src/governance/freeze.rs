@@ -1,4 +1,4 @@
-//! Stopping all signing, which one person can do at once, and resuming it, which takes a quorum and time.
+//! Freezing, which one person can do immediately, and unfreezing, which takes a quorum and a delay.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +13,31 @@ use crate::time::format_utc;
 /// The version byte of the encoding.
 const VERSION: u8 = 1;
 
-/// The most followed freezes that are remembered; each is forgotten when it expires.
+/// The maximum number of applied freezes remembered for replay protection. Each is dropped when it
+/// expires.
 const MAX_FOLLOWED: usize = 4096;
 
-/// Whether signing goes on.
+/// The freeze status of signing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// It goes on.
+    /// Signing is enabled.
     #[default]
     Running,
-    /// It is stopped.
+    /// Signing is frozen.
     Frozen {
-        /// Since the latest freeze, Unix milliseconds.
+        /// The time of the latest freeze, in Unix milliseconds.
         since_ms: u64,
     },
-    /// It is stopped and will go on.
+    /// Signing is frozen, and the unfreeze delay is running.
     Thawing {
-        /// Since the latest freeze, Unix milliseconds.
+        /// The time of the latest freeze, in Unix milliseconds.
         since_ms: u64,
-        /// From this instant on it goes on, Unix milliseconds.
+        /// The time at which signing resumes, in Unix milliseconds.
         resumes_ms: u64,
     },
 }
 
-/// Whether a statement is by somebody who may stop things alone, and in force.
+/// Checks that a statement is currently valid and signed by a member of a group that may freeze.
 ///
 /// # Errors
 /// [`FreezeError`].
@@ -49,7 +50,7 @@ pub(crate) fn check_stopper(
     if common.cluster != document.cluster_id().as_str() {
         return Err(FreezeError::WrongCluster);
     }
-    // Whoever may suspend may suspend every governor, and a stolen guardian must not be able to.
+    // The right to suspend covers every governor, so a stolen guardian key must not have it.
     if document.guardian(signed.person()).is_some() {
         return Err(FreezeError::NotEntitled { name: signed.person().to_owned() });
     }
@@ -63,7 +64,7 @@ pub(crate) fn check_stopper(
     Ok(when.check_time(common)?)
 }
 
-/// The same for a freeze, which a guardian may order too.
+/// Like [`check_stopper`], but for a freeze, which a guardian may also sign.
 ///
 /// # Errors
 /// [`FreezeError`].
@@ -93,8 +94,9 @@ fn unknown_signer(signed: &SignedStatement) -> FreezeError {
     }
 }
 
-/// Of the statements of an order to resume: the latest moment from which on a quorum has signed. What was ordered before it is known to
-/// that quorum. Only statements that are issued after `since_ms` count.
+/// Checks the quorum of an unfreeze, and returns the latest time such that the statements issued
+/// from then on still form a quorum. That quorum knew of every earlier freeze. Only statements
+/// issued after `since_ms` count.
 ///
 /// # Errors
 /// [`FreezeError::Quorum`].
@@ -106,7 +108,7 @@ pub(crate) fn resuming_quorum(
 ) -> Result<u64, FreezeError> {
     let about = |statement: &Statement| {
         let (Statement::Unfreeze(_) | Statement::Lift(_)) = statement else {
-            return Err("it is no unfreeze".to_owned());
+            return Err("it is not an unfreeze".to_owned());
         };
         let issued_ms = statement.common().issued_ms;
         match since_ms {
@@ -136,22 +138,22 @@ pub(crate) fn resuming_quorum(
         let consent = Consent::count(document, signatures, when, later);
         consent.missing(document, clause).is_empty()
     };
-    // The earliest of all is enough: that was just found.
+    // The search always succeeds: the check above showed that the earliest time suffices.
     Ok(issued.into_iter().rev().find(enough).unwrap_or_default())
 }
 
-/// The state of the freeze switch of a party that hears of every order once and in the same order. Whoever hands orders on keeps them as
-/// [records](crate::records).
+/// The freeze state of a party that receives every action exactly once and in the same order.
+/// Parties that replicate actions store them as [records](crate::records) instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FreezeState {
     phase: Phase,
-    /// The freezes that were followed, by the hash of their text, with the instant they expire: none is followed twice, or
-    /// an old one could stop what was resumed since.
+    /// The applied freezes by statement hash, each with its expiry. This prevents replaying an old
+    /// freeze after an unfreeze.
     followed: BTreeMap<[u8; 32], u64>,
 }
 
 impl FreezeState {
-    /// Signing goes on and nothing was ever frozen.
+    /// Creates the initial state, with signing enabled.
     #[must_use]
     pub const fn new() -> Self {
         Self { phase: Phase::Running, followed: BTreeMap::new() }
@@ -166,17 +168,17 @@ impl FreezeState {
         }
     }
 
-    /// Whether signing is stopped at that time.
+    /// Returns whether signing is frozen at that time.
     #[must_use]
     pub const fn is_frozen(&self, now_ms: u64) -> bool {
         !matches!(self.phase(now_ms), Phase::Running)
     }
 
-    /// Stops signing on the word of one person or machine in a group that may freeze. A freeze during the wait before
-    /// resumption ends that wait.
+    /// Freezes signing on the statement of one person or machine in a group that may freeze. A
+    /// freeze during the unfreeze delay cancels the unfreeze.
     ///
     /// # Errors
-    /// [`FreezeError`]; the state stays.
+    /// [`FreezeError`]; the state is unchanged.
     pub fn freeze(
         &self,
         document: &Document,
@@ -199,14 +201,14 @@ impl FreezeState {
         Ok(Self { phase: Phase::Frozen { since_ms: now_ms }, followed })
     }
 
-    /// Begins the wait before signing goes on, once the unfreeze clause of the policy in force is fulfilled.
+    /// Starts the unfreeze delay if the active policy's unfreeze clause is satisfied.
     ///
-    /// Only statements that were issued after the latest freeze, by their signers' clocks, and not in the future, count: a
-    /// consent to lift one freeze does not lift the next. During the wait nothing is accepted, so that nobody without a
-    /// quorum can have the wait recorded anew.
+    /// A statement counts only if it was issued after the latest freeze, by its signer's clock, and
+    /// not in the future, so that consent to lift one freeze cannot lift the next. Nothing is
+    /// accepted during the delay, so that nobody without a quorum can restart it.
     ///
     /// # Errors
-    /// [`FreezeError`]; the state stays.
+    /// [`FreezeError`]; the state is unchanged.
     pub fn unfreeze(
         &self,
         document: &Document,
@@ -224,7 +226,7 @@ impl FreezeState {
         Ok(Self { phase: Phase::Thawing { since_ms, resumes_ms }, followed: self.followed.clone() })
     }
 
-    /// Encodes for the store: version 1, phase, two instants, the followed freezes.
+    /// Encodes for storage: version 1, phase, two timestamps, the applied freezes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let (phase, since_ms, resumes_ms) = match self.phase {
@@ -245,7 +247,7 @@ impl FreezeState {
         self.followed.iter().fold(writer, write).finish()
     }
 
-    /// Decodes; total on any bytes.
+    /// Decodes. Never panics.
     ///
     /// # Errors
     /// [`CodecError`] for bytes that are not exactly one encoding.

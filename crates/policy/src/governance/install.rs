@@ -1,4 +1,4 @@
-//! Installing documents, one after the other.
+//! Installation of successive policy versions.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use crate::id::PersonId;
 use crate::records::RecordId;
 use crate::statement::{self, SignedStatement, Statement, StatementError};
 
-/// The most signatures under one document.
+/// The maximum number of signatures on one document.
 pub const MAX_SIGNATURES: usize = 64;
 
 /// The version byte of the encoding.
 const VERSION: u8 = 1;
 
-/// A document with the statements of consent that came with it; nothing is verified yet.
+/// A document and its consent statements, not yet verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedDocument {
     /// The exact bytes of the document, at most 1 MiB.
@@ -39,7 +39,7 @@ impl SignedDocument {
             .finish()
     }
 
-    /// Decodes; total on any bytes.
+    /// Decodes. Never panics.
     ///
     /// # Errors
     /// [`StatementError`] for bytes that are not exactly one encoding, or too many or too long parts.
@@ -71,21 +71,21 @@ impl SignedDocument {
     }
 }
 
-/// A document whose signatures were found sufficient, and from when on it is in force. Only [`install`] makes one.
+/// A document with a verified quorum, and its activation time. Only [`install`] creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installed {
     pub(crate) document: Document,
     pub(crate) hash: PolicyHash,
     pub(crate) change: Change,
     pub(crate) effective_ms: u64,
-    /// The suspensions that this document or one before it has ended.
+    /// The suspensions ended by this version or an earlier one.
     pub(crate) reinstated: BTreeSet<RecordId>,
-    /// The restrictions that it or one before it has ended.
+    /// The restrictions lifted by this version or an earlier one.
     pub(crate) lifted: BTreeSet<RecordId>,
 }
 
 impl Installed {
-    /// An accepted document, after the one that it replaces.
+    /// Creates the accepted successor of `before`.
     pub(crate) fn after(
         before: Option<&Self>,
         document: Document,
@@ -100,7 +100,7 @@ impl Installed {
         Self { document, hash, change, effective_ms, reinstated, lifted }
     }
 
-    /// Checks that `next` may take the place of this waiting document; see [`Policies::install`].
+    /// Checks that `next` may replace this pending version; see [`Policies::install`].
     pub(crate) fn check_veto(&self, next: &Self) -> Result<(), GovernanceError> {
         let tighter_still = || {
             next.effective_ms <= self.effective_ms
@@ -127,43 +127,43 @@ impl Installed {
         &self.hash
     }
 
-    /// What sort of change it was from the version before; the first version is a loosening of nothing.
+    /// The kind of change from the previous version. The first version counts as a loosening.
     #[must_use]
     pub const fn change(&self) -> Change {
         self.change
     }
 
-    /// Whether this document, or one before it, has ended a suspension.
+    /// Returns whether this version or an earlier one ended a suspension.
     pub(crate) fn has_reinstated(&self, suspension: &RecordId) -> bool {
         self.reinstated.contains(suspension)
     }
 
-    /// Whether this document, or one before it, has ended a restriction.
+    /// Returns whether this version or an earlier one lifted a restriction.
     pub(crate) fn has_lifted(&self, restriction: &RecordId) -> bool {
         self.lifted.contains(restriction)
     }
 
-    /// It is in force from this instant on, Unix milliseconds.
+    /// The activation time, in Unix milliseconds.
     #[must_use]
     pub const fn effective_ms(&self) -> u64 {
         self.effective_ms
     }
 }
 
-/// Whether a document must be the next one after that in force.
+/// The required relation of a new document to the active one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Succession {
-    /// It must continue it.
+    /// It must be the direct successor.
     Next,
-    /// A higher version that continues another one will do, as a loosening: the people of the one in force decide, whatever they signed
-    /// before elsewhere. That brings parties together that follow different documents.
+    /// Any higher version is accepted; one from another branch counts as a loosening. The active
+    /// policy's governors decide, whatever they signed on that branch. This resolves forks.
     Any,
 }
 
-/// Installs the next document after `current`, or the first of a chain.
+/// Installs the successor of `current`, or the first version.
 ///
-/// It comes into force at the latest of its own `not_before`, the end of the delay of the clause it was signed under
-/// (counted from `now_ms`), and the instant `current` comes into force.
+/// It becomes active at the latest of: its `not_before`, the end of its clause's delay (counted
+/// from `now_ms`), and the activation of `current`.
 ///
 /// # Errors
 /// [`GovernanceError`]; nothing changes.
@@ -177,7 +177,8 @@ pub fn install(
     install_after(current, cluster, signed, Succession::Next, when, now_ms)
 }
 
-/// As [`install`], under other rules of succession and for signatures. The delay runs from `from_ms`.
+/// Like [`install`], with explicit rules for succession and signatures. The delay starts at
+/// `from_ms`.
 pub(crate) fn install_after(
     current: Option<&Installed>,
     cluster: &ClusterFile,
@@ -235,9 +236,9 @@ pub(crate) fn install_after(
     Ok(Installed::after(current, document, hash, change, effective_ms))
 }
 
-/// Whether the nodes that a document names as keepers of the limits are there, and as many as must sign.
+/// Checks that a document's quota holders exist in the cluster and number at least its threshold.
 ///
-/// This is for whoever takes a new document in. What was taken in before stays in force when the cluster file changes.
+/// Only new documents are checked. An accepted document stays active if the cluster file changes.
 ///
 /// # Errors
 /// [`GovernanceError::Document`].
@@ -250,7 +251,7 @@ pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), G
     let message = match stranger {
         Some(stranger) => format!("the cluster has no node {stranger}"),
         None if keepers.len() < usize::from(cluster.threshold) => format!(
-            "{} nodes keep the limits, and {} must sign: name at least as many",
+            "there are {} quota holders, but {} nodes must sign; list at least that many",
             keepers.len(),
             cluster.threshold
         ),
@@ -260,7 +261,7 @@ pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), G
     Err(DocumentError { problems: vec![problem] }.into())
 }
 
-/// Whether a statement consents to exactly this document.
+/// Returns a check that a statement consents to exactly this document.
 fn consents<'a>(
     document: &'a Document,
     hash: &'a PolicyHash,
@@ -274,7 +275,7 @@ fn consents<'a>(
             Ok(())
         }
         Statement::Policy(_) => Err("the consent is to another document".to_owned()),
-        _ => Err("it is no consent to a policy".to_owned()),
+        _ => Err("it is not a consent to a policy".to_owned()),
     }
 }
 
@@ -293,10 +294,10 @@ fn check_first(
     )
 }
 
-/// Whether enough governors of the cluster file signed statements that `about` accepts.
+/// Checks that enough governors of the cluster file signed statements that `about` accepts.
 ///
 /// # Errors
-/// What is missing, and what was handed in and does not count.
+/// The missing signatures, and the submitted ones that do not count.
 pub(super) fn governors(
     cluster: &ClusterFile,
     signatures: &[SignedStatement],
@@ -363,7 +364,8 @@ fn check_succession(
     }
 }
 
-/// Comparing two documents takes time that grows with their product, so nothing is compared on the word of strangers.
+/// Checks that at least one governor signed. Classification takes quadratic time, so
+/// unauthenticated documents must not reach it.
 fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), GovernanceError> {
     let authority = before.authority();
     let governs = |person: &PersonId| {
@@ -378,7 +380,7 @@ fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), Govern
     }
 }
 
-/// Whether the people of `tighten` have signed statements that `about` accepts.
+/// Checks that the `tighten` quorum signed statements that `about` accepts.
 ///
 /// # Errors
 /// [`GovernanceError::Unsigned`], [`GovernanceError::Quorum`].
@@ -393,7 +395,7 @@ pub(crate) fn check_tighteners(
     check_quorum(document, Change::Tighten, consent, when.now_ms()).map(drop)
 }
 
-/// The end of the delay, if the clause for this sort of change is fulfilled by people of the document in force.
+/// Checks the active policy's clause for this kind of change, and returns the end of its delay.
 fn check_quorum(
     before: &Document,
     change: Change,
@@ -417,10 +419,11 @@ fn check_quorum(
     }
 }
 
-/// The document in force and at most one that waits.
+/// The active policy version and at most one pending version.
 ///
-/// A party stores every [`SignedDocument`] it accepted with the time it accepted it, and rebuilds this with
-/// [`Policies::replay`]: the store holds nothing that has to be believed.
+/// A party stores every accepted [`SignedDocument`] with its acceptance time and rebuilds this
+/// state with [`Policies::replay`], which verifies the documents again instead of trusting the
+/// store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policies {
     active: Installed,
@@ -440,11 +443,11 @@ impl Policies {
         install(None, cluster, signed, now_ms).map(|active| Self { active, pending: None })
     }
 
-    /// Rebuilds the state from the accepted documents, each with the time of its acceptance in Unix milliseconds, in the
-    /// order of acceptance.
+    /// Rebuilds the state from the accepted documents, in acceptance order, each with its
+    /// acceptance time in Unix milliseconds. Returns `None` for an empty list.
     ///
     /// # Errors
-    /// [`GovernanceError`] of the first document that does not follow; `None` for an empty list.
+    /// The [`GovernanceError`] of the first document that cannot be installed.
     pub fn replay(
         cluster: &ClusterFile,
         accepted: &[(SignedDocument, u64)],
@@ -461,9 +464,10 @@ impl Policies {
 
     /// Accepts the next document.
     ///
-    /// While one waits, only a tightening of the document in force is accepted, and takes its place; where the one that
-    /// waits is a tightening itself, only one that is tighter still and comes into force no later: nobody can put off a
-    /// tightening by tightening.
+    /// While a version is pending, only a tightening of the active version is accepted, and
+    /// replaces it. If the pending version is itself a tightening, the replacement must be at least
+    /// as tight and become active no later, so that a tightening cannot be used to postpone
+    /// another.
     ///
     /// # Errors
     /// [`GovernanceError`]; nothing changes.
@@ -483,7 +487,8 @@ impl Policies {
         Ok(self.pending.insert(next))
     }
 
-    /// The document in force. Before the first one comes into force it is that one, and nothing is signed under it yet.
+    /// Returns the active version. The first version is returned even before its activation time,
+    /// but nothing is signed under it until then.
     #[must_use]
     pub fn in_force(&self, now_ms: u64) -> &Installed {
         match &self.pending {
@@ -492,7 +497,7 @@ impl Policies {
         }
     }
 
-    /// The document that waits to come into force.
+    /// Returns the pending version.
     #[must_use]
     pub fn pending(&self, now_ms: u64) -> Option<&Installed> {
         self.pending.as_ref().filter(|pending| now_ms < pending.effective_ms)

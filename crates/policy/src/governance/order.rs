@@ -1,17 +1,18 @@
-//! Who may have the shares of keys replaced, keys retired and keys handed out.
+//! Authorisation of key operations: refresh, reshare, retire and export.
 //!
-//! Every node judges an order for itself, on the policy in force at that node. Until a first policy is in force, the governors
-//! of the cluster file decide. The same people sign the same matter, each their own statement; only equal matters add up.
+//! Each node evaluates a key operation itself, under its own active policy. Until the first policy
+//! is active, the governors of the cluster file decide. Each signer signs a separate statement, and
+//! only statements about an identical operation count towards one quorum.
 //!
-//! | order | who |
+//! | operation | quorum |
 //! |---|---|
 //! | refresh (same nodes, same threshold) | `governance.tighten` |
-//! | reshare, retire | `governance.reshare`; where it is left out, the quorum of `governance.loosen` |
-//! | export | `governance.export`, at least two people; where it is left out, nobody |
+//! | reshare, retire | `governance.reshare`; if absent, the quorum of `governance.loosen` |
+//! | export | `governance.export`, at least two people; if absent, export is disabled |
 //!
-//! A wallet's `refresh_every` stands for an order: once so much time has passed since a node made the active sharing of the
-//! wallet's key its own, it takes part in a refresh that nobody signed for. That permits nothing but the same nodes with the same
-//! threshold.
+//! A wallet's `refresh_every` is a standing authorisation: once that interval has passed since a
+//! node activated the current sharing of the wallet's key, the node joins a refresh without
+//! signatures. Such a refresh cannot change the nodes or the threshold.
 
 use super::error::listed;
 use super::install;
@@ -23,33 +24,33 @@ use crate::statement::{
 };
 use crate::time::{Period, format_utc};
 
-/// The most statements under one order.
+/// The maximum number of statements for one key operation.
 pub const MAX_STATEMENTS: usize = 64;
 
-/// A refresh by the policy's interval may use the attempts 1 to this; a higher one takes an order. Without a bound, whoever may
-/// propose could use up all the numbers there are.
+/// A scheduled refresh may use attempts 1 to this number; higher ones need a signed authorisation.
+/// Without a limit, a proposer could exhaust all attempt numbers.
 pub const STANDING_ATTEMPTS: u32 = 64;
 
-/// How much earlier than due a node lets itself be refreshed, in milliseconds, and at most a tenth of the interval: clocks differ,
-/// and a node hears of an activation later than another.
+/// The time by which a scheduled refresh may be early, in milliseconds, capped at a tenth of the
+/// interval. Clocks differ, and nodes learn of an activation at different times.
 pub const REFRESH_SLACK_MS: u64 = 5 * 60_000;
 
-/// The fewest people for an export.
+/// The minimum number of people who must sign an export.
 const EXPORT_PEOPLE: usize = 2;
 
-/// What an order is about, without who signs it.
+/// A key operation, without its signers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Matter {
-    /// Hand the shares of a key to a recipient.
+    /// Export a key's shares to a recipient.
     Export(Exportation),
     /// Replace the shares of keys.
     Reshare(Plan),
-    /// Take a key out of use.
+    /// Retire a key.
     Retire(Retirement),
 }
 
 impl Matter {
-    /// What a statement orders about keys; `None` if it is about something else.
+    /// Returns the key operation that a statement authorises, if any.
     #[must_use]
     pub fn of(statement: &Statement) -> Option<Self> {
         match statement {
@@ -67,7 +68,7 @@ impl Matter {
         }
     }
 
-    /// The statement with which somebody orders it.
+    /// Builds the statement with which a signer authorises the operation.
     #[must_use]
     pub fn statement(self, common: Common) -> Statement {
         match self {
@@ -77,7 +78,7 @@ impl Matter {
         }
     }
 
-    /// The 32 fresh bytes that name the order.
+    /// The operation's random 32-byte id.
     #[must_use]
     pub const fn request(&self) -> [u8; 32] {
         match self {
@@ -98,7 +99,7 @@ impl Matter {
         }
     }
 
-    /// What is ordered, in words.
+    /// Describes the operation in words.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         match self {
@@ -109,37 +110,37 @@ impl Matter {
     }
 }
 
-/// Why an order is not followed.
+/// Error authorising a key operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
-    /// There is no statement, or the first one orders nothing about keys.
-    #[error("there is no order about keys here")]
+    /// There is no statement, or the first one is not a key operation.
+    #[error("no statement authorises a key operation")]
     Empty,
-    /// Nobody may hand out a key.
-    #[error("no key is ever exported: the policy in force has no governance.export")]
+    /// Export is disabled.
+    #[error("key export is disabled: the active policy has no governance.export")]
     Never,
-    /// Not enough of the right people signed.
+    /// The quorum is incomplete.
     #[error("a {word} needs {}{}", missing.join(" and "), listed(ignored))]
     Quorum {
         /// `refresh`, `reshare`, `retire` or `export`.
         word: &'static str,
-        /// What is missing.
+        /// The missing signatures.
         missing: Vec<String>,
-        /// The signatures that were handed in and do not count, with the reason.
+        /// The submitted signatures that do not count, each with the reason.
         ignored: Vec<String>,
     },
-    /// More statements than an order may have.
-    #[error("the order has {count} statements, at most {MAX_STATEMENTS} are allowed")]
+    /// There are more than [`MAX_STATEMENTS`] statements.
+    #[error("the key operation has {count} statements; at most {MAX_STATEMENTS} are allowed")]
     TooMany {
-        /// How many.
+        /// The number of statements.
         count: usize,
     },
 }
 
-/// Decides whether enough people ordered one and the same thing about keys, and says what it is. The first statement says what
-/// the others must be about.
+/// Checks that a quorum authorised the same key operation, and returns it. The first statement
+/// defines the operation that the others must match.
 ///
-/// `document` is the policy in force; without one the governors of the cluster file decide.
+/// `document` is the active policy; without one, the governors of the cluster file decide.
 ///
 /// # Errors
 /// [`OrderError`].
@@ -152,7 +153,7 @@ pub fn authorise(
     authorise_under(document, cluster, signatures, SignatureCheck::Fresh(now_ms))
 }
 
-/// As [`authorise`], under other rules for signatures.
+/// Like [`authorise`], with explicit rules for signatures.
 pub(crate) fn authorise_under(
     document: Option<&Document>,
     cluster: &ClusterFile,
@@ -168,7 +169,7 @@ pub(crate) fn authorise_under(
         if Matter::of(statement).as_ref() == Some(&matter) {
             Ok(())
         } else {
-            Err("it is about something else".to_owned())
+            Err("it is for a different operation".to_owned())
         }
     };
     let word = matter.word();
@@ -201,20 +202,20 @@ fn clause<'d>(document: &'d Document, matter: &Matter) -> Option<&'d [Requiremen
     }
 }
 
-/// How often the shares of a key are to be replaced: the shortest interval of the wallets on it.
+/// Returns a key's refresh interval: the shortest among the wallets that use it.
 #[must_use]
 pub fn refresh_every(document: &Document, key: &[u8; 32]) -> Option<Period> {
     let wallets = document.wallets().values();
     wallets.filter(|wallet| wallet.key_id == *key).filter_map(|wallet| wallet.refresh_every).min()
 }
 
-/// Why a refresh that nobody signed for does not take place.
+/// Reason for refusing a scheduled refresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotDue {
-    /// The attempts without an order are used up.
-    #[error("attempt {attempt} is above {STANDING_ATTEMPTS}; a further one takes an order")]
+    /// The attempts reserved for scheduled refreshes are exhausted.
+    #[error("attempt {attempt} is above {STANDING_ATTEMPTS}; further attempts need a signed authorisation")]
     Attempts {
-        /// The attempt asked for.
+        /// The requested attempt.
         attempt: u32,
     },
     /// No wallet on this key has an interval.
@@ -223,13 +224,14 @@ pub enum NotDue {
     /// It is too early.
     #[error("a refresh is due at {}", format_utc(*due_ms))]
     TooEarly {
-        /// When it is, Unix milliseconds.
+        /// The due time, in Unix milliseconds.
         due_ms: u64,
     },
 }
 
-/// Whether the policy in force lets a key be refreshed without anybody's order: same nodes, same indices, same threshold, which
-/// the caller has checked. `since_ms` is when this party made the active sharing its own.
+/// Checks that the active policy allows a scheduled refresh of a key. The caller has checked that
+/// nodes, indices and threshold are unchanged. `since_ms` is when this party activated the current
+/// sharing.
 ///
 /// # Errors
 /// [`NotDue`].

@@ -1,4 +1,4 @@
-//! Counting people who agree.
+//! Counts signatures towards governance quorums.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ pub(crate) enum SignatureCheck {
     Fresh(u64),
     /// Statements may have expired.
     ExpiredOrNot(u64),
-    /// As earlier releases checked what they stored: suspended keys alone could form a quorum.
+    /// The rules of earlier releases for stored records, under which suspended keys alone could
+    /// form a quorum.
     Legacy(u64),
 }
 
@@ -34,30 +35,30 @@ impl SignatureCheck {
     }
 }
 
-/// Missing from a quorum that only suspended keys have signed.
+/// The missing item reported when only suspended keys have signed.
 pub(super) const UNSUSPENDED_GOVERNOR: &str = "1 governor whose credential is not suspended";
 
-/// People, each with how they signed: one may have signed with several credentials.
+/// The signers and the assurance of each signature. A person may sign with several credentials.
 type Signers = BTreeMap<PersonId, BTreeSet<Assurance>>;
 
-/// The people whose statement counts, and what does not count.
+/// The signers whose statements count, and the statements that do not.
 #[derive(Debug, Default)]
 pub(crate) struct Consent {
     pub(super) people: Signers,
-    /// Those who signed with a suspended credential. They count only where a group has too few others: whoever may suspend a credential
-    /// must not be able to keep a quorum from ever being reached.
+    /// The people who signed with a suspended credential. They count only if a group has too few
+    /// other members, so that the right to suspend cannot make a quorum unreachable.
     suspended: Signers,
     /// The unsuspended keys with which each person signed, whether or not a group accepts them.
     used_keys: BTreeMap<PersonId, BTreeSet<CredentialKey>>,
     pub(super) ignored: Vec<String>,
-    /// The positions in `ignored` whose only fault is a suspension.
+    /// The positions in `ignored` that were rejected only because of a suspension.
     only_suspended: BTreeMap<usize, (PersonId, Assurance)>,
     /// Set under [`SignatureCheck::Legacy`].
     is_legacy: bool,
 }
 
 impl Consent {
-    /// Counts each person whose credential signed a statement that is in force and that `about` accepts.
+    /// Counts each person who signed a currently valid statement that `about` accepts.
     pub(super) fn count(
         document: &Document,
         signatures: &[SignedStatement],
@@ -121,15 +122,16 @@ impl Consent {
         }
     }
 
-    /// What a quorum still lacks; empty if it is complete.
+    /// Lists the signatures that a quorum still needs; empty if it is complete.
     pub(super) fn missing(&self, document: &Document, quorum: &[Requirement]) -> Vec<String> {
         let mut missing = Vec::new();
         for one in quorum {
             let members = document.people_of(&one.group);
             let agreed =
                 |signers: &Signers, id: &PersonId| counts_in(document, &one.group, signers, id);
-            // The document does not show every credential that the group will refuse, so its owner
-            // shows that by signing with it. One that the document rules out shows nothing new.
+            // The document does not reveal every credential that the group will reject, so its
+            // owner proves this by signing with it. A credential that the document already rules
+            // out proves nothing.
             let options = document.group_options(&one.group);
             let was_refused = |id: &PersonId| {
                 let mut keys = self.used_keys.get(id).into_iter().flatten();
@@ -161,9 +163,9 @@ impl Consent {
         missing
     }
 
-    /// Whether suspended keys have signed, and no other key that counts in this quorum or in one
-    /// for policies. Otherwise whoever steals a quorum's keys would keep its power once they are
-    /// suspended.
+    /// Returns whether suspended keys have signed, but no unsuspended key that counts in this
+    /// quorum or in a policy quorum. Without this check, stolen keys of a whole quorum would keep
+    /// their power after suspension.
     fn is_only_suspended(&self, document: &Document, quorum: &[Requirement]) -> bool {
         let authority = document.authority();
         let governing = authority.loosen.quorum.iter().chain(&authority.tighten.quorum);
@@ -176,14 +178,15 @@ impl Consent {
             && !quorum.iter().chain(governing).any(has_signed)
     }
 
-    /// Whether somebody whom a quorum for policies needs has signed with a suspended credential.
+    /// Returns whether a person needed for a policy quorum signed with a suspended credential.
     pub(super) fn has_needed_governor(&self, document: &Document) -> bool {
         let authority = document.authority();
         let mut asked = authority.loosen.quorum.iter().chain(&authority.tighten.quorum);
         asked.any(|one| self.suspended.keys().any(|id| document.needs(id.as_str(), one)))
     }
 
-    /// What does not count, without the suspended credentials that this quorum counts all the same.
+    /// Returns the ignored signatures, except those of suspended credentials that this quorum
+    /// counts anyway.
     pub(super) fn ignored_by(self, document: &Document, quorum: &[Requirement]) -> Vec<String> {
         let counts = |(id, assurance): &(PersonId, Assurance)| {
             quorum.iter().any(|one| {
@@ -198,7 +201,8 @@ impl Consent {
             .collect()
     }
 
-    /// Sets the signatures aside that every group of their signer in this quorum objects to, and notes why.
+    /// Drops the signatures that all of their signer's groups in this quorum reject, and records
+    /// the reason.
     pub(super) fn for_quorum(mut self, document: &Document, quorum: &[Requirement]) -> Self {
         self.people.retain(|id, assurances| {
             let person = document.people().get(id);
@@ -217,14 +221,15 @@ impl Consent {
 }
 
 impl Document {
-    /// Whether the credentials in force cannot meet a requirement.
+    /// Returns whether too few members have a usable credential to meet a requirement.
     fn has_too_few(&self, asked: &Requirement) -> bool {
         let members = self.people_of(&asked.group);
         let able = members.iter().filter(|id| self.can_sign(id, &asked.group));
         u32::try_from(able.count()).is_ok_and(|count| count < asked.min)
     }
 
-    /// Whether a person's key counts towards a requirement of governance even while it is suspended, because the group has too few others.
+    /// Returns whether a person's suspended key still counts towards a governance requirement,
+    /// because the group has too few other members.
     #[must_use]
     pub fn counts_despite_suspension(
         &self,
@@ -246,7 +251,7 @@ fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &Perso
     assurances.any(|assurance| document.objection(group, *assurance).is_none())
 }
 
-/// Whether a statement is for this cluster, in force now, and about the matter.
+/// Checks that a statement is for this cluster, currently valid, and accepted by `about`.
 pub(crate) fn check(
     signed: &SignedStatement,
     cluster: &str,

@@ -1,4 +1,4 @@
-//! The meters that a policy has whatever is requested.
+//! The limit counters that a policy defines independently of any request.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use crate::amount::Amount;
 use crate::document::{Document, Limit, Scope, Wallet};
 use crate::ledger::ScopeKey;
 
-/// The meters that the windowed limits of a policy are kept by, each with the lowest limit on it. Those of single destinations are not among
-/// them: they come with the requests.
+/// Returns the counters of a policy's windowed limits, each with its lowest limit. Per-destination
+/// counters are excluded, because they depend on the request.
 #[must_use]
 pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
     let mut lowest = BTreeMap::new();
@@ -25,7 +25,7 @@ pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
     lowest
 }
 
-/// The meters of a limit for one wallet, with what it lets through on each.
+/// Returns a limit's counters for one wallet, each with its maximum.
 fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
     let scope = match (limit.scope, limit.asset) {
         (Scope::Asset, Some(asset)) => ScopeKey::Asset { chain: wallet.chain, asset },

@@ -1,4 +1,4 @@
-//! A passkey's answer to a challenge.
+//! WebAuthn assertions.
 
 use base64::Engine as _;
 
@@ -9,13 +9,13 @@ use super::{AssertionError, BASE64URL};
 pub const MAX_AUTHENTICATOR_DATA: usize = 512;
 /// The longest client data, in bytes.
 pub const MAX_CLIENT_DATA: usize = 2048;
-/// The longest signature, one of ES256 in DER, in bytes.
+/// The maximum signature length in bytes, that of DER-encoded ES256.
 pub const MAX_SIGNATURE: usize = 72;
 
-/// What the line of an assertion begins with.
+/// The prefix of an encoded assertion.
 const PREFIX: &str = "webauthn ";
 
-/// What `navigator.credentials.get()` answers. Holding one says that it is within bounds, *not* that it was verified.
+/// The result of `navigator.credentials.get()`. Its sizes are checked, but it is *not* verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assertion {
     pub(super) authenticator: AuthenticatorData,
@@ -24,7 +24,8 @@ pub struct Assertion {
 }
 
 impl Assertion {
-    /// From the bytes as a browser gives them. Both forms of an ECDSA signature make the same assertion.
+    /// Creates an assertion from the bytes that a browser returns. High-S and low-S ECDSA
+    /// signatures yield the same assertion.
     ///
     /// # Errors
     /// [`AssertionError::TooLong`], [`AssertionError::AuthenticatorData`].
@@ -61,19 +62,19 @@ impl Assertion {
         })
     }
 
-    /// What the authenticator says.
+    /// The raw authenticator data.
     #[must_use]
     pub fn authenticator_data(&self) -> &[u8] {
         &self.authenticator.bytes
     }
 
-    /// What the browser says.
+    /// The raw client data JSON.
     #[must_use]
     pub fn client_data_json(&self) -> &[u8] {
         &self.client_data_json
     }
 
-    /// The signature over both.
+    /// The signature over the authenticator data and the client data.
     #[must_use]
     pub fn signature(&self) -> &[u8] {
         &self.signature
@@ -91,13 +92,14 @@ impl Assertion {
         self.authenticator.is_backup_eligible()
     }
 
-    /// The line that a signed statement holds.
+    /// Encodes the assertion as one line for a signed statement.
     pub(crate) fn to_line(&self) -> String {
         let parts = [self.authenticator_data(), self.client_data_json(), self.signature()];
         format!("{PREFIX}{}", parts.map(|part| BASE64URL.encode(part)).join(" "))
     }
 
-    /// Reads that line. The decoder takes neither padding nor spare bits, so there is one spelling.
+    /// Parses the output of [`Self::to_line`]. Padding and non-zero spare bits are rejected, so the
+    /// encoding is canonical.
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         let mut words = line.strip_prefix(PREFIX)?.splitn(3, ' ');
         let mut part = || BASE64URL.decode(words.next()?).ok();

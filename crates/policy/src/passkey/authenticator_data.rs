@@ -1,8 +1,8 @@
-//! What an authenticator says with each signature (Web Authentication, section 6.1).
+//! WebAuthn authenticator data (Web Authentication, section 6.1).
 
 #![cfg_attr(
     not(feature = "passkey"),
-    expect(dead_code, reason = "it is read, and nothing is verified")
+    expect(dead_code, reason = "without passkey support the data is parsed but never verified")
 )]
 
 use super::AssertionError;
@@ -24,7 +24,7 @@ pub(super) struct AuthenticatorData {
 }
 
 impl AuthenticatorData {
-    /// Extensions are signed with the rest and not read: none is asked for.
+    /// Parses the data. Extensions are signed but not interpreted, because none is requested.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let (rp_id_hash, rest) = bytes.split_first_chunk()?;
         let (flags, rest) = rest.split_first()?;

@@ -1,4 +1,4 @@
-//! What a browser says about the page that asked (Web Authentication, section 5.8.1).
+//! WebAuthn client data (Web Authentication, section 5.8.1).
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use super::{AssertionError, BASE64URL};
 /// The type of an assertion's client data.
 pub(super) const TYPE: &str = "webauthn.get";
 
-/// Reads an object and refuses a repeated key, of which two readers might each believe another.
+/// Reads an object and rejects duplicate keys, which two parsers might resolve differently.
 struct UniqueKeys;
 
 impl<'de> Visitor<'de> for UniqueKeys {
@@ -43,7 +43,8 @@ fn read(json: &[u8]) -> serde_json::Result<BTreeMap<String, Value>> {
     Ok(members)
 }
 
-/// Unknown members are passed over: browsers add some on purpose.
+/// Checks the type, challenge and origin. Unknown members are ignored, because browsers add some
+/// deliberately.
 pub(super) fn check(
     json: &[u8],
     challenge: &[u8; 32],

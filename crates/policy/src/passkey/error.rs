@@ -1,18 +1,18 @@
-//! Why a passkey is not enrolled, and why its answer is refused.
+//! Errors of passkey enrolment and assertion verification.
 
 use super::{MAX_CREDENTIAL_ID, MAX_ORIGINS};
 
-/// Why something is no passkey.
+/// Error for an invalid passkey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PasskeyError {
     /// The credential id is empty or too long.
     #[error("a credential id has 1 to {MAX_CREDENTIAL_ID} bytes")]
     CredentialId,
-    /// An origin whose pages no browser would let use the passkey.
-    #[error("the host of each origin must be the rp_id or lie below it")]
+    /// An origin is outside the relying party's domain, so no browser would let it use the passkey.
+    #[error("the host of each origin must be the rp_id or a subdomain of it")]
     ForeignOrigin,
-    /// No key of an accepted algorithm.
+    /// The key is not of an accepted algorithm.
     #[error(
         "the key must be the SubjectPublicKeyInfo of an ES256 or Ed25519 key; RS256 and others are not accepted"
     )]
@@ -28,7 +28,7 @@ pub enum PasskeyError {
     /// A point that is not on its curve, or a weak one.
     #[error("the key is not a usable curve point")]
     Point,
-    /// The relying party's id is no domain.
+    /// The relying party id is not a domain.
     #[error(
         "the rp_id must be a domain in lower-case ASCII, such as console.example.com: no scheme, port or IP address"
     )]
@@ -36,7 +36,7 @@ pub enum PasskeyError {
 }
 
 impl PasskeyError {
-    /// The key of the credential's table that is wrong.
+    /// Returns the name of the invalid key in the credential's table.
     #[must_use]
     pub const fn field(&self) -> &'static str {
         match self {
@@ -48,38 +48,39 @@ impl PasskeyError {
     }
 }
 
-/// Why a passkey's answer is refused.
+/// Error verifying a WebAuthn assertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AssertionError {
-    /// Too short, with a new credential in it, or with extensions that its flags do not announce.
+    /// The data is too short, contains attested credential data, or has extensions that disagree
+    /// with its flags.
     #[error("the authenticator data is not that of an assertion")]
     AuthenticatorData,
     /// Flag BS without flag BE.
-    #[error("the passkey says that it is backed up and that it cannot be")]
+    #[error("the passkey reports that it is backed up but not eligible for backup")]
     BackupState,
-    /// Made for something else.
-    #[error("it answers another challenge; sign again")]
+    /// The assertion is for a different challenge.
+    #[error("the assertion is for a different challenge; sign again")]
     Challenge,
-    /// The client data does not read.
-    #[error("the client data is not one JSON object in UTF-8 with each key once")]
+    /// The client data is malformed.
+    #[error("the client data must be one UTF-8 JSON object without duplicate keys")]
     ClientData,
     /// `crossOrigin` is not false, or there is a `topOrigin`.
-    #[error("it was made in a frame of another site; open the page itself")]
+    #[error("the assertion was made in a frame of another site; open the page directly")]
     CrossOrigin,
     /// Flag UP is not set.
-    #[error("the passkey says that nobody was present; sign again and confirm on the device")]
+    #[error("the passkey did not report user presence; sign again and confirm on the device")]
     NotPresent,
     /// Flag UV is not set.
     #[error("the passkey did not verify its user; sign again with a PIN, fingerprint or face")]
     NotVerified,
-    /// Made on a page that is not enrolled.
+    /// The origin is not enrolled.
     #[error(
-        "it was made at an origin that the policy does not list for this passkey; check the page's address"
+        "the assertion's origin is not listed in the policy for this passkey; check the page's address"
     )]
     Origin,
-    /// Made for another relying party.
-    #[error("it was made for another rp_id than the enrolled one")]
+    /// The assertion is for another relying party.
+    #[error("the assertion's rp_id is not the enrolled one")]
     RpId,
     /// The signature does not verify.
     #[error("the signature does not verify under the enrolled key")]
@@ -92,7 +93,7 @@ pub enum AssertionError {
         /// Its bound.
         max: usize,
     },
-    /// Made in another ceremony, such as a registration.
+    /// The client data is from another ceremony, such as a registration.
     #[error("the type of the client data is not webauthn.get")]
     Type,
 }

@@ -1,7 +1,7 @@
-//! ECDSA on P-256 with SHA-256, signatures in DER.
+//! ECDSA on P-256 with SHA-256, with DER signatures.
 //!
-//! Anybody can turn `(r, s)` into `(r, -s)`, and authenticators give either. Only the lower one is kept and verifies, so that one answer
-//! is one string of bytes.
+//! Anyone can turn `(r, s)` into `(r, -s)`, and authenticators return either form. Only the low-S
+//! form is stored and accepted, so that an assertion has one encoding.
 
 use p256::ecdsa::signature::Verifier as _;
 use p256::ecdsa::{Signature, VerifyingKey};
@@ -12,10 +12,10 @@ pub(super) fn is_point(point: &[u8; 65]) -> bool {
     VerifyingKey::from_sec1_bytes(point).is_ok()
 }
 
-/// The signature with the lower `s`; what is no ES256 signature stays as it is.
+/// Normalises a signature to low-S. Anything other than an ES256 signature is returned unchanged.
 pub(super) fn normalise(signature: &[u8]) -> Vec<u8> {
     match Signature::from_der(signature) {
-        // One of Ed25519 may happen to read as DER.
+        // An Ed25519 signature may happen to parse as DER.
         Ok(read) if signature.len() != ed25519_dalek::SIGNATURE_LENGTH => low_der(&read),
         _ => signature.to_vec(),
     }

@@ -1,4 +1,5 @@
-//! Domains and origins in the one spelling in which browsers report them, so that they are compared as bytes.
+//! Validates that domains and origins are in the canonical form that browsers report, so that they
+//! can be compared as bytes.
 
 use super::PasskeyError;
 
@@ -18,7 +19,7 @@ fn is_domain(text: &str) -> bool {
         && text.rsplit('.').next().is_some_and(is_name)
 }
 
-/// Whether a host is a domain or lies below it.
+/// Returns whether a host equals a domain or is a subdomain of it.
 pub(crate) fn is_within(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }

@@ -1,4 +1,4 @@
-//! Browser and authenticator in one, for demonstrations and tests.
+//! A software stand-in for browser and authenticator, for demos and tests.
 
 use base64::Engine as _;
 use p256::ecdsa::signature::Signer as _;
@@ -8,7 +8,8 @@ use super::authenticator_data::{USER_PRESENT, USER_VERIFIED, signed_with};
 use super::{Assertion, AssertionError, BASE64URL, Passkey, PasskeyError, PublicKey, client_data};
 use crate::digest::sha256;
 
-/// An ES256 passkey in memory, wiped when dropped. It claims to have verified a user and asks nobody: never enrol one for a real person.
+/// An in-memory ES256 passkey, zeroised on drop. It claims user verification without performing
+/// any, so never enrol one for a real person.
 #[expect(missing_debug_implementations, reason = "it holds a secret")]
 pub struct SoftwareAuthenticator {
     key: SigningKey,
@@ -28,13 +29,13 @@ impl SoftwareAuthenticator {
         Ok(Self { key, passkey })
     }
 
-    /// What a policy enrols.
+    /// The passkey to enrol in a policy.
     #[must_use]
     pub const fn passkey(&self) -> &Passkey {
         &self.passkey
     }
 
-    /// Answers a challenge as a passkey that is bound to its device.
+    /// Signs a challenge as a device-bound passkey.
     ///
     /// # Errors
     /// As [`Assertion::new`].
@@ -54,7 +55,7 @@ impl SoftwareAuthenticator {
         self.sign(&data, client_data.to_string().as_bytes())
     }
 
-    /// Signs whatever these say.
+    /// Signs arbitrary authenticator data and client data.
     ///
     /// # Errors
     /// As [`Assertion::new`].

@@ -1,4 +1,4 @@
-//! A passkey in TOML, the same in a policy and in the cluster file.
+//! The TOML form of a passkey, shared by the policy and the cluster file.
 
 use base64::Engine as _;
 
@@ -35,7 +35,7 @@ pub(crate) fn read(
     }
 }
 
-/// What [`read`] reads, and the kind. No value can hold a character that TOML would need escaped.
+/// Returns the kind and the key-value pairs that [`read`] parses. No value needs TOML escaping.
 pub(crate) fn pairs(passkey: &Passkey) -> Vec<String> {
     let origins: Vec<String> =
         passkey.origins.iter().map(|origin| format!("\"{origin}\"")).collect();

@@ -1,5 +1,8 @@
-//! What moves to whom, in the names of the policy. Every side renders for itself and compares, so the words are part of the format:
-//! none changes without a new version of readings, or honest nodes of two builds would differ.
+//! Headlines: amounts and recipients, using the policy's names.
+//!
+//! Every party renders them itself and compares, so the wording is part of the wire format. Do not
+//! change it without a new version of signed summaries, or honest nodes of different builds would
+//! disagree.
 
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,18 +16,19 @@ use crate::evaluate::reach::Reach;
 use crate::time::format_utc;
 use crate::transaction::{Caveats, Transfer};
 
-/// The most movements with a headline of their own.
+/// The maximum number of transfers with their own headline.
 const MAX_MOVEMENTS: usize = 64;
-/// The most assets whose sums the first headline gives: with these it has room beside the longest details.
+/// The maximum number of asset totals in the first headline, so that it fits beside the longest
+/// details.
 const MAX_SUMS: usize = 3;
-/// The longest word of a label that stands before its address. Every address is longer.
+/// The maximum word length in a label that is shown before its address. Every address is longer.
 const MAX_WORD: usize = 20;
 
-/// What the policy calls the things in one transaction.
+/// Renders the headlines of one transaction with the policy's labels and asset names.
 pub(super) struct Names<'d> {
     document: &'d Document,
     chain: Chain,
-    /// When the request was made: lines cannot depend on anybody's clock.
+    /// The request's creation time, used because the lines must not depend on a local clock.
     created_ms: u64,
     caveats: &'d Caveats,
     reach: Reach,
@@ -40,7 +44,8 @@ impl<'d> Names<'d> {
         Self { document, chain, created_ms, caveats, reach: Reach::default() }
     }
 
-    /// One line about the whole. Of several movements then one for each, or for the largest as far as `room` bytes go.
+    /// Returns one line for the whole transaction. If there are several transfers, adds one line
+    /// for each, or for the largest ones that fit in `budget` bytes.
     pub(super) fn headlines(&self, transfers: &[Transfer], room: usize) -> Vec<String> {
         let memo =
             if self.caveats.has_memo { "; with data that a recipient may act on" } else { "" };
@@ -136,7 +141,7 @@ impl<'d> Names<'d> {
                 format!("a further, one-time allowance of {amount}")
             }
             (Kind::Erc20Approve, _) => format!("an allowance of {amount}"),
-            // What an older stake account holds is not in the transaction.
+            // The balance of an existing stake account is not in the transaction.
             (Kind::Stake, true) => format!("all the stake in {from} delegated"),
             (Kind::Stake, false) => format!("{amount} of stake delegated"),
             (Kind::TypedData, _) => "typed data of unknown effect, addressed".to_owned(),
@@ -156,12 +161,14 @@ impl<'d> Names<'d> {
         unit(self.document, self.chain, asset).is_none()
     }
 
-    /// ERC-721 shares functions with ERC-20. Only a name in the policy says that the number is an amount.
+    /// Returns whether the number may be an NFT id. ERC-721 shares functions with ERC-20, so only
+    /// an entry in the policy shows that it is an amount.
     fn may_be_item(&self, asset: Asset) -> bool {
         matches!(asset, Asset::Erc20(_)) && self.is_unnamed(asset)
     }
 
-    /// If such a transaction passes on the chain, the policy's decimals are the wrong ones.
+    /// Returns whether the transaction states other decimals than the policy. If it succeeds on
+    /// chain, the policy is wrong.
     fn has_other_decimals(&self, asset: Asset) -> bool {
         unit(self.document, self.chain, asset).is_some_and(|(_, named)| {
             let mut stated = self.caveats.decimals.iter();
@@ -214,13 +221,15 @@ impl<'d> Names<'d> {
     }
 }
 
-/// Whether a movement counts as nothing although it is about coins: those that an older account of the wallet holds.
+/// Returns whether a transfer has amount zero although it affects funds: the balance of an existing
+/// account of the wallet.
 fn is_unstated(transfer: &Transfer) -> bool {
     matches!(transfer.kind, Kind::OwnAccount | Kind::Stake) && transfer.amount.is_zero()
 }
 
-/// A label is any printable ASCII. Only plain words take the recipient's place: whatever could pass for an address, or for the end of the
-/// label, comes behind the true address and in quotes.
+/// Formats a label with its address. A label may be any printable ASCII, so only plain words are
+/// shown first. Anything that could pass for an address or for the end of the label is quoted and
+/// placed after the real address.
 fn labelled(label: &str, address: &str) -> String {
     let is_word = |word: &str| {
         (1..=MAX_WORD).contains(&word.len())

@@ -1,4 +1,4 @@
-//! What the allow-list calls recipients, for lists and exports.
+//! Looks up recipients' allow-list labels, for listings and exports.
 
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind};
@@ -6,7 +6,8 @@ use crate::document::Document;
 use crate::evaluate::reach::Reach;
 use crate::transaction::Transfer;
 
-/// The labels of one document. Keep it for a whole list: it remembers the token accounts that it has derived.
+/// The labels of one document. Reuse it for a whole listing, because it caches derived token
+/// accounts.
 #[derive(Debug)]
 pub struct Labels<'d> {
     document: &'d Document,
@@ -14,7 +15,7 @@ pub struct Labels<'d> {
 }
 
 impl<'d> Labels<'d> {
-    /// Those of this document.
+    /// Creates the lookup for a document.
     #[must_use]
     pub fn new(document: &'d Document) -> Self {
         Self { document, reach: Reach::default() }

@@ -1,4 +1,4 @@
-//! One node's word on what it reads, as a text in the form of a statement.
+//! A node's signed transaction summary, in the text format of a statement.
 
 use super::Lines;
 use crate::cluster::ClusterFile;
@@ -13,12 +13,13 @@ const FIRST_LINE: &str = "quorate/reading/v1";
 pub(super) const HEADLINE: &str = "headline";
 pub(super) const LINE: &str = "line";
 
-/// The bytes that a value takes under a key.
+/// Returns the encoded size of a `key: value` line.
 pub(super) const fn size(key: &str, value: &str) -> usize {
     key.len().saturating_add(": \n".len()).saturating_add(value.len())
 }
 
-/// What a node reads in a request under a policy. It has no time: for these two it is true for ever.
+/// A node's transaction summary of a request under a policy. It has no timestamp, because it
+/// depends only on those two.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
     cluster: String,
@@ -29,16 +30,17 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// What the node with this number in the cluster file has rendered.
+    /// Creates the summary of the node with this index in the cluster file.
     #[must_use]
     pub fn new(node: u16, intent: &Intent, policy: PolicyHash, lines: Lines) -> Self {
         Self { cluster: intent.cluster_id.clone(), node, request: intent.digest(), policy, lines }
     }
 
-    /// Reads the text; total on any bytes.
+    /// Parses the text. Never panics.
     ///
     /// # Errors
-    /// [`StatementError`] for more than [`MAX_BODY`] bytes, and for anything but the one spelling of a reading.
+    /// [`StatementError`] for more than [`MAX_BODY`] bytes, or for a text that is not a canonical
+    /// summary.
     pub fn parse(text: &[u8]) -> Result<Self, StatementError> {
         let (FIRST_LINE, mut reader) = TextReader::new(text)? else {
             return Err(StatementError::UnknownKind);
@@ -54,7 +56,7 @@ impl Reading {
         if reading.render() == text { Ok(reading) } else { Err(StatementError::NotCanonical) }
     }
 
-    /// The text.
+    /// Renders the canonical text.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
         let head = TextWriter::new(FIRST_LINE)
@@ -69,7 +71,7 @@ impl Reading {
             .finish()
     }
 
-    /// What the node's identity key signs: the tagged hash of the text.
+    /// The tagged hash of the text, which the node signs with its identity key.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         digest::hash(Tag::READING, &[&self.render()])
@@ -81,20 +83,20 @@ impl Reading {
         self.node
     }
 
-    /// The policy that was in force at the node.
+    /// The node's active policy.
     #[must_use]
     pub const fn policy(&self) -> &PolicyHash {
         &self.policy
     }
 
-    /// What it reads.
+    /// The summary's lines.
     #[must_use]
     pub const fn lines(&self) -> &Lines {
         &self.lines
     }
 }
 
-/// A reading whose signature has been verified.
+/// A transaction summary with a verified node signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedReading {
     reading: Reading,
@@ -102,8 +104,9 @@ pub struct SignedReading {
 }
 
 impl SignedReading {
-    /// `None` unless the text is a reading of this request, signed by the node of this cluster file that it names. Anybody could have made
-    /// whatever is not, so it says nothing against a node.
+    /// Returns `None` unless the text is a summary of this request, signed by the cluster node that
+    /// it names. Anyone could have forged an invalid one, so a failure is no evidence against the
+    /// node.
     #[must_use]
     pub fn verify(
         cluster: &ClusterFile,
@@ -120,7 +123,7 @@ impl SignedReading {
         holds.then_some(Self { reading, signature })
     }
 
-    /// What the node says.
+    /// The verified summary.
     #[must_use]
     pub const fn reading(&self) -> &Reading {
         &self.reading

@@ -1,22 +1,24 @@
-//! The readings of all nodes, held against what this side reads. Coordinator and client judge by this one rule.
+//! Compares all nodes' signed transaction summaries with the local one. The coordinator and the
+//! client share this rule.
 
 use super::{Lines, SignedReading};
 use crate::cluster::{ClusterFile, NodeEntry};
 use crate::document::PolicyHash;
 
-/// How a node's reading stands to that of this side.
+/// The result of comparing a node's summary with the local one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// It has signed the same lines.
+    /// The node signed the same lines.
     Agrees,
-    /// Another version of the policy is in force there, so its lines cannot be compared.
+    /// The node has a different active policy version, so its lines cannot be compared.
     Behind,
-    /// It has signed other lines for the same request and policy. Nobody may approve unless it is outvoted.
+    /// The node signed different lines for the same request and policy. Approval is blocked unless
+    /// it is outvoted.
     Differs,
-    /// It differs, but operators have drained it and as many nodes agree as must sign.
+    /// The node differs, but operators have drained it and a threshold of nodes agree.
     SetAside,
-    /// There is no reading that verifies: it is away, slow, or of an older build.
+    /// There is no valid summary: the node is offline, slow, or runs an older build.
     Silent,
 }
 
@@ -34,21 +36,21 @@ impl Verdict {
     }
 }
 
-/// One node and what it has said.
+/// One node's summary and its verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeReading {
-    /// Its number in the cluster file.
+    /// The node's index in the cluster file.
     pub node: u16,
-    /// Its Ed25519 identity key there.
+    /// The node's Ed25519 identity key.
     pub identity: [u8; 32],
-    /// What follows from it.
+    /// The result of the comparison.
     pub verdict: Verdict,
-    /// Absent exactly if it is silent.
+    /// The signed summary; `None` exactly if the verdict is [`Verdict::Silent`].
     pub signed: Option<SignedReading>,
 }
 
-/// Who reads what in one request.
+/// The comparison of all nodes' summaries of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Readings {
     lines: Lines,
@@ -59,8 +61,9 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// Holds readings of a request against the `lines` that this side has rendered for it under `policy`. Of several by one node the first
-    /// is taken. `headlines_count` says that no older build has to count the approvals: it would take them for approvals of other lines.
+    /// Compares signed summaries with the `lines` rendered locally under `policy`. Only each node's
+    /// first summary is used. Set `headlines_count` only if no older build has to count the
+    /// approvals, because it would reject a vote that covers the headlines.
     #[must_use]
     pub fn compare(
         cluster: &ClusterFile,
@@ -101,25 +104,26 @@ impl Readings {
         readings
     }
 
-    /// What this side reads.
+    /// The locally rendered lines.
     #[must_use]
     pub const fn lines(&self) -> &Lines {
         &self.lines
     }
 
-    /// The policy under which it does.
+    /// The policy under which the lines were rendered.
     #[must_use]
     pub const fn policy(&self) -> &PolicyHash {
         &self.policy
     }
 
-    /// Whether a vote is to carry the headlines. Where they are in dispute it is not, so that a rejection is taken whoever is right.
+    /// Returns whether a vote should cover the headlines. Disputed headlines are left out, so that
+    /// a rejection is accepted whichever party is right.
     #[must_use]
     pub fn sign_headlines(&self) -> bool {
         self.headlines_count && self.allow_approval()
     }
 
-    /// The lines of a vote.
+    /// The lines that a vote should cover.
     #[must_use]
     pub fn to_sign(&self) -> &[String] {
         if self.sign_headlines() { self.lines.all() } else { self.lines.details() }
@@ -137,13 +141,14 @@ impl Readings {
         nodes.map(|it| it.node)
     }
 
-    /// How many nodes have signed what this side reads.
+    /// Returns the number of nodes that signed the local lines.
     #[must_use]
     pub fn agreeing(&self) -> usize {
         self.having(Verdict::Agrees).count()
     }
 
-    /// Whether enough nodes agree to outvote the others. Among so many one is honest; with fewer, this side may be the one that is wrong.
+    /// Returns whether enough nodes agree to outvote the others. A threshold includes an honest
+    /// node; with fewer, the local summary may be the wrong one.
     fn has_quorum(&self) -> bool {
         self.agreeing() >= usize::from(self.threshold)
     }
@@ -154,13 +159,15 @@ impl Readings {
         self.having(Verdict::Differs).collect()
     }
 
-    /// Whether people may approve: no node differs, or as many agree as the cluster's threshold. Silence is no obstacle: a node that signs holds each approval against its own lines in any case.
+    /// Returns whether approval is allowed: no node differs, or a threshold of nodes agree. Silent
+    /// nodes do not block it, because every signing node checks each approval against its own
+    /// lines.
     #[must_use]
     pub fn allow_approval(&self) -> bool {
         self.has_quorum() || self.differing().is_empty()
     }
 
-    /// Why people may not approve, with the numbers of the nodes; `None` if they may.
+    /// Returns the reason why approval is blocked, naming the nodes; `None` if it is allowed.
     #[must_use]
     pub fn objection(&self) -> Option<String> {
         if self.allow_approval() {

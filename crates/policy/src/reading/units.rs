@@ -1,4 +1,4 @@
-//! Amounts in the units that the policy or the chain gives.
+//! Formats amounts in the units defined by the policy or the chain.
 
 use crate::amount::Amount;
 use crate::chain::{Asset, Chain};
@@ -31,7 +31,7 @@ pub(super) fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) ->
     }
 }
 
-/// With a comma between thousands.
+/// Formats an amount with thousands separators.
 pub(crate) fn grouped(amount: Amount, decimals: u8) -> String {
     let mut text = decimal(amount, decimals);
     let mut end = text.find('.').unwrap_or(text.len());

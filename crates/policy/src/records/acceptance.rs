@@ -8,7 +8,7 @@ use crate::governance::Change;
 /// stored in the same column.
 const VERSION: u8 = 2;
 
-/// Bytes of a name or of the text of a key.
+/// The maximum length of a name or a key's text, in bytes.
 const MAX_TEXT: usize = 16 << 10;
 
 /// A party's decision to accept a record. It is stored with the record, so that no later record,
@@ -26,7 +26,7 @@ pub struct Acceptance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Version {
-        /// The version that it replaces. One that waited to replace the same is vetoed.
+        /// The version that it replaces. A pending successor of that version is vetoed.
         base: Option<RecordId>,
         change: Change,
         effective_ms: u64,
@@ -35,7 +35,7 @@ pub(super) enum Effect {
         guardian: Option<String>,
     },
     Freeze {
-        /// The date that an unfreeze without names is compared with.
+        /// The time compared with an unfreeze that names no freezes.
         dated_ms: u64,
     },
     Suspension {
@@ -82,8 +82,8 @@ impl Acceptance {
         .finish()
     }
 
-    /// Decodes what was stored beside a record; total on any bytes. `None` if an earlier release
-    /// stored the record: it left nothing there, or a `FreezeState`.
+    /// Decodes the bytes stored with a record. Never panics. Returns `None` for a record of an
+    /// earlier release, which stored nothing or a `FreezeState` there.
     ///
     /// # Errors
     /// [`CodecError`] for bytes that are not exactly one encoding.

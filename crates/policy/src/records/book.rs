@@ -32,19 +32,19 @@ use crate::statement::{SignedStatement, Statement, StatementKind};
 /// A suspended credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspension {
-    /// The record, which a policy names to reinstate it.
+    /// The record's id, which a policy lists to reinstate the credential.
     pub record: RecordId,
-    /// Whose credential it is.
+    /// The credential's holder.
     pub holder: String,
-    /// Its name when it was suspended.
+    /// The credential's name at the time of suspension.
     pub credential: String,
-    /// Who ordered it.
+    /// The signer of the suspension.
     pub by: String,
-    /// Since when it counts here, Unix milliseconds.
+    /// The time from which it applies at this party, in Unix milliseconds.
     pub since_ms: u64,
     /// [`CredentialKey::material`](crate::credential::CredentialKey::material) of the key: it stays suspended under any name.
     key: String,
-    /// When this party applied it, Unix milliseconds.
+    /// The time at which this party applied it, in Unix milliseconds.
     applied_ms: u64,
 }
 
@@ -53,8 +53,8 @@ struct Entry {
     /// Shared, because a book is copied for every change and a block list is large.
     record: Arc<Record>,
     at: Moment,
-    /// An error only for a stored record that the release which stored it did not follow either, or
-    /// that this build cannot parse.
+    /// An error only for a stored record that the storing release did not apply either, or that
+    /// this build cannot parse.
     outcome: Result<Acceptance, RecordError>,
 }
 
@@ -65,16 +65,16 @@ pub struct Book {
     entries: BTreeMap<RecordId, Entry>,
     chain: Chain,
     freezes: Freezes,
-    /// Reinstated ones too.
+    /// All suspensions, including reinstated ones.
     suspended: Vec<Suspension>,
-    /// Lifted ones too.
+    /// All restrictions, including lifted ones.
     restricted: BTreeMap<RecordId, Restricted>,
-    /// The restrictions under the version in force and under the one that waits, which are slow to index.
+    /// Cached restriction indexes of the active and the pending version, which are slow to build.
     indexed: Vec<Arc<InForce>>,
 }
 
 impl Book {
-    /// No records yet.
+    /// Creates an empty book.
     #[must_use]
     pub fn new(cluster: ClusterFile) -> Self {
         Self {
@@ -200,7 +200,7 @@ impl Book {
         self.entries.insert(id, Entry { record, at, outcome });
     }
 
-    /// Tells the version in force and the one that waits which keys do not count under them.
+    /// Updates the suspended keys of the active and the pending version.
     fn mark_suspended(&mut self) {
         for installed in self.chain.parsed_mut() {
             let keys = suspended_keys(&self.suspended, installed, u64::MAX);
@@ -208,13 +208,13 @@ impl Book {
         }
     }
 
-    /// Whether a record is known here.
+    /// Returns whether a record is known, accepted or not.
     #[must_use]
     pub fn contains(&self, id: &RecordId) -> bool {
         self.entries.contains_key(id)
     }
 
-    /// Whether a record was accepted here. It may still wait, or have been vetoed since.
+    /// Returns whether a record was accepted. It may still be pending, or have been vetoed since.
     #[must_use]
     pub fn follows(&self, id: &RecordId) -> bool {
         self.accepted(id).is_some()
@@ -227,13 +227,13 @@ impl Book {
         Some((&entry.record, entry.outcome.as_ref().ok()?))
     }
 
-    /// All records, each with the moment from which it counts here.
+    /// All records, each with the time from which it applies at this party.
     pub fn records(&self) -> impl Iterator<Item = (&RecordId, &Record, &Moment)> {
         let entries = self.entries.iter();
         entries.map(|(id, entry)| (id, &*entry.record, &entry.at))
     }
 
-    /// The policy versions that were accepted and then replaced while they waited.
+    /// The policy versions that were accepted and then replaced while pending.
     #[must_use]
     pub fn vetoed(&self) -> BTreeSet<RecordId> {
         let kept: BTreeSet<RecordId> = self.chain.ids().collect();
@@ -247,8 +247,8 @@ impl Book {
         self.freezes.waiting(now).chain(pending).collect()
     }
 
-    /// The entries of this party's [`Testimony`](super::Testimony). They attest the applied records,
-    /// report those that wait, and leave out those that were vetoed.
+    /// Returns the entries of this party's [`Testimony`](super::Testimony). They attest applied
+    /// records, report pending ones, and omit vetoed ones.
     #[must_use]
     pub fn attestation(&self, now: &Moment) -> BTreeMap<RecordId, u64> {
         let mut entries = self.reported(now);
@@ -267,56 +267,57 @@ impl Book {
         entries.map(|(id, entry)| (name(id), entry.at.wall_ms)).collect()
     }
 
-    /// One hash over the applied and the waiting records. Parties with the same hash have nothing
-    /// to learn from each other.
+    /// A hash over the applied and pending records. Parties with the same hash have nothing to
+    /// replicate.
     #[must_use]
     pub fn digest(&self, now: &Moment) -> [u8; 32] {
         hash_names(self.reported(now).keys())
     }
 
-    /// One hash over the names of all records, vetoed ones too.
+    /// A hash over the ids of all records, including vetoed ones.
     #[must_use]
     pub fn summary(&self) -> [u8; 32] {
         hash_names(self.entries.keys())
     }
 
-    /// The policy in force, once there is one.
+    /// The active policy, if any.
     #[must_use]
     pub fn in_force(&self, now: &Moment) -> Option<&Installed> {
         self.chain.in_force(self.reached(now)).map(Arc::as_ref)
     }
 
-    /// The time that has come for sure since the newest document was taken in, Unix milliseconds; see [`Moment::reached`].
+    /// The time that has certainly been reached since the newest document was accepted, in Unix
+    /// milliseconds; see [`Moment::reached`].
     #[must_use]
     pub fn reached(&self, now: &Moment) -> u64 {
         self.chain.reached(now)
     }
 
-    /// The policy that waits to come into force.
+    /// The pending policy version.
     #[must_use]
     pub fn pending(&self, now: &Moment) -> Option<&Installed> {
         self.chain.pending(self.reached(now)).map(Arc::as_ref)
     }
 
-    /// The newest document, in force or not.
+    /// The newest version, active or pending.
     #[must_use]
     pub fn newest(&self) -> Option<&Installed> {
         self.chain.newest().map(Arc::as_ref)
     }
 
-    /// All documents that were accepted, in that order.
+    /// All accepted versions, in acceptance order.
     #[must_use]
     pub fn versions(&self) -> &[Version] {
         self.chain.versions()
     }
 
-    /// Whether signing goes on.
+    /// The freeze status.
     #[must_use]
     pub fn phase(&self, now: &Moment) -> Phase {
         self.freezes.phase(now)
     }
 
-    /// The freezes that stop signing, the latest last.
+    /// The active freezes, oldest first.
     #[must_use]
     pub fn standing(&self, now: &Moment) -> Vec<Standing> {
         let standing = self.freezes.standing(now);
@@ -340,7 +341,7 @@ impl Book {
         })
     }
 
-    /// The stored records that are not followed, and why.
+    /// The stored records that were not accepted, each with the reason.
     pub fn left_out(&self) -> impl Iterator<Item = (&RecordId, &RecordError)> {
         let entries = self.entries.iter();
         entries.filter_map(|(id, entry)| Some((id, entry.outcome.as_ref().err()?)))
@@ -352,7 +353,7 @@ fn hash_names<'a>(names: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
     digest::hash_list(Tag::RECORDS, &names)
 }
 
-/// The keys that do not count under a version, by the suspensions that were applied until `by_ms`.
+/// Returns the keys that are suspended under a version, counting suspensions applied up to `by_ms`.
 fn suspended_keys(all: &[Suspension], under: &Installed, by_ms: u64) -> BTreeSet<String> {
     let all = all.iter();
     let all = all.filter(|one| one.applied_ms <= by_ms && !under.has_reinstated(&one.record));

@@ -1,4 +1,4 @@
-//! The policy versions that a party has accepted, in the order in which they come into force.
+//! The policy versions that a party has accepted, in activation order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,17 +10,18 @@ use crate::governance::{Change, GovernanceError, Installed};
 /// A policy document that was accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// When this party accepted it.
+    /// The time at which this party accepted it.
     pub at: Moment,
-    /// From when on it is in force, Unix milliseconds. Before `at`, if it was accepted on attestations.
+    /// The activation time, in Unix milliseconds. It may precede `at` if the version was accepted
+    /// on attestations.
     pub effective_ms: u64,
     /// Its number.
     pub version: u64,
     /// Its hash.
     pub hash: PolicyHash,
-    /// The nodes that it names as keepers of the limits.
+    /// The quota holders that it names.
     pub keepers: Option<BTreeSet<u16>>,
-    /// When the first of its consents was signed, Unix milliseconds.
+    /// The time of its earliest consent, in Unix milliseconds.
     pub signed_ms: Option<u64>,
 }
 
@@ -37,12 +38,12 @@ struct Link {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Chain {
-    /// Every accepted version, vetoed ones too.
+    /// Every accepted version, including vetoed ones.
     versions: Vec<Version>,
-    /// Those that were not vetoed.
+    /// The versions that were not vetoed.
     links: Vec<Arc<Link>>,
     newest: Option<Arc<Installed>>,
-    /// The version that stays in force while the newest one waits.
+    /// The version that stays active while the newest one is pending.
     previous: Option<Arc<Installed>>,
 }
 
@@ -65,7 +66,7 @@ impl Chain {
         self.newest.as_ref()
     }
 
-    /// The time that has certainly come since the newest version was accepted.
+    /// Returns the time that has certainly been reached since the newest version was accepted.
     pub(super) fn reached(&self, now: &Moment) -> u64 {
         let newest = self.versions.last();
         newest.map_or(now.wall_ms, |newest| newest.at.reached(now))
@@ -79,13 +80,14 @@ impl Chain {
         }
     }
 
-    /// The version that still waits then.
+    /// The version that is still pending at this time.
     pub(super) fn pending(&self, reached_ms: u64) -> Option<&Arc<Installed>> {
         let waits = |it: &&Arc<Installed>| self.previous.is_some() && reached_ms < it.effective_ms;
         self.newest.as_ref().filter(waits)
     }
 
-    /// Makes the newest version stay in force, whatever an earlier time would say.
+    /// Makes the newest version permanently active if it is due, even for queries with an earlier
+    /// time.
     pub(super) fn advance(&mut self, reached_ms: u64) {
         if self.pending(reached_ms).is_none() {
             self.previous = None;
@@ -97,7 +99,8 @@ impl Chain {
         self.links.iter().map(|link| link.id)
     }
 
-    /// The version that was in force at a past time; before the first one, that one.
+    /// Returns the version that was active at a past time, or the first version for any earlier
+    /// time.
     pub(super) fn id_at(&self, at_ms: u64) -> Option<RecordId> {
         let mut links = self.links.iter();
         let link = links.rfind(|link| link.effective_ms <= at_ms);
@@ -146,7 +149,7 @@ impl Chain {
             lifted: newest.lifted.clone(),
         }));
         let issued = record.statements().iter();
-        // A version whose wait attestations have ended is pushed a second time.
+        // A version is pushed a second time when attestations end its delay.
         self.versions.retain(|version| version.hash != hash);
         self.versions.push(Version {
             at: decided,
@@ -160,7 +163,7 @@ impl Chain {
         Ok(())
     }
 
-    /// The newest version and the one before, to give them their suspensions and restrictions.
+    /// Returns the newest version and its predecessor, to attach suspensions and restrictions.
     pub(super) fn parsed_mut(&mut self) -> impl Iterator<Item = &mut Installed> {
         let parsed = self.previous.iter_mut().chain(&mut self.newest);
         parsed.map(Arc::make_mut)

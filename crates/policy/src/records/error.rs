@@ -3,47 +3,47 @@
 use crate::governance::{FreezeError, GovernanceError, OrderError};
 use crate::time::format_utc;
 
-/// Why a record is not followed. What was in force stays in force.
+/// Error for a refused governance record. The current state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The policy or its consents.
+    /// The policy or its consents are invalid.
     #[error(transparent)]
     Policy(#[from] GovernanceError),
-    /// The freeze, the order to resume, or who suspends a credential.
+    /// The freeze, the unfreeze, or the signer of a suspension is invalid.
     #[error(transparent)]
     Freeze(#[from] FreezeError),
-    /// The order about a key.
+    /// The key operation is invalid.
     #[error(transparent)]
     Order(#[from] OrderError),
-    /// Orders are judged by a policy.
-    #[error("there is no policy yet that says who may order this")]
+    /// There is no policy under which to evaluate the record.
+    #[error("there is no policy yet that could authorise this")]
     NoPolicy,
-    /// The wall clock alone says that a policy is in force.
-    #[error("a policy waits until {} that is in force by the wall clock alone", format_utc(*effective_ms))]
+    /// A pending version is due by the wall clock but not yet by witnessed time.
+    #[error("a policy version is pending until {}; the wall clock has reached that time, but witnessed time has not", format_utc(*effective_ms))]
     WaitsHere {
-        /// From when on it is in force, Unix milliseconds.
+        /// Its activation time, in Unix milliseconds.
         effective_ms: u64,
     },
     /// The policy has no such credential.
     #[error("the policy has no credential {credential} of {holder} to suspend")]
     UnknownCredential {
-        /// Whose it would be.
+        /// The named holder.
         holder: String,
-        /// Its name.
+        /// The credential's name.
         credential: String,
     },
-    /// Its word does not count already.
+    /// The credential is already suspended.
     #[error("the credential {credential} of {holder} is suspended already")]
     Suspended {
-        /// Whose it is.
+        /// The credential's holder.
         holder: String,
-        /// Its name.
+        /// The credential's name.
         credential: String,
     },
     /// An unfreeze names this freeze.
-    #[error("a quorum has already lifted this freeze; it stops nothing")]
+    #[error("a quorum has already lifted this freeze; it has no effect")]
     Lifted,
-    /// More freezes than may be in force at a time.
+    /// The maximum number of active freezes is reached.
     #[error("too many active freezes; signing is already frozen")]
     Full,
 }

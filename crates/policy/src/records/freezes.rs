@@ -1,16 +1,16 @@
-//! The freezes and what lifts them, as sets: who hears of them in another order ends in the same state.
+//! Freezes and unfreezes, kept as sets so that the state does not depend on their order of arrival.
 
 use super::{Moment, RecordId};
 use crate::governance::Phase;
 
-/// A freeze that stops signing.
+/// An active freeze.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Its record, which an unfreeze names.
+    /// The record's id, which an unfreeze names.
     pub record: RecordId,
-    /// Who ordered it.
+    /// The signer of the freeze.
     pub by: String,
-    /// Since when it counts here, Unix milliseconds.
+    /// The time from which it applies at this party, in Unix milliseconds.
     pub since_ms: u64,
 }
 
@@ -18,26 +18,27 @@ pub struct Standing {
 pub(super) struct Freeze {
     pub(super) record: RecordId,
     pub(super) by: String,
-    /// An unfreeze that names no freezes lifts it if it was signed after this time, Unix milliseconds.
+    /// The freeze's date, in Unix milliseconds. An unfreeze that names no freezes lifts it if
+    /// signed later.
     pub(super) dated_ms: u64,
     pub(super) at: Moment,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Lifted {
-    /// These.
+    /// The freezes with these ids.
     Named(Vec<RecordId>),
-    /// All that were accepted or attested before a quorum signed, Unix milliseconds.
+    /// All freezes accepted or attested before the quorum signed, in Unix milliseconds.
     Before(u64),
 }
 
-/// An order to resume.
+/// An accepted unfreeze.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lift {
     pub(super) record: RecordId,
     pub(super) lifted: Lifted,
     pub(super) at: Moment,
-    /// When its wait is over, Unix milliseconds.
+    /// The end of its delay, in Unix milliseconds.
     pub(super) resumes_ms: u64,
 }
 
@@ -73,41 +74,41 @@ impl Freezes {
         self.lifts.push(lift);
     }
 
-    /// The unfreezes whose wait is not over.
+    /// The unfreezes whose delay is still running.
     pub(super) fn waiting<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = RecordId> {
         let waiting = self.lifts.iter().filter(|lift| !lift.is_over(now));
         waiting.map(|lift| lift.record)
     }
 
-    /// Whether an unfreeze names this freeze.
+    /// Returns whether an unfreeze names this freeze.
     pub(super) fn is_named(&self, freeze: &RecordId) -> bool {
         let names =
             |lift: &Lift| matches!(&lift.lifted, Lifted::Named(all) if all.contains(freeze));
         self.lifts.iter().any(names)
     }
 
-    /// Whether an unfreeze that names no freezes lifts one of this date.
+    /// Returns whether an unfreeze that names no freezes lifts one of this date.
     pub(super) fn lifts_date(&self, dated_ms: u64) -> bool {
         let lifts = |lift: &Lift| matches!(lift.lifted, Lifted::Before(ms) if dated_ms < ms);
         self.lifts.iter().any(lifts)
     }
 
-    /// Whether an order to resume that is known here lifts it, now or when its wait is over.
+    /// Returns whether a known unfreeze lifts the freeze, now or after its delay.
     fn is_lifted(&self, freeze: &Freeze) -> bool {
         self.lifts.iter().any(|lift| lift.covers(freeze))
     }
 
-    /// Those that nothing lifts.
+    /// The freezes that no unfreeze covers, not even a pending one.
     pub(super) fn lasting(&self) -> impl Iterator<Item = &Freeze> {
         self.freezes.iter().filter(|one| !self.is_lifted(one))
     }
 
-    /// How many of those one signer has ordered.
+    /// Counts one signer's freezes that no unfreeze covers.
     pub(super) fn lasting_of(&self, by: &str) -> usize {
         self.lasting().filter(|one| one.by == by).count()
     }
 
-    /// Those that no order to resume has lifted yet.
+    /// The freezes that are active now.
     pub(super) fn standing<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = &'a Freeze> {
         let lifted = |freeze: &Freeze| {
             let mut lifts = self.lifts.iter();
@@ -123,7 +124,7 @@ impl Freezes {
             since_ms = since_ms.max(Some(freeze.at.wall_ms));
             let lifts = self.lifts.iter().filter(|lift| lift.covers(freeze));
             let ends = lifts.map(|lift| lift.resumes_ms).min();
-            // One that nothing lifts keeps signing stopped.
+            // A freeze without an unfreeze keeps signing frozen.
             resumes_ms = resumes_ms.zip(ends).map(|(one, other)| one.max(other));
         }
         match (since_ms, resumes_ms) {

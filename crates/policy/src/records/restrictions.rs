@@ -1,7 +1,7 @@
-//! Who may restrict the policy, and how much.
+//! Authorisation and storage quotas for restrictions.
 //!
-//! A guardian may, alone; so may the people of `tighten`. Each of them has room of its own, which only a loosening gives back: a stolen key
-//! can neither fill the stores nor crowd others out.
+//! A single guardian or the `tighten` quorum may sign a restriction. Each has its own quota, which
+//! only a loosening frees, so a stolen key can neither fill the stores nor crowd out other signers.
 
 use std::sync::Arc;
 
@@ -15,26 +15,27 @@ use crate::governance::{
 use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement};
 use crate::time::Period;
 
-/// What one guardian, or all people together, may have in force.
+/// The quota of active restrictions for each guardian, and for all people together.
 pub const ROOM: Room =
     Room { restrictions: 128, addresses: 100_000, solana_addresses: 10_000, bytes: 8 << 20 };
 
-/// An amount of restrictions.
+/// The storage used by a set of restrictions, or a quota for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Room {
-    /// How many.
+    /// The number of restrictions.
     pub restrictions: usize,
-    /// The addresses of their block lists.
+    /// The number of addresses in their block lists.
     pub addresses: usize,
-    /// Those of them that are Solana's: each costs time at the first payment of a token.
+    /// The number of those addresses that are on Solana. Each adds work to the first payment of a
+    /// token.
     pub solana_addresses: usize,
-    /// The bytes of their texts.
+    /// The total size of their texts, in bytes.
     pub bytes: usize,
 }
 
 impl Room {
-    /// What a restriction with a text of so many bytes takes.
+    /// Returns the usage of a restriction whose text has `bytes` bytes.
     #[must_use]
     pub fn of(restriction: &Restriction, bytes: usize) -> Self {
         let list = restriction.block_list();
@@ -46,7 +47,7 @@ impl Room {
         }
     }
 
-    /// Both together.
+    /// Adds two usages.
     #[must_use]
     pub const fn and(self, other: Self) -> Self {
         Self {
@@ -57,7 +58,7 @@ impl Room {
         }
     }
 
-    /// Whether one signer may have so much in force.
+    /// Checks that this usage is within one signer's quota, [`ROOM`].
     ///
     /// # Errors
     /// [`RestrictionError::Full`].
@@ -73,48 +74,48 @@ impl Room {
     }
 }
 
-/// A restriction that was found good.
+/// An accepted restriction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restricted {
-    /// What it says.
+    /// The parsed restriction.
     pub restriction: Arc<Restriction>,
-    /// The guardian that signed it; `None` where people did.
+    /// The guardian that signed it; `None` if people did.
     pub guardian: Option<String>,
-    /// Since when it counts here, Unix milliseconds.
+    /// The time from which it applies at this party, in Unix milliseconds.
     pub since_ms: u64,
-    /// What it takes of its signer's room.
+    /// Its usage of the signer's quota.
     pub takes: Room,
 }
 
-/// Why a restriction is not taken. What is in force stays in force.
+/// Error for a refused restriction. The current state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestrictionError {
-    /// Its text, its cluster or its signatures; or there is no policy.
+    /// Its text, cluster or signatures are invalid, or there is no policy.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// People signed it whose tightenings have to wait.
+    /// People signed it, but `governance.tighten` has a delay.
     #[error(
-        "a restriction holds at once, and governance.tighten has a delay of {0}: only a guardian can sign one"
+        "a restriction applies immediately, but governance.tighten has a delay of {0}: only a guardian can sign one"
     )]
     Delay(Period),
-    /// Its signer has no room for it.
+    /// It would exceed its signer's quota.
     #[error(
-        "its signer would have {would} {what} in force, and may have {most}: people must lift some first"
+        "the signer would have {would} {what} in force, but the limit is {most}; lift some restrictions first"
     )]
     Full {
-        /// Of what.
+        /// The exhausted resource.
         what: &'static str,
-        /// With this one.
+        /// The usage including this restriction.
         would: usize,
         /// The bound.
         most: usize,
     },
-    /// A policy has lifted these very bytes.
-    #[error("a policy has lifted this restriction; to order the same again, write it anew")]
+    /// A policy has lifted this exact restriction.
+    #[error("a policy has lifted this restriction; issue a new one to impose it again")]
     Lifted,
-    /// It names something that the policy has not, and would restrict nothing.
+    /// It names a wallet or initiator that the policy lacks, so it would restrict nothing.
     #[error("the policy in force has no {0}")]
     Unknown(String),
 }
@@ -136,7 +137,8 @@ impl From<RestrictionError> for RecordError {
     }
 }
 
-/// The guardian that has signed a restriction, or `None` where the people of `tighten` have.
+/// Verifies a restriction's signatures. Returns the guardian's name, or `None` if the `tighten`
+/// quorum signed.
 pub(super) fn signer(
     document: &Document,
     record: &RecordId,
@@ -151,7 +153,7 @@ pub(super) fn signer(
         {
             Ok(())
         }
-        _ => Err("it is no consent to this restriction".to_owned()),
+        _ => Err("it is not a consent to this restriction".to_owned()),
     };
     let by_guardian = |one: &SignedStatement| {
         check_statement(one, document.cluster_id().as_str(), when, about)?;
@@ -164,7 +166,8 @@ pub(super) fn signer(
         verified.map_err(|error| error.to_string())
     };
     match signed.signatures.as_slice() {
-        // Alone, or it could have any number of statements kept beside its own.
+        // A guardian must sign alone, or it could get any number of extra statements stored with
+        // its own.
         [one] if document.guardian(one.person()).is_some() => match by_guardian(one) {
             Ok(()) => Ok(Some(one.person().to_owned())),
             Err(why) => Err(GovernanceError::Unsigned {
@@ -175,7 +178,7 @@ pub(super) fn signer(
     }
 }
 
-/// Whether a restriction is for the chain of a document.
+/// Checks that a restriction has the document's cluster and policy id.
 pub(super) fn check_chain(
     document: &Document,
     restriction: &Restriction,
@@ -195,8 +198,9 @@ pub(super) fn check_chain(
     Ok(())
 }
 
-/// What is asked only of a restriction that is handed in now. Who hears of it later leaves this to the node that took it first, or two
-/// parties that hear of the same in another order would end with different restrictions.
+/// Runs the checks that apply only to a directly submitted restriction. Replication skips them, or
+/// parties that receive the same restrictions in a different order would end up with different
+/// sets.
 pub(super) fn check_new<'a>(
     document: &Document,
     new: &Restricted,

@@ -8,7 +8,7 @@ use crate::codec::{CodecError, Reader, Writer};
 use crate::digest::{self, Hasher, Tag};
 use crate::ed25519::verify_ed25519;
 
-/// The most records of one testimony.
+/// The maximum number of entries in one attestation.
 pub const MAX_ENTRIES: usize = 8_192;
 
 /// The version byte of the encoding.
@@ -17,15 +17,15 @@ const VERSION: u8 = 1;
 /// A governance attestation: a node's signed list of the records that it has applied, made from
 /// [`Book::attestation`](super::Book::attestation).
 ///
-/// Earlier releases also list records that wait or were vetoed. Later ones therefore add a marker
-/// entry, and report a waiting record under a derived name. Earlier releases ignore both.
+/// Earlier releases also list pending and vetoed records. Later ones therefore add a marker entry,
+/// and report a pending record under a derived id. Earlier releases ignore both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Testimony {
     /// The node's number in the cluster file.
     pub node: u16,
-    /// When it said so, by its own clock, Unix milliseconds.
+    /// The signing time by the node's clock, in Unix milliseconds.
     pub said_ms: u64,
-    /// When the node accepted each record, Unix milliseconds.
+    /// The time at which the node accepted each record, in Unix milliseconds.
     pub entries: BTreeMap<RecordId, u64>,
     /// Ed25519 by the node's identity key over [`Testimony::digest`], 64 bytes.
     pub signature: [u8; 64],
@@ -36,25 +36,25 @@ pub(super) fn marker() -> RecordId {
     RecordId::from_bytes(digest::hash(Tag::APPLIED_ONLY, &[]))
 }
 
-/// The name under which a waiting record is reported.
+/// Returns the id under which a pending record is reported.
 pub(super) fn waiting(record: &RecordId) -> RecordId {
     RecordId::from_bytes(digest::hash(Tag::WAITING, &[record.as_bytes()]))
 }
 
 impl Testimony {
-    /// Whether the node has the record, applied or waiting.
+    /// Returns whether the node has the record, applied or waiting.
     #[must_use]
     pub fn mentions(&self, record: &RecordId) -> bool {
         self.entries.contains_key(record) || self.entries.contains_key(&waiting(record))
     }
 
-    /// Whether it lists applied records only, which those of earlier releases do not.
+    /// Returns whether it lists applied records only, which those of earlier releases do not.
     #[must_use]
     pub fn is_applied_only(&self) -> bool {
         self.entries.contains_key(&marker())
     }
 
-    /// What the node signs.
+    /// The hash that the node signs.
     #[must_use]
     pub fn digest(&self, cluster: &str) -> [u8; 32] {
         let hasher = Hasher::new(Tag::TESTIMONY)
@@ -68,7 +68,7 @@ impl Testimony {
             .finish()
     }
 
-    /// Whether a node of this cluster file has signed it.
+    /// Returns whether a node of this cluster file has signed it.
     #[must_use]
     pub fn is_by_node_of(&self, cluster: &ClusterFile) -> bool {
         let node = cluster.node(self.node);
@@ -89,7 +89,7 @@ impl Testimony {
             .finish()
     }
 
-    /// Decodes; total on any bytes. The signature is not checked.
+    /// Decodes. Never panics. The signature is not checked.
     ///
     /// # Errors
     /// [`CodecError`] for bytes that are not exactly one encoding, or more than [`MAX_ENTRIES`].
@@ -122,12 +122,13 @@ impl Testimony {
     }
 }
 
-/// From when on a record counts for somebody who did not see it in time, Unix milliseconds: the `needed`-th earliest moment that different
-/// nodes name. At most `needed - 1` of them lie, so an honest node had judged it by then. A liar can name a moment at which the signatures had
-/// expired, or that has not come; the record counts from the nearest one that can be true. What can only stop is taken on the word of fewer,
-/// from now on.
+/// Returns the time from which a replicated record applies, in Unix milliseconds: the `needed`-th
+/// earliest time attested by distinct nodes. At most `needed - 1` of them lie, so an honest node
+/// had evaluated the record by then. A lying node can attest a time in the future or after the
+/// signatures expired, so the result is clamped to the plausible range. A freeze or suspension with
+/// fewer attestations applies from now.
 ///
-/// The testimonies must be verified, and by one node each the newest.
+/// The attestations must be verified, and each must be its node's newest.
 #[must_use]
 #[deprecated(note = "signers' dates can shorten a wait; use `Book::replicate`")]
 pub fn moment_of(
@@ -146,7 +147,7 @@ pub fn moment_of(
         None => return None,
     };
     let (first_ms, last_ms) = (record.signed_ms(), record.last_ms());
-    // Of more signatures than were needed, some may never have been in force together.
+    // If there are surplus signatures, they may never have been valid all at once.
     let at_ms = if first_ms <= last_ms { at_ms.clamp(first_ms, last_ms) } else { at_ms };
     Some(at_ms.min(now_ms))
 }

@@ -23,7 +23,7 @@ pub fn verify(enrolled: &str, body: &[u8], pem: &str) -> Result<(), SshSigError>
     authenticate(enrolled, body, pem).map(drop)
 }
 
-/// As [`verify`], and tells what the signature says about its key.
+/// Like [`verify`], but also returns the signature's [`Assurance`].
 pub(crate) fn authenticate(
     enrolled: &str,
     body: &[u8],
@@ -63,7 +63,7 @@ pub(crate) fn authenticate(
     Ok(assurance)
 }
 
-/// For plain Ed25519 keys, the stricter equation that everything else of this crate is verified with.
+/// For plain Ed25519 keys, also applies the strict verification that the rest of this crate uses.
 fn strict(key: &KeyData, body: &[u8], signature: &SshSig) -> Result<(), SshSigError> {
     let KeyData::Ed25519(key) = key else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Whether a statement is its signer's, and what the signature tells about the key that made it.
+//! Verifies a statement's signature and determines its assurance level.
 
 use super::{Signature, SignatureError, SignedStatement, StatementError, signed_hash};
 use crate::credential::CredentialKey;
@@ -6,12 +6,12 @@ use crate::ed25519::verify_ed25519;
 use crate::passkey::{Assertion, AssertionError};
 use crate::sshsig::{self, SshSigError};
 
-/// What a verified signature tells about its key. A group may ask for more than a valid signature; see
-/// [`GroupOptions`](crate::document::GroupOptions).
+/// The properties of the signing key that a verified signature shows. A group may require more than
+/// a valid signature; see [`GroupOptions`](crate::document::GroupOptions).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Assurance {
-    /// An Ed25519 or SSH key that says nothing about itself.
+    /// A plain Ed25519 or SSH key, with no further guarantees.
     PlainKey,
     /// A passkey that verified its user.
     Passkey {
@@ -25,28 +25,28 @@ pub enum Assurance {
     },
 }
 
-/// Why a statement is not its signer's.
+/// Error authenticating a statement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AuthenticationError {
-    /// The credential is a passkey, and its answer is refused.
-    #[error("the passkey's answer is refused ({field}): {0}", field = .0.field())]
+    /// The credential is a passkey, and its assertion is invalid.
+    #[error("invalid passkey assertion ({field}): {0}", field = .0.field())]
     Passkey(#[from] AssertionError),
-    /// Any other signature is refused.
+    /// Any other signature is invalid.
     #[error(transparent)]
     Signature(#[from] SignatureError),
 }
 
 impl SignedStatement {
-    /// Puts a text together with a passkey's answer to its [`signed_hash`].
+    /// Combines a text with a passkey assertion over its [`signed_hash`].
     ///
     /// # Errors
-    /// [`StatementError`] if the text is no statement.
+    /// [`StatementError`] if the text is not a valid statement.
     pub fn with_assertion(body: Vec<u8>, assertion: &Assertion) -> Result<Self, StatementError> {
         Self::new(body, Signature::Ssh(assertion.to_line()))
     }
 
-    /// The passkey's answer, unverified, if the signature is one.
+    /// Returns the unverified passkey assertion, if the signature is one.
     #[must_use]
     pub fn assertion(&self) -> Option<Assertion> {
         match &self.signature {
@@ -55,7 +55,7 @@ impl SignedStatement {
         }
     }
 
-    /// Whether the signature is by this enrolled key over exactly this text. The caller looks the key up under
+    /// Verifies that this enrolled key signed exactly this text. The caller looks the key up under
     /// [`SignedStatement::person`] and [`SignedStatement::credential`].
     ///
     /// # Errors
@@ -90,10 +90,10 @@ impl SignedStatement {
         }
     }
 
-    /// As [`Self::authenticate`], for whoever needs only yes or no.
+    /// Like [`Self::authenticate`], without the assurance level.
     ///
     /// # Errors
-    /// [`SignatureError`]; whatever is wrong with a passkey's answer is [`SshSigError::Invalid`].
+    /// [`SignatureError`]; any invalid passkey assertion is reported as [`SshSigError::Invalid`].
     ///
     /// # Timing
     /// Variable, on public values.

@@ -1,28 +1,28 @@
-//! Orders about a key as a whole: taking it out of use, handing it out.
+//! Statements that retire or export a key.
 
 use super::text::{TextReader, TextWriter, parse_hex};
 use super::{Common, StatementError};
 use crate::codec::is_identifier;
 use crate::digest::{self, Tag};
 
-/// The longest reason of an order, in bytes.
+/// The maximum length of a key operation's reason, in bytes.
 pub const MAX_REASON: usize = 256;
 
-/// Which key an order is about, down to the sharing that is active when it is signed: once the shares have been replaced, the
-/// order is about nothing any more.
+/// A reference to a key and the sharing that is active at signing time. A reshare therefore
+/// invalidates the statement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRef {
     /// The key, 32 bytes.
     pub key: [u8; 32],
-    /// What operators call it.
+    /// The key's name.
     pub name: String,
     /// `ecdsa`, `ecdsa-raw`, `bip340` or `ed25519`.
     pub scheme: String,
-    /// How often its shares have been replaced.
+    /// The number of times that its shares have been replaced.
     pub epoch: u32,
-    /// Which attempt of that epoch.
+    /// The attempt number within the epoch.
     pub attempt: u32,
-    /// The name of the sharing, 32 bytes.
+    /// The sharing's 32-byte id.
     pub sharing: [u8; 32],
 }
 
@@ -40,8 +40,8 @@ impl KeyRef {
         )
     }
 
-    /// Reads the words that [`render`](Self::render) writes. That they are spelled in the one way is seen when the statement is
-    /// rendered again.
+    /// Parses the words that [`render`](Self::render) writes. Canonical form is checked later, by
+    /// rendering the statement again.
     pub(super) fn read<'a>(
         words: &mut impl Iterator<Item = &'a str>,
     ) -> Result<Self, StatementError> {
@@ -65,14 +65,15 @@ impl KeyRef {
         })
     }
 
-    /// The key as people are shown it: its name, its scheme and the first digits of its id.
+    /// Formats the key for display: name, scheme and the first digits of its id.
     pub(super) fn shown(&self) -> String {
         let id: String = hex::encode(self.key).chars().take(16).collect();
         format!("{} ({}, {id}...)", self.name, self.scheme)
     }
 }
 
-/// A decimal number; that it has no sign or leading zero is seen when the statement is rendered again.
+/// Parses a decimal number. A sign or leading zero is caught later, by rendering the statement
+/// again.
 pub(super) fn number<T: core::str::FromStr>(
     key: &'static str,
     text: &str,
@@ -97,19 +98,19 @@ fn read_reason(reader: &mut TextReader<'_>) -> Result<String, StatementError> {
     Ok(reason.to_owned())
 }
 
-/// What is ordered: a key signs no more, for good.
+/// A key operation that permanently disables signing with a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retirement {
-    /// 32 fresh bytes, the same in the statements of all who sign: the name of the order.
+    /// The operation's random 32-byte id, the same in every signer's statement.
     pub request: [u8; 32],
     /// The key.
     pub key: KeyRef,
-    /// Why, printable ASCII, 1 to [`MAX_REASON`] bytes.
+    /// The reason: 1 to [`MAX_REASON`] bytes of printable ASCII.
     pub reason: String,
 }
 
 impl Retirement {
-    /// What is ordered, in words.
+    /// Describes the operation in words. The lines are signed, so their wording must not change.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         vec![
@@ -135,21 +136,21 @@ impl Retirement {
     }
 }
 
-/// What is ordered: every node hands its share of a key to one recipient.
+/// A key operation in which every node sends its share of a key to one recipient.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exportation {
-    /// 32 fresh bytes, the same in the statements of all who sign: the name of the order.
+    /// The operation's random 32-byte id, the same in every signer's statement.
     pub request: [u8; 32],
     /// The key.
     pub key: KeyRef,
     /// The recipient's ristretto255 exchange key, 32 bytes.
     pub recipient: [u8; 32],
-    /// Why, printable ASCII, 1 to [`MAX_REASON`] bytes.
+    /// The reason: 1 to [`MAX_REASON`] bytes of printable ASCII.
     pub reason: String,
 }
 
 impl Exportation {
-    /// What is ordered, in words.
+    /// Describes the operation in words. The lines are signed, so their wording must not change.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         vec![
@@ -163,7 +164,8 @@ impl Exportation {
         ]
     }
 
-    /// Names exactly this order in a cluster; 32 bytes. What a node gives is bound to it.
+    /// Returns the hash that identifies this export in a cluster. Each exported share is bound to
+    /// it.
     #[must_use]
     pub fn digest(&self, cluster: &str) -> [u8; 32] {
         let key = self.key.render();
@@ -177,8 +179,9 @@ impl Exportation {
         digest::hash(Tag::EXPORT, &fields)
     }
 
-    /// What two operators of a node sign, with keys that its configuration names, before it gives its share; 32 bytes. `node` is the
-    /// node's id: a consent for one node is none for another.
+    /// Returns the hash that two of a node's operators sign, with keys listed in its configuration,
+    /// before it exports its share. It covers the node id `node`, so a consent is valid for one
+    /// node only.
     #[must_use]
     pub fn consent_digest(&self, cluster: &str, node: &[u8; 32]) -> [u8; 32] {
         digest::hash(Tag::EXPORT_CONSENT, &[&self.digest(cluster), node])
@@ -205,9 +208,9 @@ impl Exportation {
 /// One person's signature under a [`Retirement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retire {
-    /// Where, who, how long.
+    /// The cluster, signer and validity period.
     pub common: Common,
-    /// What is ordered.
+    /// The operation.
     pub matter: Retirement,
 }
 
@@ -226,9 +229,9 @@ impl Retire {
 /// One person's signature under an [`Exportation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
-    /// Where, who, how long.
+    /// The cluster, signer and validity period.
     pub common: Common,
-    /// What is ordered.
+    /// The operation.
     pub matter: Exportation,
 }
 

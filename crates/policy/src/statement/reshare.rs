@@ -1,4 +1,4 @@
-//! The order to replace the shares of keys: who deals, who holds them from then on, how many must sign.
+//! The statement that authorises a reshare: the dealers, the new committee and its threshold.
 //!
 //! ```text
 //! quorate/reshare/v1
@@ -16,11 +16,11 @@
 //! pair_setups: fresh
 //! person: alice
 //! ...
-//! line: what it comes to, in words
+//! line: <description in words>
 //! ```
 //!
-//! `holder` and `member` are the committees before and after: index in the key, number in the cluster file, node id. The words
-//! at the end follow from the fields; a text with other words is refused.
+//! `holder` and `member` are the committees before and after: party index, index in the cluster file, node id. The description
+//! at the end is derived from the fields; a statement with a different description is rejected.
 
 use core::fmt::Display;
 use std::collections::BTreeSet;
@@ -29,23 +29,24 @@ use super::keys::{KeyRef, number};
 use super::text::{TextReader, TextWriter, parse_hex};
 use super::{Common, StatementError};
 
-/// The most keys of one order.
+/// The maximum number of keys in one reshare.
 pub const MAX_KEYS: usize = 64;
-/// The most nodes of a committee.
+/// The maximum size of a committee.
 pub const MAX_SEATS: usize = 32;
-/// The most attempts that one order allows for a key.
+/// The maximum number of attempts that one statement authorises for a key.
 pub const MAX_ATTEMPTS: u32 = 16;
-/// The highest attempt that can be ordered: a number far from the last one there is, so that nobody can be made to use them all up.
+/// The highest attempt number that can be authorised. It is far below `u32::MAX`, so that attempt
+/// numbers cannot be exhausted.
 pub const LAST_ATTEMPT: u32 = 1_000_000;
-/// Up to so many keys are named in the words; all of them are in the fields.
+/// The maximum number of keys named in the description. The fields always list all of them.
 const NAMED: usize = 8;
 
-/// One place in a committee.
+/// One member of a committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seat {
-    /// The index in the key, from 1.
+    /// The party index, from 1.
     pub index: u16,
-    /// The number in the cluster file.
+    /// The node's index in the cluster file.
     pub node: u16,
     /// The node id, 32 bytes.
     pub id: [u8; 32],
@@ -58,39 +59,42 @@ pub struct ReshareKey {
     pub key: KeyRef,
     /// The first attempt of the next epoch that is allowed, from 1.
     pub first: u32,
-    /// The last one; at most [`MAX_ATTEMPTS`] in all. A stuck attempt is passed by the next.
+    /// The last allowed attempt; at most [`MAX_ATTEMPTS`] in all. A stuck attempt is superseded by
+    /// the next.
     pub last: u32,
 }
 
-/// What is ordered: new shares for keys of one committee.
+/// A key operation that creates new shares for keys of one committee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// 32 fresh bytes, the same in the statements of all who sign: the name of the order and of the protocol's request.
+    /// The random 32-byte id of the operation and of the protocol request, the same in every
+    /// signer's statement.
     pub request: [u8; 32],
-    /// The keys, 1 to [`MAX_KEYS`], in the order in which they are done.
+    /// The keys, 1 to [`MAX_KEYS`], in processing order.
     pub keys: Vec<ReshareKey>,
-    /// Who holds the shares now, by index.
+    /// The current committee, by party index.
     pub holders: Vec<Seat>,
-    /// How many must sign now.
+    /// The current threshold.
     pub threshold: u16,
-    /// Who deals, by number in the cluster file, ascending; at least the threshold of the holders.
+    /// The dealers by cluster file index, ascending. They are current holders, at least `threshold`
+    /// of them.
     pub dealers: Vec<u16>,
-    /// Who will hold the shares, with the indices 1, 2, and so on.
+    /// The new committee, with party indices 1, 2, and so on.
     pub members: Vec<Seat>,
-    /// How many must sign then.
+    /// The new threshold.
     pub new_threshold: u16,
     /// Whether all pairs of members make new pair setups with the first key; otherwise they keep those they have.
     pub fresh_pairs: bool,
 }
 
 impl Plan {
-    /// Whether nodes, indices and threshold stay as they are.
+    /// Returns whether nodes, indices and threshold stay as they are.
     #[must_use]
     pub fn is_refresh(&self) -> bool {
         self.holders == self.members && self.threshold == self.new_threshold
     }
 
-    /// What is ordered, in words.
+    /// Describes the operation in words. The lines are signed, so their wording must not change.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let refresh = self.is_refresh();
@@ -195,7 +199,8 @@ impl Plan {
         Ok(plan)
     }
 
-    /// What can be seen from the plan alone; whether it fits the keys and the cluster is for those who know these.
+    /// Checks the plan's internal consistency. The caller must check it against the keys and the
+    /// cluster.
     ///
     /// # Errors
     /// [`StatementError::BadValue`] with the key of the first line that is wrong.
@@ -233,7 +238,8 @@ impl Plan {
             return bad("dealer");
         }
         let in_order = self.members.iter().zip(1_u16..).all(|(seat, due)| seat.index == due);
-        // One number, one node: the cluster file does not change within an order.
+        // An index identifies the same node in both committees: the cluster file does not change
+        // during a reshare.
         let same = |seat: &Seat| {
             self.holders.iter().all(|old| (old.node == seat.node) == (old.id == seat.id))
         };
@@ -251,7 +257,8 @@ fn ids(seats: &[Seat]) -> BTreeSet<[u8; 32]> {
     seats.iter().map(|seat| seat.id).collect()
 }
 
-/// At most [`MAX_SEATS`], indices ascending from 1 or above, and nobody twice.
+/// Returns whether there are 2 to [`MAX_SEATS`] distinct nodes with ascending indices of at
+/// least 1.
 fn is_committee(seats: &[Seat]) -> bool {
     let nodes: BTreeSet<u16> = seats.iter().map(|seat| seat.node).collect();
     (2..=MAX_SEATS).contains(&seats.len())
@@ -301,9 +308,9 @@ fn read_seats(key: &'static str, reader: &mut TextReader<'_>) -> Result<Vec<Seat
 /// One person's signature under a [`Plan`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reshare {
-    /// Where, who, how long.
+    /// The cluster, signer and validity period.
     pub common: Common,
-    /// What is ordered.
+    /// The operation.
     pub plan: Plan,
 }
 

@@ -1,13 +1,13 @@
-//! Lines of `key: value` in a fixed order: the text form under every statement.
+//! The text format of statements: `key: value` lines in a fixed order.
 
 use super::StatementError;
 use crate::codec::is_printable;
 use crate::text::check_line;
 use crate::time::parse_utc;
 
-/// The most bytes a statement may have.
+/// The maximum size of a statement, in bytes.
 pub(crate) const MAX_BODY: usize = 16 * 1024;
-/// What stands before the note of a request, the one text of a statement that somebody wrote.
+/// The prefix of a request's note, the only free text that may use any script.
 pub(crate) const NOTE: &str = "note by the initiator: ";
 
 /// Writes a statement line by line.
@@ -28,7 +28,7 @@ impl TextWriter {
         self
     }
 
-    /// What a statement comes to, in words.
+    /// Appends a statement's description as `line` entries.
     #[must_use]
     pub(crate) fn words(self, words: &[String]) -> Self {
         words.iter().fold(self, |writer, line| writer.line("line", line))
@@ -39,7 +39,7 @@ impl TextWriter {
     }
 }
 
-/// Reads a statement line by line, each key where it must be.
+/// Reads a statement line by line, expecting each key in its fixed position.
 #[derive(Debug)]
 pub(crate) struct TextReader<'a> {
     lines: core::iter::Peekable<core::str::Split<'a, char>>,
@@ -87,7 +87,7 @@ impl<'a> TextReader<'a> {
         }
     }
 
-    /// The values of all the lines with this key that come next, possibly none.
+    /// Returns the values of all remaining lines, which must have this key.
     pub(crate) fn values(&mut self, key: &'static str) -> Result<Vec<String>, StatementError> {
         let mut values = Vec::new();
         while self.lines.peek().is_some() {
@@ -113,7 +113,7 @@ impl<'a> TextReader<'a> {
         Ok(values)
     }
 
-    /// The rest must be exactly these words, one line each.
+    /// Checks that the remaining lines are exactly this description.
     pub(crate) fn same_lines(&mut self, words: &[String]) -> Result<(), StatementError> {
         if self.values("line")? == words {
             Ok(())
@@ -122,7 +122,7 @@ impl<'a> TextReader<'a> {
         }
     }
 
-    /// Ends the reading; nothing may be left.
+    /// Checks that no lines remain.
     pub(crate) fn finish(mut self) -> Result<(), StatementError> {
         match self.lines.next() {
             None => Ok(()),
@@ -131,18 +131,19 @@ impl<'a> TextReader<'a> {
     }
 }
 
-/// Whether a text may stand as a value: printable ASCII, not empty, no space at either end.
+/// Returns whether a text is a valid value: non-empty printable ASCII without a leading or trailing
+/// space.
 pub(crate) fn is_value(text: &str) -> bool {
     !text.is_empty() && is_printable(text) && !text.starts_with(' ') && !text.ends_with(' ')
 }
 
-/// Whether a text is the line with the note of a request. Notes are in people's own scripts; amounts and addresses never are, so that no
-/// letter that looks like another one can stand among them.
+/// Returns whether a text is a request's note line. Only notes may use non-ASCII scripts, so that
+/// no look-alike character can appear in amounts or addresses.
 pub(crate) fn is_note(text: &str) -> bool {
     text.strip_prefix(NOTE).is_some_and(|note| !note.is_empty() && check_line(note).is_ok())
 }
 
-/// An instant in its one spelling.
+/// Parses a timestamp in canonical form.
 pub(crate) fn parse_time(key: &'static str, text: &str) -> Result<u64, StatementError> {
     parse_utc(text).map_err(|_| StatementError::BadValue { key })
 }

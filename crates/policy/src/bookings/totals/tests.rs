@@ -1,4 +1,4 @@
-#![expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
+#![expect(clippy::arithmetic_side_effects, reason = "test values are small")]
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ fn meter(days: u64) -> Meter {
     Meter::named(SCOPE, Period::from_ms(days * DAY_MS), Counted::Amounts).unwrap()
 }
 
-/// A share of `amount`, and another part on the meter of one day if there is one.
+/// A default share of `amount`, plus an optional explicit share on the one-day counter.
 fn booking(at_ms: u64, amount: u64, part: Option<u64>) -> Booking {
     let share = Share { amounts: units(amount), requests: units(1) };
     Booking {
@@ -64,7 +64,8 @@ fn a_meter_that_a_booking_names_has_what_was_booked_before_too() {
 }
 
 proptest! {
-    /// What is handed over counts as before: never shorter, and longer by at most a sixtieth of its age.
+    /// A reservation moved to the totals counts at least as long as before, and at most a sixtieth
+    /// of its age longer.
     #[test]
     fn what_is_handed_over_counts_as_long_as_before(
         all in proptest::collection::vec((0..400 * DAY_MS, 1..9_u64, proptest::option::of(0..9_u64)), 1..40),

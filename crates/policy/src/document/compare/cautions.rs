@@ -1,4 +1,4 @@
-//! What signers cannot judge from a document alone, and have to ask somebody about.
+//! Facts that signers cannot verify from a document alone and must confirm out of band.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,17 @@ use crate::credential::CredentialKey;
 use crate::document::Document;
 use crate::records::RecordId;
 
-/// What to make sure of before signing.
+/// The items to confirm before signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cautions {
-    /// Anybody can enter a key under any name.
+    /// Newly enrolled keys. The author could have entered any key under any name.
     pub new_keys: Vec<NewKey>,
-    /// Suspensions that end. Only their records say whose keys count again.
+    /// The suspensions that the document ends. Only their records show which keys become valid
+    /// again.
     pub reinstated: Vec<RecordId>,
-    /// More than one keeper of the limits comes, or more than one goes. Where some nodes are not told, the old and the new keepers can each
-    /// spend what they do not share.
+    /// More than one quota holder is added, or more than one is removed. If some nodes miss the
+    /// update, the old and the new holders can each spend the quota that they do not share.
     pub several_keepers_change: bool,
 }
 
@@ -30,7 +31,8 @@ pub struct NewKey {
     pub check_code: String,
 }
 
-/// Without the old document every key is new. Without the cluster, "all nodes" may be any.
+/// Collects the cautions for a new document. Without `old`, every key is new. Without `cluster`,
+/// "all nodes" may be any set of nodes.
 #[must_use]
 pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&ClusterFile>) -> Cautions {
     let is_new = |record: &&RecordId| old.is_none_or(|old| !old.reinstates().contains(record));

@@ -1,4 +1,5 @@
-//! Every part of a document with every key: how it is read, and how it alone is changed. A key that is missing here is signed unseen.
+//! Every section and key of a document, with functions to read it and to change it in isolation. A
+//! key that is missing here would be signed without being shown.
 
 use core::mem::swap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +14,12 @@ use crate::id::{CredentialId, GroupId};
 use crate::time::{Period, format_utc};
 use crate::transaction::path_text;
 
-/// The entries of one sort.
+/// One kind of document entry.
 pub(super) struct Part<T: 'static> {
     pub(super) name: &'static str,
-    /// By names that tell them apart.
+    /// Returns the entries by unique name.
     pub(super) entries: fn(&Document) -> BTreeMap<String, T>,
-    /// Puts an entry, or none, in the place of the one with a name.
+    /// Replaces or removes the entry with a given name.
     pub(super) put: fn(&mut Document, &str, Option<T>),
     pub(super) keys: &'static [Key<T>],
 }
@@ -26,7 +27,7 @@ pub(super) struct Part<T: 'static> {
 pub(super) struct Key<T> {
     name: &'static str,
     read: fn(&T) -> Vec<Value>,
-    /// Exchanges what two entries say under it.
+    /// Swaps this key's value between two entries.
     pub(super) swap: fn(&mut T, &mut T),
 }
 
@@ -44,7 +45,7 @@ pub(super) trait Visitor {
     fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>);
 }
 
-/// Goes through the parts in the order of a usual text.
+/// Visits the sections in their usual document order.
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&DOCUMENT);
     visitor.part(&GOVERNANCE);
@@ -61,7 +62,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&RULE);
 }
 
-/// Keys, each with its field and what reads that.
+/// Declares keys, each with its field and the function that renders it.
 macro_rules! keys {
     ($($name:literal: $($field:ident).+ => $read:expr,)+) => {
         &[$(Key {
@@ -76,7 +77,7 @@ fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> 
     read(field)
 }
 
-/// A part that every document has once.
+/// A section that occurs exactly once in every document.
 const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Document> {
     Part {
         name,
@@ -279,7 +280,7 @@ fn token_name(entry: &AssetEntry) -> String {
     format!("{} ({})", entry.asset, entry.chain)
 }
 
-/// In quotes, so that a label cannot pass for a part of the sentence.
+/// Quotes the label, so that it cannot be mistaken for part of the surrounding sentence.
 fn address_name(entry: &AddressEntry) -> String {
     format!("{:?} ({})", entry.label, entry.chain)
 }
@@ -331,7 +332,7 @@ fn destinations(to: &Destinations) -> Vec<Value> {
     }
 }
 
-/// Escaped, because any character may stand in these texts.
+/// Escapes the values, because they may contain any character.
 fn allowed((path, allowed): (&String, &Allowed)) -> String {
     match allowed {
         Allowed::AtMost(max) => format!("{path} <= {max}"),

@@ -1,4 +1,4 @@
-//! Differences in English. Other languages go by the same parts and keys.
+//! English rendering of differences. Translations use the same section and key ids.
 
 use core::fmt;
 
@@ -125,7 +125,7 @@ impl FieldChange {
         english(KEYS, self.key)
     }
 
-    /// What stays of a list is left out, so that the change is not lost in it.
+    /// Describes the change. Unchanged list items are omitted so that they do not hide it.
     fn change(&self) -> String {
         let (removed, added) = (self.removed(), self.added());
         match (removed.is_empty(), added.is_empty()) {
@@ -169,7 +169,7 @@ impl fmt::Display for Value {
         match self {
             Self::Allowlist => f.write_str("the allow-list"),
             Self::Amount(amount) => write!(f, "{} base units", grouped(*amount, 0)),
-            // No name has a blank.
+            // This cannot be mistaken for a name, because names contain no spaces.
             Self::Any => f.write_str("all of them"),
             Self::Flag(true) => f.write_str("yes"),
             Self::Flag(false) => f.write_str("no"),

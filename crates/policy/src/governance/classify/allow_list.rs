@@ -18,7 +18,7 @@ pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut V
         });
         if !tighter {
             loosened.push(format!(
-                "allow-list entry {} is new, another, or usable for more or earlier",
+                "allow-list entry {} is new, has a different address, or is usable earlier or for more assets",
                 entry.label
             ));
         }
@@ -48,7 +48,7 @@ impl Losses {
         self.0.is_empty()
     }
 
-    /// Whether a loss is on the chain of a matched wallet of the document, and of a matched asset.
+    /// Returns whether a loss concerns a matched asset on the chain of a matched wallet.
     pub(super) fn affect(&self, matches: &Match, document: &Document) -> bool {
         let wallets = document.wallets_matching(matches);
         let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();

@@ -1,4 +1,4 @@
-//! Guardians, the risk gate, and restrictions that are lifted.
+//! Compares the guardians, risk gates and lifted restrictions of two documents.
 
 use crate::document::{Document, Gate};
 
@@ -6,14 +6,14 @@ pub(super) fn compare_defence(old: &Document, new: &Document, loosened: &mut Vec
     if !new.lifts().is_subset(old.lifts()) {
         loosened.push("a restriction or a block list is lifted".to_owned());
     }
-    // One that comes gains a say, and with one that goes a means to stop things is lost.
+    // A new guardian gains authority, and removing one loses a way to block requests.
     if !old.guardians().eq(new.guardians()) {
-        loosened.push("a guardian comes, goes or has another key".to_owned());
+        loosened.push("a guardian is added, removed or has a different key".to_owned());
     }
     if let Some(before) = old.gate()
         && !new.gate().is_some_and(|after| is_kept(before, after, new))
     {
-        loosened.push(format!("risk gate {} is gone, another, or holds less back", before.id()));
+        loosened.push(format!("risk gate {} is removed, replaced, or less strict", before.id()));
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
     for (deny, _) in &old_rules.deny {
         let is_kept = |reach: Match| has_container(&new_rules.deny, deny, &reach);
         if !reach(&deny.matches, new).is_none_or(is_kept) {
-            loosened.push(format!("what rule {} denied is not denied as widely any more", deny.id));
+            loosened.push(format!("deny rule {} is removed or narrowed", deny.id));
         }
     }
     // A longer allow-list is a loosening by itself, reported for its entries and not for each rule that uses the list.
@@ -31,8 +31,9 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
         let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
         let mut dropped = new_rules.dropped_conditions(allow, &reach, is_list_shorter);
         if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
-            // Only entries of other chains or assets are lost, so the rule is not named for that. The change is a loosening all the
-            // same: nodes classify their stored history again at each start, and every build must reach the same result.
+            // Only entries of other chains or assets were lost, so this rule is not reported. The
+            // change is still a loosening: nodes classify their stored history again at each start,
+            // and every build must reach the same result.
             is_unproven = true;
             dropped = new_rules.dropped_conditions(allow, &reach, false);
         }
@@ -75,7 +76,7 @@ impl<'d> Rules<'d> {
         let escapes_list = is_list_shorter && overlapping().any(|(rule, _)| !is_listed(rule));
         let covers =
             |rule: &&Rule| !(escapes_list && is_listed(rule)) && contains(&rule.matches, reach);
-        // Most rules do not change, and their own new version settles the question.
+        // Fast path: most rules are unchanged, so their own new version covers them.
         let successor = same_name(&self.allow, old).filter(covers);
         if successor.is_some_and(|rule| unasked(old, &[rule]).is_empty())
             || has_container(&self.deny, old, reach)
@@ -93,15 +94,16 @@ fn same_name<'d>(rules: &[(&'d Rule, Selection<'d>)], like: &Rule) -> Option<&'d
     rules.find(|rule| rule.id == like.id)
 }
 
-/// Whether one of the rules matches everything that `narrow` does. The rule named as `like` is the likeliest, and is tried first.
+/// Returns whether one of the rules matches everything that `narrow` does. The rule with the same
+/// id as `like` is the most likely one and is tried first.
 fn has_container(rules: &[(&Rule, Selection<'_>)], like: &Rule, narrow: &Match) -> bool {
     let all = rules.iter().map(|(rule, _)| *rule);
     let mut candidates = same_name(rules, like).into_iter().chain(all);
     candidates.any(|rule| contains(&rule.matches, narrow))
 }
 
-/// What an old rule matches of the wallets and initiators that are left; `None` if none is. A request of any other is denied
-/// before a rule is read.
+/// Narrows an old rule's match to the wallets and initiators that still exist; `None` if none do.
+/// Requests of any others are denied before rules are evaluated.
 fn reach(matches: &Match, new: &Document) -> Option<Match> {
     let mut left = matches.clone();
     if let Some(wallets) = &mut left.wallets {
@@ -115,7 +117,8 @@ fn reach(matches: &Match, new: &Document) -> Option<Match> {
     (!empty).then_some(left)
 }
 
-/// What the old rule asked that none of the new rules, each of which applies wherever it did, asks as strictly.
+/// Lists the old rule's conditions that none of the covering new rules imposes at least as
+/// strictly.
 fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
     let mut missing = Vec::new();
     for limit in &old.limits {
@@ -124,28 +127,29 @@ fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
         };
         let parts = [Limit { count: None, ..limit.clone() }, Limit { max: None, ..limit.clone() }];
         if parts.iter().any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part)) {
-            missing.push(format!("a {} limit is wider or gone", limit.scope.as_str()));
+            missing.push(format!("a {} limit is raised or removed", limit.scope.as_str()));
         }
     }
     for one in &old.require {
         let new = covering.iter().flat_map(|rule| &rule.require);
         if !new.into_iter().any(|new| new.group == one.group && new.min >= one.min) {
-            missing.push(format!("fewer approvals of group {} are asked", one.group));
+            missing.push(format!("fewer approvals of group {} are required", one.group));
         }
     }
     if old.delay.as_ms() > 0 && !covering.iter().any(|rule| rule.delay >= old.delay) {
-        missing.push("the delay is shorter or gone".to_owned());
+        missing.push("the delay is shortened or removed".to_owned());
     }
     if let Some(expires) = old.expires
         && !covering.iter().any(|rule| rule.expires.is_some_and(|new| new <= expires))
     {
-        missing.push("the expiry is later or gone".to_owned());
+        missing.push("the expiry is extended or removed".to_owned());
     }
     missing
 }
 
-/// Whether keeping the new limit keeps the old one, of which exactly one of `max` and `count` is set. A longer window must be
-/// longer by a whole step of the old one, or its beginning could fall behind.
+/// Returns whether satisfying the new limit implies satisfying the old one, which has exactly one
+/// of `max` and `count`. A longer window must be longer by a whole step of the old one, or rounding
+/// could make it start later.
 fn implies(new: &Limit, old: &Limit) -> bool {
     let windows = match (new.window, old.window) {
         (None, None) => true,

@@ -1,4 +1,4 @@
-//! The released interface for replication, on top of today's rules.
+//! The deprecated replication API, implemented with the current rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use crate::records::{Moment, Record, RecordError, RecordId, Testimony};
 /// The result of [`Book::learn`].
 #[derive(Clone, Debug, Default)]
 pub struct Learnt {
-    /// Those that are new and followed here, to be stored and [taken](Book::take).
+    /// The newly accepted records, to be stored and passed to [`Book::take`].
     pub new: Vec<(Record, Moment)>,
-    /// Those that contradict what is known here, or rest on what is not.
+    /// The records that conflict with known ones or depend on unknown ones.
     pub left_out: Vec<(RecordId, RecordError)>,
 }
 
@@ -32,8 +32,8 @@ impl Book {
         self.learn_as_attested(records)
     }
 
-    /// As [`Book::learn`]. A freeze or a suspension that fewer than `needed` nodes attest is passed
-    /// over unless its signer's key counts now.
+    /// Like [`Book::learn`]. A freeze or suspension with fewer than `needed` attestations is
+    /// skipped unless its signer's key is currently valid.
     #[must_use]
     #[deprecated(note = "use `Book::replicate`")]
     pub fn learn_from_nodes(
@@ -78,7 +78,7 @@ impl Book {
             self.replay_legacy(records);
             return self.index();
         }
-        // A record that was left out may rest on a new one.
+        // A record that was refused before may depend on a new one.
         let left_out = self.entries.values().filter(|entry| entry.outcome.is_err());
         let mut due: Vec<_> = left_out.map(|entry| (Arc::clone(&entry.record), entry.at)).collect();
         due.extend(records.into_iter().map(|(record, at)| (Arc::new(record), at)));

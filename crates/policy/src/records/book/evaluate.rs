@@ -15,17 +15,18 @@ use crate::records::restrictions::signer;
 use crate::records::{Acceptance, Moment, Record, RecordError, RecordId};
 use crate::statement::{MAX_LIFTED, SignedStatement, Statement, StatementKind, Suspend};
 
-/// The most freezes that nothing has lifted: signing is stopped by the first.
+/// The maximum number of unlifted freezes. The first one already stops signing.
 pub(super) const MAX_STANDING: usize = 256;
 
-/// Of them so many of one guardian: one unfreeze can name those of all guardians.
+/// The maximum number of unlifted freezes per guardian, so that one unfreeze can name those of all
+/// guardians.
 const MAX_OF_GUARDIAN: usize = MAX_LIFTED / MAX_GUARDIANS;
 
-/// The most suspensions of one key that are accepted on fewer attestations than the threshold.
-/// Nodes that were apart may each have accepted another one.
+/// The maximum number of suspensions of one key that are accepted without a threshold of
+/// attestations. Partitioned nodes may each have accepted a different one.
 const MAX_OF_KEY: usize = 4;
 
-/// The source of a record that a party receives at first hand.
+/// The source of a record that a party receives directly, not by replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Origin {
@@ -42,12 +43,12 @@ pub enum Origin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Basis {
     FirstHand(Origin),
-    /// Fewer attestations than the threshold, or the word of the node's operator. As from the host,
-    /// but signatures may have expired.
+    /// Fewer attestations than the threshold, or the node operator's assurance. Treated like a
+    /// record from the host, but signatures may have expired.
     Unconfirmed,
     /// A threshold of attestations, as of the attested time.
     Attested(Moment),
-    /// The same at a coordinator. It follows the nodes, so it ignores its own suspensions.
+    /// Like `Attested`, at a coordinator. It follows the nodes, so it ignores its own suspensions.
     Mirrored(Moment),
 }
 
@@ -59,7 +60,8 @@ impl Basis {
         }
     }
 
-    /// Suspensions count against the record if they were applied until this time; `None` if none do.
+    /// Returns the time up to which applied suspensions count against the record; `None` if none
+    /// do.
     fn suspensions_until(self, record: &Record) -> Option<u64> {
         match self {
             Self::FirstHand(Origin::HostDespiteSuspension)
@@ -68,7 +70,7 @@ impl Basis {
                 None
             }
             Self::FirstHand(_) | Self::Unconfirmed => Some(u64::MAX),
-            // An honest node has accepted it, and to lose it would loosen.
+            // An honest node has accepted it, and dropping it would loosen the policy.
             Self::Attested(_) if only_restricts(record) => None,
             Self::Attested(at) => Some(at.wall_ms),
             Self::Mirrored(_) => None,
@@ -89,7 +91,7 @@ fn only_restricts(record: &Record) -> bool {
 }
 
 impl Book {
-    /// As [`Self::submit`], from the coordinator.
+    /// Like [`Self::submit`], for a record from the coordinator.
     ///
     /// # Errors
     /// [`RecordError`].
@@ -97,11 +99,11 @@ impl Book {
         self.submit(record, Origin::Coordinator, now)
     }
 
-    /// The book with a record that this party receives at first hand. The record is evaluated under
-    /// the present policy and suspensions, and its wait begins now.
+    /// Returns a copy of the book with a directly received record added. The record is evaluated
+    /// under the current policy and suspensions, and its delay starts now.
     ///
     /// # Errors
-    /// [`RecordError`]. An order that was accepted before is no error and changes nothing.
+    /// [`RecordError`]. Resubmitting an accepted governance action succeeds and changes nothing.
     pub fn submit(&self, record: Record, origin: Origin, now: Moment) -> Result<Self, RecordError> {
         if let Some(signed) = record.restriction() {
             return Ok(self.with_restriction(signed, now)?);
@@ -174,7 +176,7 @@ impl Book {
         }
     }
 
-    /// A version with the suspensions that were applied until a time, or with none.
+    /// Returns a version with the suspensions applied up to `until_ms`, or with none.
     pub(super) fn with_suspensions(
         &self,
         installed: &Arc<Installed>,
@@ -240,7 +242,7 @@ impl Evaluation<'_> {
         });
         match (next, waiting) {
             (Ok(next), _) => Ok(version_effect(current.map(|it| id_of(it.hash())), &next)),
-            // Other nodes have applied the waiting version, so this may be its successor.
+            // Other nodes have applied the pending version, so this may be its successor.
             (Err(_), Some(waiting)) if waiting.effective_ms() <= self.now.wall_ms => {
                 let effective_ms = waiting.effective_ms();
                 Err(RecordError::WaitsHere { effective_ms })
@@ -268,15 +270,15 @@ impl Evaluation<'_> {
         self.book.with_suspensions(installed, until_ms)
     }
 
-    /// The version that was in force here at a past time. Never one that still waits.
+    /// Returns the version that was active here at a past time; never a pending one.
     fn policy_at(&self, at_ms: u64) -> Option<RecordId> {
         let chain = &self.book.chain;
         chain.id_at(at_ms.min(chain.reached(&self.now)))
     }
 
-    /// Evaluates a record that is no policy version under the present policy. An attested one may
-    /// also hold under the policy of the attested time, because versions come into force at
-    /// slightly different times at different nodes.
+    /// Evaluates a record other than a policy version under the current policy. An attested record
+    /// may also be valid under the policy of its attested time, because nodes activate versions at
+    /// slightly different times.
     fn under_any_policy(&self) -> Result<Effect, RecordError> {
         let present = self.book.in_force(&self.now).map(|it| id_of(it.hash()));
         let Some(present) = present else {
@@ -346,7 +348,7 @@ impl Evaluation<'_> {
     ) -> Result<Effect, RecordError> {
         check_stopper(document, signed, self.when)?;
         let key = self.target(document, suspend)?;
-        // Earlier releases let a machine suspend others, and what they have attested stays.
+        // Earlier releases let a machine suspend others, and records that they attested stay valid.
         if self.basis.attested().is_some() {
             return Ok(Effect::Suspension { key });
         }
@@ -366,8 +368,8 @@ impl Evaluation<'_> {
         Ok(Effect::Suspension { key })
     }
 
-    /// The key to suspend. An expired statement means the key that had the name while the statement
-    /// was valid, and not one that has replaced it since.
+    /// Returns the key to suspend. An expired statement refers to the key that had the name while
+    /// the statement was valid, not to a later replacement.
     fn target(&self, document: &Document, suspend: &Suspend) -> Result<String, RecordError> {
         let last_ms = self.record.last_ms();
         let then = self.policy_at(last_ms).filter(|_| last_ms < self.at.wall_ms);

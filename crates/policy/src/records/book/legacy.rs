@@ -20,7 +20,8 @@ use crate::records::restrictions::signer;
 use crate::records::{Acceptance, Moment, Record, RecordError, RecordId};
 use crate::statement::Statement;
 
-/// The moment as of which a record was evaluated: for an expired freeze or suspension, its last one.
+/// Returns the time at which a record was evaluated: for an expired freeze or suspension, its last
+/// valid moment.
 fn evaluated_at(record: &Record, at: Moment) -> Moment {
     if !record.only_stops() {
         return at;
@@ -50,7 +51,8 @@ impl Book {
         due.sort_by_key(|(_, _, record, at)| evaluated_at(record, *at).wall_ms);
         // A version waits for its parent, whose time is later if the clock was set back.
         let mut awaits_parent = true;
-        // A record may rest on a later one, so refused ones are tried again as long as that helps.
+        // A record may depend on a later one, so refused records are retried until there is no
+        // progress.
         loop {
             let before = due.len();
             due.retain(|(id, parent, record, at)| {

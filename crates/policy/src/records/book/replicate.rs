@@ -22,13 +22,13 @@ use crate::records::{Acceptance, Moment, Record, RecordError, RecordId, Testimon
 pub enum Role {
     /// A signer node.
     Node,
-    /// A signer node whose operator vouches for the records. One that lacks a threshold of
-    /// attestations is evaluated as if it came from the host now, expired or not. A node without any
-    /// policy takes the history that one attestation gives it.
+    /// A signer node whose operator vouches for the records. A record without a threshold of
+    /// attestations is evaluated as if it came from the host now, even if it has expired. A node
+    /// without any policy accepts the history of a single attestation.
     Operator,
     /// A coordinator. It is trusted for liveness only, so it follows the nodes: it ignores its own
-    /// suspensions, learns what waits at the nodes, and gives up versions that they do not attest
-    /// for one that they do.
+    /// suspensions, learns the nodes' pending records, and abandons versions that they do not
+    /// attest for one that they do.
     Coordinator,
 }
 
@@ -38,8 +38,8 @@ pub enum Role {
 pub struct Replication {
     /// The book afterwards.
     pub book: Book,
-    /// The records to store with their [`Book::accepted`] decisions, in this order. A record that
-    /// waited here is listed again when attestations end its wait.
+    /// The records to store with their [`Book::accepted`] decisions, in this order. A pending
+    /// record is listed again when attestations end its delay.
     pub accepted: Vec<RecordId>,
     /// The records that were evaluated and refused.
     pub refused: Vec<(RecordId, RecordError)>,
@@ -101,7 +101,7 @@ impl Book {
         visible.extend(self.versions().iter().map(|it| (id_of(&it.hash), Some(it.version))));
         let mut candidates = Vec::new();
         for (id, record) in records {
-            // Nothing is parsed that no node vouches for.
+            // Parse only records that some node attests.
             if role == Role::Operator || attestations.earliest(&id).is_some() {
                 let document = record.version().and_then(|it| Document::parse(&it.document).ok());
                 let version = document.map(|it| (it.version(), it.prev_hash().map(id_of)));
@@ -151,7 +151,7 @@ impl Replicator<'_> {
                 None => unconfirmed.push(candidate),
             }
         }
-        // A version that waits here may have a successor among the attested ones.
+        // A locally pending version may have a successor among the attested ones.
         for (candidate, at) in known.iter().filter(|(it, _)| it.version.is_some()) {
             self.end_wait(candidate, *at);
         }
@@ -177,8 +177,8 @@ impl Replicator<'_> {
         let (book, Candidate { id, record, .. }) = (&self.result.book, candidate);
         if self.role != Role::Coordinator {
             let own = book.in_force(&self.now).map(|it| id_of(it.hash()));
-            // Here it is a loosening. The attesters may have applied it as a tightening, long before
-            // anybody had the quorum that is shown now, so their time counts for nothing.
+            // A fork counts as a loosening here. The attesters may have applied it as a tightening,
+            // long before the quorum shown now existed, so their time is ignored.
             let is_fork =
                 own.is_some() && candidate.version.is_some_and(|(_, parent)| parent != own);
             let basis = if is_fork { Basis::Unconfirmed } else { Basis::Attested(at) };
@@ -219,7 +219,7 @@ impl Replicator<'_> {
         }
     }
 
-    /// Dates a known record back to its attested time, if that ends its wait here or lets an
+    /// Backdates a known record to its attested time, if that ends its local delay or lets an
     /// unfreeze that names no freezes lift it.
     fn end_wait(&mut self, candidate: &Candidate, at: Moment) {
         let (book, now) = (&self.result.book, self.now);
@@ -259,7 +259,8 @@ impl Replicator<'_> {
 
     fn accept_unconfirmed(&mut self, mut candidates: Vec<&Candidate>) {
         candidates.retain(|it| self.role == Role::Operator || it.record.only_stops());
-        // In the order in which an honest peer accepted them, each signer's key still counts.
+        // Use the order in which an honest peer accepted them, so that each signer's key is still
+        // valid.
         candidates.sort_by_key(|it| {
             let at_ms = self.attestations.earliest(&it.id);
             let number = it.version.map_or(u64::MAX, |(number, _)| number);

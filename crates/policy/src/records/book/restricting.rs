@@ -1,4 +1,4 @@
-//! The restrictions of a book: accepting one at first hand, and which of them hold.
+//! Accepts directly received restrictions and tracks which ones are active.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use crate::records::restrictions::{check_chain, check_new};
 use crate::records::{Moment, Record, RecordError, RecordId, Restricted, RestrictionError, Room};
 
 impl Book {
-    /// The book with a restriction that this party receives at first hand.
+    /// Returns a copy of the book with a directly received restriction added.
     ///
     /// # Errors
-    /// [`RestrictionError`]; one that is in force already is no error and changes nothing.
+    /// [`RestrictionError`]. Resubmitting an active restriction succeeds and changes nothing.
     pub fn with_restriction(
         &self,
         signed: &SignedDocument,
@@ -40,7 +40,7 @@ impl Book {
         Ok(after)
     }
 
-    /// The restrictions that hold under the policy in force, in the order of their records.
+    /// The restrictions that apply under the active policy, ordered by record id.
     pub fn restrictions(&self, now: &Moment) -> impl Iterator<Item = &Restricted> + use<'_> {
         let installed = self.in_force(now);
         let all = self.restricted.iter();
@@ -48,7 +48,8 @@ impl Book {
             .map(|(_, one)| one)
     }
 
-    /// Parses and adds a restriction whose signatures were checked. No long list is parsed before that.
+    /// Parses and adds a restriction. Its signatures were checked first, so that no unauthenticated
+    /// block list is parsed.
     pub(super) fn restrict(
         &mut self,
         record: &Record,
@@ -70,7 +71,7 @@ impl Book {
         Ok(())
     }
 
-    /// Gives the version in force and the one that waits the restrictions that hold under them.
+    /// Attaches the applicable restrictions to the active and the pending version.
     pub(super) fn index(&mut self) {
         let before = core::mem::take(&mut self.indexed);
         for installed in self.chain.parsed_mut() {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Role;
 use crate::records::{Moment, RecordId, Testimony, testimony};
 
-/// For how long after it was signed a coordinator trusts a report that a record waits, in
-/// milliseconds. The record may have been vetoed since.
+/// The time for which a coordinator trusts a signed report of a pending record, in milliseconds.
+/// The record may have been vetoed since.
 const REPORT_LIFE_MS: u64 = 10 * 60_000;
 
 pub(super) struct Attestations<'a> {
@@ -26,7 +26,7 @@ impl<'a> Attestations<'a> {
         Self { all: all.into_iter().collect(), threshold, role, now }
     }
 
-    /// Whether this party accepts records of which the attestation says that they wait.
+    /// Returns whether this party accepts the records that the attestation reports as pending.
     pub(super) fn reports_waiting(&self, said: &Testimony) -> bool {
         self.role == Role::Coordinator
             && self.now.wall_ms <= said.said_ms.saturating_add(REPORT_LIFE_MS)
@@ -54,9 +54,9 @@ impl<'a> Attestations<'a> {
         self.times(id, |_, _| true).first().copied()
     }
 
-    /// The `threshold`-th earliest attested time, and at the latest now. Fewer nodes than the
-    /// threshold lie, so an honest node had accepted the record by then. No date in a statement
-    /// moves it.
+    /// Returns the `threshold`-th earliest attested time, capped at now. Fewer than `threshold`
+    /// nodes lie, so an honest node had accepted the record by then. Dates in statements do not
+    /// affect it.
     pub(super) fn time(
         &self,
         id: &RecordId,
@@ -87,7 +87,7 @@ impl<'a> Attestations<'a> {
         all.map(|said| said.node)
     }
 
-    /// Whether a threshold of nodes list a record, and not as one that waits.
+    /// Returns whether a threshold of nodes list a record as applied rather than pending.
     pub(super) fn is_applied(&self, id: &RecordId) -> bool {
         let listing = self.all.iter().filter(|said| said.entries.contains_key(id));
         let nodes: BTreeSet<u16> = listing.map(|said| said.node).collect();

@@ -7,8 +7,8 @@ use crate::records::acceptance::Effect;
 use crate::records::chain::id_of;
 use crate::records::{Acceptance, Moment, RecordId, Testimony};
 
-/// Whether an attestation lists a version's parent, if it has one. A node of another branch has
-/// accepted the version under another quorum, so its time says nothing about this branch.
+/// Returns whether an attestation lists a version's parent, if it has one. A node on another branch
+/// accepted the version under a different quorum, so its time says nothing about this branch.
 pub(super) fn lists_parent(said: &Testimony, candidate: &Candidate) -> bool {
     let parent = candidate.parent();
     parent.is_none_or(|parent| said.entries.contains_key(&parent))
@@ -20,15 +20,17 @@ impl Replicator<'_> {
         self.candidates.get(position.ok()?)
     }
 
-    /// Whether an attested ancestor that is not accepted here could continue this party's chain.
-    /// The version would skip it, and with it what it reinstates and lifts.
+    /// Returns whether an attested ancestor, not yet accepted here, could continue this party's
+    /// chain. Accepting the version now would skip that ancestor and lose what it reinstates and
+    /// lifts.
     ///
-    /// That the ancestor was refused proves nothing: an id covers the document but not the
-    /// signatures, so a hostile peer can show a bad copy.
+    /// An earlier refusal of the ancestor proves nothing: an id covers the document but not the
+    /// signatures, so a malicious peer can send a bad copy.
     pub(super) fn awaits_ancestor(&self, candidate: &Candidate) -> bool {
         let book = &self.result.book;
         let is_attested = |id: &RecordId| match self.role {
-            // It must not fall behind the nodes for a version that most of them have skipped.
+            // A coordinator must not lag behind the nodes because of a version that most of them
+            // skipped.
             Role::Coordinator => self.attestations.is_applied(id),
             Role::Node | Role::Operator => self.attestations.earliest(id).is_some(),
         };
@@ -43,7 +45,8 @@ impl Replicator<'_> {
             if number <= next_number || book.follows(&parent) || !is_attested(&parent) {
                 break;
             }
-            // One of a threshold of nodes is honest. If they all skipped it, it may never come.
+            // A threshold includes an honest node. If all of them skipped the ancestor, it may
+            // never arrive.
             let omits_it = |said: &Testimony, _| !said.entries.contains_key(&parent);
             if self.attestations.time(&candidate.id, omits_it).is_some() {
                 break;
@@ -66,7 +69,8 @@ impl Replicator<'_> {
             return self.attestations.time(&candidate.id, |_, _| true);
         };
         let wait_ms = base.map_or(0, |_| effective_ms.saturating_sub(acceptance.at.wall_ms));
-        // A fork waits from now whatever is attested, and a coordinator's waits protect nothing.
+        // A fork's delay starts now whatever is attested, and a coordinator's delays protect
+        // nothing.
         let needs_branch = self.role != Role::Coordinator && base == candidate.parent();
         self.attestations.time(&candidate.id, |said, from_ms| {
             (!needs_branch || lists_parent(said, candidate))
@@ -74,10 +78,11 @@ impl Replicator<'_> {
         })
     }
 
-    /// Whether an attestation of an earlier release shows that a version was neither vetoed nor
-    /// dropped for a rival. Such a node lists a version from its acceptance on, and also lists the
-    /// rival. So it must have signed after the wait, and every record that it dates between the
-    /// version's parent and the end of the wait must be at hand and be no rival.
+    /// Returns whether an attestation of an earlier release shows that a version was neither vetoed
+    /// nor dropped for a competing one. Such a node lists a version from its acceptance on, and
+    /// also lists the competitor. So it must have signed after the delay, and every record that it
+    /// dates between the version's parent and the end of the delay must be available and not be a
+    /// competitor.
     fn has_survived(
         &self,
         candidate: &Candidate,
@@ -100,8 +105,9 @@ impl Replicator<'_> {
         is_over && said.entries.iter().all(is_no_rival)
     }
 
-    /// Whether `rival` is a loosening of the same parent that still waited when `candidate` came,
-    /// `later_ms` after it. Only the documents decide this, because signatures can be replaced.
+    /// Returns whether `rival` is a loosening of the same parent that was still pending when
+    /// `candidate` arrived `later_ms` later. Only the documents are used, because signatures can be
+    /// replaced.
     fn was_vetoed(&self, rival: &RecordId, candidate: &Candidate, later_ms: u64) -> bool {
         let documents = || {
             let rival = self.candidate(rival);

@@ -3,7 +3,7 @@
 use crate::records::{Book, Moment, Record, RecordId};
 use crate::statement::{SignedStatement, Statement, StatementKind};
 
-/// A record that another node attests and this party does not follow.
+/// A record that another node attests and this party has not accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Disagreement {
@@ -16,12 +16,13 @@ pub struct Disagreement {
     subject: Subject,
 }
 
-/// The part of a record that decides when it stops to matter.
+/// The part of a record that determines until when a disagreement about it matters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Subject {
     /// Until a higher version is in force.
     Version(u64),
-    /// Until none of the freezes that it names stands. If it names none, until none stands at all.
+    /// Until none of the freezes that it names is active. If it names none, until no freeze is
+    /// active.
     Unfreeze(Option<Vec<RecordId>>),
     /// Until an unfreeze or a loosening names it.
     Other,
@@ -41,7 +42,7 @@ impl Disagreement {
 }
 
 impl Book {
-    /// Whether a disagreement has ended: this party has accepted the record, or a later record has made
+    /// Returns whether a disagreement has ended: this party has accepted the record, or a later record has made
     /// it irrelevant.
     #[must_use]
     pub fn has_settled(&self, disagreement: &Disagreement, now: &Moment) -> bool {
