@@ -1,7 +1,7 @@
 //! Amounts in the smallest unit of an asset (lamports, token base units).
 //!
-//! An amount is an integer of 256 bits. There is no decimal point anywhere in this crate: text with a point, an
-//! exponent, a sign, a separator or a digit outside ASCII is refused (attack A104).
+//! An amount is an integer of 256 bits. There is no decimal point anywhere in this crate: text with
+//! a point, an exponent, a sign, a separator or a digit outside ASCII is refused (attack A104).
 
 use core::fmt;
 
@@ -45,7 +45,8 @@ impl Amount {
     /// Reads a decimal integer.
     ///
     /// # Errors
-    /// Anything but one or more ASCII digits without a leading zero (except `"0"` itself) that fits 256 bits.
+    /// Anything but one or more ASCII digits without a leading zero (except `"0"` itself) that fits
+    /// 256 bits.
     pub fn parse(text: &str) -> Result<Self, AmountError> {
         if text.is_empty() {
             return Err(AmountError::Empty);
@@ -124,8 +125,9 @@ impl Amount {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// `floor(self * numerator / denominator)` for a fraction of at most one; `None` for a fraction above one or a zero
-    /// denominator. Exact for every amount: no intermediate product leaves 256 bits.
+    /// `floor(self * numerator / denominator)` for a fraction of at most one; `None` for a fraction
+    /// above one or a zero denominator. Exact for every amount: no intermediate product leaves 256
+    /// bits.
     #[must_use]
     pub fn scaled_floor(self, numerator: u64, denominator: u64) -> Option<Self> {
         if denominator == 0 || numerator > denominator {

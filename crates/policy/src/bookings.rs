@@ -75,12 +75,12 @@ impl Booking {
     #[must_use]
     pub fn part(&self, meter: &Meter) -> Part {
         let named = self.parts.get(meter).copied();
-        named.unwrap_or_else(|| self.of_later(meter.scope(), meter.counted()))
+        named.unwrap_or_else(|| self.share_for_new_limit(meter.scope(), meter.counted()))
     }
 
     /// Returns the share that counts for a limit that was added, or given another window, later:
     /// the larger of the default share and the explicit shares in the same scope.
-    fn of_later(&self, scope: &str, counted: Counted) -> Part {
+    fn share_for_new_limit(&self, scope: &str, counted: Counted) -> Part {
         let share = self.shares.get(scope).copied().unwrap_or_default();
         let beside = windows(&self.parts, scope, counted).map(|(_, part)| *part);
         beside.fold(share.of(counted), Part::max)
@@ -94,7 +94,7 @@ impl Booking {
     }
 
     /// Merges two reservations, taking the larger of each share and the later time.
-    fn larger(&self, other: &Self) -> Self {
+    fn merge_max(&self, other: &Self) -> Self {
         let mut shares = self.shares.clone();
         for (scope, share) in &other.shares {
             let known = shares.entry(scope.clone()).or_default();
@@ -110,7 +110,7 @@ impl Booking {
 /// Conflicting requests, of which the chain accepts at most one, and the reservation that counts
 /// for the whole set.
 #[derive(Clone, Debug, Default)]
-struct Versions {
+struct ConflictSet {
     requests: BTreeSet<[u8; 32]>,
     /// The merged reservation of the settled requests. It still counts, because the chain may
     /// accept one of them.
@@ -123,7 +123,7 @@ struct Versions {
 pub struct Bookings {
     /// Requests whose reservations may still change, each with the id of its conflict set.
     live: BTreeMap<[u8; 32], ([u8; 32], Booking)>,
-    versions: BTreeMap<[u8; 32], Versions>,
+    versions: BTreeMap<[u8; 32], ConflictSet>,
     /// Usage on counters without explicit shares, by scope.
     unnamed: BTreeMap<String, [Sums; 2]>,
     /// Usage on counters with explicit shares.
@@ -152,7 +152,7 @@ fn last_of_step(at_ms: u64, step_ms: u64) -> u64 {
     next.saturating_sub(1)
 }
 
-const fn place(counted: Counted) -> usize {
+const fn index_of(counted: Counted) -> usize {
     match counted {
         Counted::Amounts => 0,
         Counted::Requests => 1,
@@ -206,7 +206,7 @@ impl Bookings {
         } else {
             let settled = versions.settled.take();
             versions.settled = Some(match settled {
-                Some(known) => known.larger(&booking),
+                Some(known) => known.merge_max(&booking),
                 None => booking,
             });
         }
@@ -235,10 +235,10 @@ impl Bookings {
         for scope in scopes {
             let unnamed = self.unnamed.get_mut(scope);
             let unnamed = unnamed.into_iter().flatten();
-            unnamed.for_each(Sums::tidy);
+            unnamed.for_each(Sums::drop_empty);
             let named = self.named.range_mut(Meter::first_of(scope)..);
             let named = named.take_while(|(meter, _)| meter.scope() == scope);
-            named.for_each(|(_, sums)| sums.tidy());
+            named.for_each(|(_, sums)| sums.drop_empty());
             let unnamed = self.unnamed.get(scope);
             if unnamed.is_some_and(|sums| sums.iter().all(Sums::is_empty)) {
                 self.unnamed.remove(scope);
@@ -263,7 +263,7 @@ impl Bookings {
         let counted = all
             .map(|(_, booking)| booking.clone())
             .chain(versions.settled.clone())
-            .reduce(|one, other| one.larger(&other));
+            .reduce(|one, other| one.merge_max(&other));
         let before = core::mem::take(&mut versions.counted);
         if versions.requests.is_empty() {
             self.versions.remove(version);
@@ -283,7 +283,7 @@ impl Bookings {
         for meter in booking.parts.keys() {
             if !self.named.contains_key(meter) {
                 let before = self.unnamed.get(meter.scope());
-                let before = before.and_then(|sums| sums.get(place(meter.counted())));
+                let before = before.and_then(|sums| sums.get(index_of(meter.counted())));
                 let before = before.cloned().unwrap_or_default();
                 self.named.insert(meter.clone(), before);
             }
@@ -291,7 +291,7 @@ impl Bookings {
         for scope in booking.scopes() {
             let unnamed = self.unnamed.entry(scope.to_owned()).or_default();
             for (sums, counted) in unnamed.iter_mut().zip([Counted::Amounts, Counted::Requests]) {
-                change(sums, at_ms, booking.of_later(scope, counted));
+                change(sums, at_ms, booking.share_for_new_limit(scope, counted));
             }
             let named = self.named.range_mut(Meter::first_of(scope)..);
             for (meter, sums) in named.take_while(|(meter, _)| meter.scope() == scope) {
@@ -305,7 +305,7 @@ impl Bookings {
     pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
         let unnamed = || {
             let all = self.unnamed.get(meter.scope());
-            all.and_then(|sums| sums.get(place(meter.counted())))
+            all.and_then(|sums| sums.get(index_of(meter.counted())))
         };
         let sums = self.named.get(meter).or_else(unnamed);
         sums.map_or(Part::ZERO, |sums| sums.since(since_ms))

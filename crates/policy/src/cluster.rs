@@ -75,7 +75,8 @@ pub struct CoordinatorEntry {
     pub addr: String,
     /// The name its TLS certificate must carry.
     pub server_name: String,
-    /// SHA-256 hashes of the public keys (SPKI) its certificate may have, at least one, 32 bytes each.
+    /// SHA-256 hashes of the public keys (SPKI) its certificate may have, at least one, 32 bytes
+    /// each.
     pub pins: Vec<[u8; 32]>,
 }
 
@@ -143,13 +144,13 @@ impl ClusterFile {
     /// out of range, gaps in the indices, duplicate keys.
     pub fn parse(bytes: &[u8]) -> Result<Self, ClusterError> {
         if bytes.len() > MAX_FILE {
-            return Err(whole(format!(
+            return Err(file_error(format!(
                 "file has {} bytes; at most {MAX_FILE} are allowed",
                 bytes.len()
             )));
         }
         let text = core::str::from_utf8(bytes).map_err(|error| {
-            whole(format!("file is not UTF-8 from byte {} on", error.valid_up_to()))
+            file_error(format!("file is not UTF-8 from byte {} on", error.valid_up_to()))
         })?;
         let mut problems = Problems::new(text);
         problems.add_deceptive();
@@ -226,13 +227,13 @@ impl ClusterFile {
     }
 }
 
-fn whole(message: String) -> ClusterError {
+fn file_error(message: String) -> ClusterError {
     ClusterError { problems: vec![Problem { line: 1, column: 1, path: String::new(), message }] }
 }
 
 fn refused(problems: Problems<'_>) -> ClusterError {
     if problems.is_empty() {
-        return whole("file could not be read".to_owned());
+        return file_error("file could not be read".to_owned());
     }
     ClusterError { problems: problems.into_error().problems }
 }
@@ -517,7 +518,7 @@ key = "{THIRD}"
     }
 
     #[test]
-    fn what_is_rendered_is_the_file() {
+    fn render_reproduces_the_parsed_file() {
         let file = ClusterFile::parse(good().as_bytes()).unwrap();
         assert_eq!(file.render(), good());
         assert_eq!(file.node(2).map(|node| hex::encode(node.identity)), Some(OTHER.to_owned()));
@@ -525,7 +526,7 @@ key = "{THIRD}"
     }
 
     #[test]
-    fn several_coordinators_are_a_list_that_is_kept_in_its_order() {
+    fn coordinator_addresses_keep_their_order() {
         let listed = |items: &str| {
             let list = format!("addr = [{items}]");
             good().replace("addr = \"127.0.0.1:7443\"", &list)
@@ -565,7 +566,7 @@ key = "{THIRD}"
     }
 
     #[test]
-    fn all_faults_are_reported_at_once_with_their_lines() {
+    fn all_problems_are_reported_at_once_with_their_lines() {
         let text = good()
             .replace("schema = 1", "schema = 2")
             .replace("127.0.0.1:7443", "127.0.0.1")
@@ -585,7 +586,7 @@ key = "{THIRD}"
     }
 
     #[test]
-    fn a16_half_of_the_nodes_sign_only_where_people_wrote_it_down() {
+    fn a16_a_minority_threshold_needs_an_explicit_opt_in() {
         let third = format!(
             "[[node]]\nindex = 3\nidentity = \"{THIRD}\"\nexchange = \"{FOURTH}\"\n\n[[node]]\nindex = 4\nidentity = \"{FOURTH}\"\nexchange = \"{THIRD}\"\n\n[genesis]"
         );
@@ -601,13 +602,13 @@ key = "{THIRD}"
 
     /// Without a cap on reported problems, 40 kilobytes of this input take minutes.
     #[test]
-    fn a75_a_hostile_text_does_not_buy_work() {
+    fn a75_malicious_input_reports_a_bounded_number_of_problems() {
         let error = ClusterFile::parse("=\n".repeat(20_000).as_bytes()).unwrap_err();
         assert_eq!(error.problems.len(), MAX_PROBLEMS);
     }
 
     #[test]
-    fn one_fault_each() {
+    fn each_invalid_value_reports_one_problem() {
         let doubled =
             good().replace(&format!("identity = \"{OTHER}\""), &format!("identity = \"{KEY}\""));
         let pins = format!("pins = [\"{KEY}\"]");

@@ -1,7 +1,9 @@
-//! Bounded, strict binary encoding: big-endian numbers and length-prefixed byte strings, nothing optional.
+//! Bounded, strict binary encoding: big-endian numbers and length-prefixed byte strings, nothing
+//! optional.
 //!
-//! A decoder reads with [`Reader`], which refuses a length above the field's own bound before it copies anything, and ends
-//! with [`Reader::finish`], which refuses trailing bytes. Each value has exactly one encoding.
+//! A decoder reads with [`Reader`], which refuses a length above the field's own bound before it
+//! copies anything, and ends with [`Reader::finish`], which refuses trailing bytes. Each value has
+//! exactly one encoding.
 
 use crate::id::{MAX_LENGTH, PrincipalId};
 use crate::text::check_line;
@@ -223,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn values_round_trip() {
         let bytes =
             Writer::new().byte(3).number(9).array(&[1, 2]).bytes(b"abc").bytes(b"who").finish();
         let mut reader = Reader::new(&bytes);

@@ -11,8 +11,9 @@ use crate::passkey::{self, Passkey};
 
 /// A public key of one of the accepted kinds.
 ///
-/// The text `kind = "ed25519"` goes with 64 hexadecimal digits; `kind = "ssh"` with one line of an OpenSSH public key file
-/// (`ssh-ed25519`, `sk-ssh-ed25519@openssh.com`, `ecdsa-sha2-nistp256`, `sk-ecdsa-sha2-nistp256@openssh.com`).
+/// The text `kind = "ed25519"` goes with 64 hexadecimal digits; `kind = "ssh"` with one line of an
+/// OpenSSH public key file (`ssh-ed25519`, `sk-ssh-ed25519@openssh.com`, `ecdsa-sha2-nistp256`,
+/// `sk-ecdsa-sha2-nistp256@openssh.com`).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CredentialKey {
     /// An Ed25519 key, 32 bytes.
@@ -63,10 +64,12 @@ pub(crate) fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
 }
 
 impl CredentialKey {
-    /// Reads a key of the given kind. A passkey is read from the line that `Display` writes; a new one comes from [`Passkey::new`].
+    /// Reads a key of the given kind. A passkey is read from the line that `Display` writes; a new
+    /// one comes from [`Passkey::new`].
     ///
     /// # Errors
-    /// An unknown kind, a malformed key, an algorithm that is not accepted, a weak Ed25519 point; any SSH key without the feature `ssh`.
+    /// An unknown kind, a malformed key, an algorithm that is not accepted, a weak Ed25519 point;
+    /// any SSH key without the feature `ssh`.
     pub fn parse(kind: &str, text: &str) -> Result<Self, CredentialError> {
         match kind {
             "ed25519" => Self::parse_ed25519(text),
@@ -245,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_verify_anything_or_nothing_are_refused() {
+    fn weak_and_malformed_keys_are_refused() {
         let identity = "0100000000000000000000000000000000000000000000000000000000000000";
         let off_curve = "0200000000000000000000000000000000000000000000000000000000000000";
         assert_eq!(CredentialKey::parse("ed25519", identity), Err(CredentialError::WeakKey));

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shape_is_the_documented_one() {
+    fn the_construction_matches_the_documentation() {
         let tag_hash: [u8; 32] = Sha256::digest(b"quorate/policy/v1/intent").into();
         let mut input = Vec::new();
         input.extend_from_slice(&tag_hash);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn every_tag_is_its_own_function() {
+    fn different_tags_give_different_hashes() {
         let tags = [
             Tag::DISPLAY,
             Tag::INTENT,

@@ -87,17 +87,20 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
     let mut signers: Vec<(u64, u16)> = quorum
         .members
         .iter()
-        .map(|member| (least_room(*member, quorum.threshold, meters), *member))
+        .map(|member| (min_quota_ratio(*member, quorum.threshold, meters), *member))
         .collect();
     signers.sort_by(|(one, _), (other, _)| other.cmp(one));
     let signers: Vec<u16> = signers.into_iter().map(|(_, member)| member).collect();
     let first: BTreeSet<u16> = signers.iter().copied().take(threshold).collect();
-    let alone = |even: bool| meters.iter().all(|meter| is_enough(&first, quorum, meter, even));
+    let alone =
+        |even: bool| meters.iter().all(|meter| own_shares_suffice(&first, quorum, meter, even));
     if alone(true) {
         return Some(Division { signers, parts: None });
     }
-    let parts: Option<Vec<_>> =
-        meters.iter().map(|meter| level(&meter.rooms, meter.asked, quorum.highest)).collect();
+    let parts: Option<Vec<_>> = meters
+        .iter()
+        .map(|meter| level_quotas(&meter.rooms, meter.asked, quorum.highest))
+        .collect();
     match parts {
         Some(parts) => Some(Division { signers, parts: Some(parts) }),
         // Unbalanced but sufficient. This happens if the key's threshold differs from the
@@ -108,7 +111,7 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
 
 /// Returns a member's remaining quota in thousandths of its share of the request, on its tightest
 /// counter.
-fn least_room(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
+fn min_quota_ratio(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
     let room = |meter: &Rooms| {
         let room = meter.rooms.get(&member).copied().unwrap_or(Part::ZERO);
         room.thousandths_of(Part::of(meter.asked, threshold))
@@ -118,7 +121,7 @@ fn least_room(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
 
 /// Returns whether these signers have quota for their own shares and, if `even`, whether the
 /// remaining quota stays balanced.
-fn is_enough(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool) -> bool {
+fn own_shares_suffice(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool) -> bool {
     let part = Part::of(meter.asked, quorum.threshold);
     if part.is_zero() {
         return true;
@@ -139,7 +142,11 @@ fn is_enough(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool
 /// Takes an amount from the holders with the most remaining quota, at most `1 / highest` of it from
 /// each, and leaves the quotas as balanced as possible. Returns `None` if the quota is
 /// insufficient.
-fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTreeMap<u16, Part>> {
+fn level_quotas(
+    rooms: &BTreeMap<u16, Part>,
+    asked: Amount,
+    highest: u16,
+) -> Option<BTreeMap<u16, Part>> {
     let (whole, most) = (Part::of(asked, 1), most_believed(asked, highest));
     let taken = |line: Part| -> BTreeMap<u16, Part> {
         let above = |room: &Part| room.saturating_sub(line).min(most);
@@ -233,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn with_one_of_three_away_two_thirds_pass() {
+    fn with_one_of_three_offline_two_thirds_pass() {
         let left = [share(60, 3); 2];
         assert_eq!(passes(left, 2), Amount::from_u64(40));
         assert!(divide(&quorum([1, 2], 2, 2), &[rooms(40, &left)]).is_some());
@@ -243,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn keepers_without_a_share_of_the_key_make_up_the_rest() {
+    fn quota_holders_without_a_key_share_cover_the_rest() {
         // Nodes 1 and 2 hold the key; their own quotas cover half of the limit.
         let mut left = vec![share(100, 4); 4];
         let quorum = quorum([1, 2], 2, 2);
@@ -252,9 +259,9 @@ mod tests {
     }
 
     #[test]
-    fn limits_without_end_need_no_line() {
+    fn unlimited_quotas_can_be_levelled() {
         let unlike = rooms(5, &[Part::ENDLESS, Part::ENDLESS, share(1, 3)]);
-        let parts = level(&unlike.rooms, unlike.asked, 2).unwrap();
+        let parts = level_quotas(&unlike.rooms, unlike.asked, 2).unwrap();
         let all = parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part));
         assert_eq!(all, Part::of(Amount::from_u64(5), 1));
     }
@@ -282,14 +289,14 @@ mod tests {
 
         /// The amount reported by `passes` can be divided, and one unit more cannot.
         #[test]
-        fn what_is_said_to_pass_is_the_most_that_does(
+        fn passes_returns_the_exact_maximum(
             units in proptest::collection::vec(0_u64..500, 2..7), highest in 2_u16..5,
         ) {
             let all: Vec<Part> = units.iter().map(|unit| share(*unit, 7)).collect();
             let most = passes(all.iter().copied(), highest).to_u64().unwrap();
-            let level = |asked| level(&rooms(asked, &all).rooms, Amount::from_u64(asked), highest);
-            prop_assert!(level(most).is_some());
-            prop_assert!(level(most + 1).is_none());
+            let level_quotas = |asked| level_quotas(&rooms(asked, &all).rooms, Amount::from_u64(asked), highest);
+            prop_assert!(level_quotas(most).is_some());
+            prop_assert!(level_quotas(most + 1).is_none());
         }
     }
 }

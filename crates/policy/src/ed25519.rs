@@ -8,11 +8,11 @@ use crate::verified;
 /// equation. The key's canonical encoding is checked when it is parsed, see
 /// [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
 pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    verified::once(key, message, signature, || verify_unremembered(key, message, signature))
+    verified::once(key, message, signature, || verify_uncached(key, message, signature))
 }
 
 /// Verifies without the cache, for a one-time signature that would only evict a useful entry.
-pub(crate) fn verify_unremembered(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
+pub(crate) fn verify_uncached(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     VerifyingKey::from_bytes(key)
         .and_then(|key| key.verify_strict(message, &Signature::from_bytes(signature)))
         .is_ok()
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_verified_vouches_for_nothing_else() {
+    fn a_cached_signature_validates_no_other_input() {
         let signer = SigningKey::from_bytes(&[1; 32]);
         let key = signer.verifying_key().to_bytes();
         let other = SigningKey::from_bytes(&[2; 32]).verifying_key().to_bytes();

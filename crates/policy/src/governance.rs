@@ -20,7 +20,7 @@ pub(crate) use self::classify::rule_contains;
 pub use self::classify::{Change, Classification, classify};
 pub use self::error::{FreezeError, GovernanceError};
 pub use self::freeze::{FreezeState, Phase};
-pub(crate) use self::freeze::{check_freezer, check_stopper, resuming_quorum};
+pub(crate) use self::freeze::{check_freeze_group_member, check_freezer, check_unfreeze_quorum};
 pub use self::install::{
     Installed, MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install,
 };

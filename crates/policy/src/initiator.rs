@@ -26,7 +26,7 @@ pub trait InitiatorKey: Send + Sync {
 #[non_exhaustive]
 pub enum KeyError {
     /// The key is temporarily unavailable; retry later.
-    #[error("the initiator's key is unavailable: {0}")]
+    #[error("the initiator's key cannot sign now: {0}")]
     Unavailable(String),
     /// The key's custodian denies this caller access.
     #[error("the initiator's key refuses to sign: {0}")]

@@ -49,7 +49,8 @@ pub struct Intent {
     pub wallet: String,
     /// The chain, for example `solana:devnet`; an identifier.
     pub chain: String,
-    /// The unsigned transaction (Solana: the serialised message), or a [message](crate::message); 1 byte to 1 MiB.
+    /// The unsigned transaction (Solana: the serialised message), or a [message](crate::message); 1
+    /// byte to 1 MiB.
     pub raw_tx: Vec<u8>,
     /// The requesting machine or person; an identifier.
     pub initiator: String,
@@ -176,7 +177,8 @@ impl Intent {
     /// with the same transaction. Intents for the same message get different hashes, because a
     /// second signature on a message has no further effect.
     ///
-    /// On Ethereum it does not cover the sender. Use [`LedgerView::duplicate`](crate::ledger::LedgerView::duplicate) to detect duplicates.
+    /// On Ethereum it does not cover the sender. Use
+    /// [`LedgerView::duplicate`](crate::ledger::LedgerView::duplicate) to detect duplicates.
     #[must_use]
     pub fn raw_digest(&self) -> [u8; 32] {
         if Chain::parse(&self.chain).is_ok_and(|chain| is_message(chain.family(), &self.raw_tx)) {
@@ -241,7 +243,8 @@ impl SignedIntent {
         Ok(Self { intent, digest, signature })
     }
 
-    /// Encodes: the intent's encoding and the 64 bytes of the signature; at most [`MAX_SIGNED`] bytes.
+    /// Encodes: the intent's encoding and the 64 bytes of the signature; at most [`MAX_SIGNED`]
+    /// bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         Writer::new().array(&self.intent.encode()).array(&self.signature).finish()

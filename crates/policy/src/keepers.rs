@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_is_divided_by_the_most_that_it_has_seen() {
+    fn a_window_uses_its_largest_number_of_holders() {
         let mut keepers = Keepers::default();
         keepers.change(50, nodes(&[1, 2, 3, 4]));
         keepers.change(100, nodes(&[1, 2, 3]));
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_newly_named_counts_from_then_on() {
+    fn a_new_holder_counts_from_its_addition() {
         let mut keepers = Keepers::default();
         keepers.change(50, nodes(&[1, 2]));
         keepers.change(100, nodes(&[1, 3]));
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_came_into_force_is_forgotten() {
+    fn a_vetoed_change_is_discarded() {
         let mut keepers = Keepers::default();
         keepers.change(0, nodes(&[1, 2]));
         keepers.change(500, nodes(&[3, 4]));

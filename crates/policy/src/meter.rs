@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_part_of_a_meter_reaches_its_name() {
+    fn every_field_of_a_counter_affects_its_digest() {
         let meter = |scope: &str, ms, counted| Meter::named(scope, Period::from_ms(ms), counted);
         let all = [
             meter("wallet/hot/native", 60_000, Counted::Amounts),

@@ -14,7 +14,7 @@ use crate::amount::Amount;
 pub const PER_UNIT: u64 = 144_403_552_893_600;
 
 /// The largest divisor.
-const MOST: u16 = 32;
+const MAX_DIVISOR: u16 = 32;
 
 /// Amounts with more bits saturate, because their fixed-point form could overflow.
 const COUNTED_BITS: usize = 208;
@@ -38,7 +38,7 @@ impl Part {
         if amount.to_u256().bit_len() > COUNTED_BITS {
             return Self::ENDLESS;
         }
-        let among = U256::from(among.clamp(1, MOST));
+        let among = U256::from(among.clamp(1, MAX_DIVISOR));
         let each = U256::from(PER_UNIT).checked_div(among);
         each.and_then(|each| amount.to_u256().checked_mul(each)).map_or(Self::ENDLESS, Self)
     }
@@ -134,14 +134,14 @@ mod tests {
             }
             a
         };
-        let least = (1..=u64::from(MOST)).fold(1, |all, n| all / gcd(all, n) * n);
+        let least = (1..=u64::from(MAX_DIVISOR)).fold(1, |all, n| all / gcd(all, n) * n);
         assert_eq!(PER_UNIT, least);
     }
 
     #[test]
     fn parts_of_an_amount_add_up_to_it() {
         let amount = Amount::from_u64(1_000_003);
-        for among in 1..=MOST {
+        for among in 1..=MAX_DIVISOR {
             let all =
                 (0..among).fold(Part::ZERO, |sum, _| sum.saturating_add(Part::of(amount, among)));
             assert_eq!(all, Part::of(amount, 1), "{among}");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_to_be_counted_fits_nowhere() {
+    fn a_saturated_share_exceeds_every_limit() {
         let large = Amount::from_u256(U256::ONE << 208);
         let below = Amount::from_u256((U256::ONE << 208) - U256::ONE);
         assert_eq!(Part::of(large, 1), Part::ENDLESS);

@@ -36,7 +36,8 @@ pub use self::software::SoftwareAuthenticator;
 use crate::credential::CredentialKey;
 use crate::id::CredentialId;
 
-/// The COSE numbers of the accepted algorithms, ES256 and EdDSA, for a browser's `pubKeyCredParams`.
+/// The COSE numbers of the accepted algorithms, ES256 and EdDSA, for a browser's
+/// `pubKeyCredParams`.
 pub const ALGORITHMS: [i32; 2] = [-7, -8];
 /// The maximum number of origins of one passkey.
 pub const MAX_ORIGINS: usize = 8;

@@ -40,10 +40,15 @@ impl Lines {
     pub fn new(document: &Document, intent: &Intent, transaction: &Transaction) -> Self {
         let details = summary_lines(intent, &transaction.rendering);
         let sizes = details.iter().map(|line| signed::size(signed::LINE, line));
-        let room = MAX_BODY.saturating_sub(sizes.fold(HEAD, usize::saturating_add));
+        let budget = MAX_BODY.saturating_sub(sizes.fold(HEAD, usize::saturating_add));
         let headlines = Chain::parse(&intent.chain).map(|chain| {
-            headlines::Names::new(document, chain, intent.created_ms, &transaction.caveats)
-                .headlines(&transaction.transfers, room)
+            headlines::HeadlineRenderer::new(
+                document,
+                chain,
+                intent.created_ms,
+                &transaction.caveats,
+            )
+            .headlines(&transaction.transfers, budget)
         });
         Self::join(headlines.unwrap_or_default(), details)
     }

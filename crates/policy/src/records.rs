@@ -2,8 +2,8 @@
 //!
 //! A [`Record`] is a policy version or a restriction with its consents, a freeze, an unfreeze, a
 //! suspension of a credential, or a key retirement. A party evaluates a record once. If it accepts
-//! it, it stores the record with an [`Acceptance`] and applies it after its wait. The [`Book`] holds
-//! the accepted records and the state that follows from them.
+//! it, it stores the record with an [`Acceptance`] and applies it after its wait. The [`Book`]
+//! holds the accepted records and the state that follows from them.
 //!
 //! Signatures have expired by the time a new or returning node sees them. Such a node accepts a
 //! record on the attestations ([`Testimony`]) of a threshold of nodes. SECURITY.md states the

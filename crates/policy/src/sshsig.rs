@@ -1,8 +1,8 @@
 //! Signatures that people make with `ssh-keygen -Y sign -n quorate`.
 //!
-//! The formats are OpenSSH's (`PROTOCOL.sshsig`, `PROTOCOL.u2f`). Accepted keys: Ed25519, ECDSA on P-256, and the security
-//! key forms of both. A security key must have been touched: OpenSSH itself does not demand it of a signature, so the flag
-//! is read here.
+//! The formats are OpenSSH's (`PROTOCOL.sshsig`, `PROTOCOL.u2f`). Accepted keys: Ed25519, ECDSA on
+//! P-256, and the security key forms of both. A security key must have been touched: OpenSSH itself
+//! does not demand it of a signature, so the flag is read here.
 
 #[cfg(feature = "ssh")]
 mod check;
@@ -23,7 +23,8 @@ pub enum SshSigError {
     /// The signature is well-formed and names the enrolled key, but does not verify over this text.
     #[error("it does not verify over this text; the text or the signature was changed")]
     Invalid,
-    /// Not exactly the armour that `ssh-keygen` writes, or not of version 1, or with data in the reserved field.
+    /// Not exactly the armour that `ssh-keygen` writes, or not of version 1, or with data in the
+    /// reserved field.
     #[error("it is not an armoured ssh signature of version 1")]
     Malformed,
     /// The security key was not touched.

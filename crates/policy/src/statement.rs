@@ -13,11 +13,11 @@
 //! expires: 2026-11-20T11:00:00Z
 //! ```
 //!
-//! Each kind has its keys in a fixed order, every line ends with LF, values are printable ASCII, at most 16 KiB in all. Only a request's
-//! note may use other scripts ([`crate::text`]).
-//! A parsed statement must render to the same bytes, so the encoding is canonical. An Ed25519 credential signs the
-//! tagged hash of these bytes, and a passkey takes that hash as its challenge; an SSH credential signs the bytes as a file,
-//! `ssh-keygen -Y sign -n quorate`.
+//! Each kind has its keys in a fixed order, every line ends with LF, values are printable ASCII, at
+//! most 16 KiB in all. Only a request's note may use other scripts ([`crate::text`]). A parsed
+//! statement must render to the same bytes, so the encoding is canonical. An Ed25519 credential
+//! signs the tagged hash of these bytes, and a passkey takes that hash as its challenge; an SSH
+//! credential signs the bytes as a file, `ssh-keygen -Y sign -n quorate`.
 
 mod authenticate;
 mod keys;
@@ -199,7 +199,9 @@ pub enum TimingError {
         now_ms: u64,
     },
     /// The issue time is further in the future than the allowed clock skew.
-    #[error("the statement was issued at {issued_ms} ms, in the future; the current time is {now_ms} ms")]
+    #[error(
+        "the statement was issued at {issued_ms} ms, in the future; the current time is {now_ms} ms"
+    )]
     FromTheFuture {
         /// The statement's issue time, in Unix milliseconds.
         issued_ms: u64,
@@ -344,11 +346,13 @@ impl Statement {
             Self::Lift(it) => self.common().write(it.write(writer)),
             Self::Policy(it) => self.common().write(it.write(writer)),
             Self::Export(it) => {
-                self.common().write(it.matter.write(writer)).words(&it.matter.lines())
+                self.common().write(it.matter.write(writer)).description(&it.matter.lines())
             }
-            Self::Reshare(it) => self.common().write(it.plan.write(writer)).words(&it.plan.lines()),
+            Self::Reshare(it) => {
+                self.common().write(it.plan.write(writer)).description(&it.plan.lines())
+            }
             Self::Retire(it) => {
-                self.common().write(it.matter.write(writer)).words(&it.matter.lines())
+                self.common().write(it.matter.write(writer)).description(&it.matter.lines())
             }
             Self::Suspend(it) => self.common().write(it.write(writer)),
             Self::Freeze(_) | Self::Unfreeze(_) => self.common().write(writer),
@@ -510,7 +514,8 @@ impl SignedStatement {
         Ok(signed)
     }
 
-    /// Encodes: version 1, text, person, credential, kind of signature, signature; at most [`MAX_SIGNED`] bytes.
+    /// Encodes: version 1, text, person, credential, kind of signature, signature; at most
+    /// [`MAX_SIGNED`] bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let writer = Writer::new()

@@ -26,9 +26,9 @@ use unicode_properties::{GeneralCategory, UnicodeEmoji as _, UnicodeGeneralCateg
 /// The maximum number of consecutive non-spacing marks, following UTS 39, section 5.4.
 const MAX_MARKS: usize = 4;
 /// The maximum number of marks stacked above or below a letter, where they approach other lines.
-const MAX_PILED: usize = 2;
+const MAX_STACKED: usize = 2;
 /// The lowest combining class of marks that are placed around a letter instead of being part of it.
-const PLACED: u8 = 200;
+const MIN_STACKING_CLASS: u8 = 200;
 /// The combining class of marks that are drawn over a letter.
 const OVERLAY: u8 = 1;
 /// Selects the colour presentation of the preceding emoji.
@@ -99,7 +99,7 @@ pub fn composed(text: &str) -> String {
 /// # Errors
 /// [`LineError`] for the first character that is not allowed.
 pub fn check_line(text: &str) -> Result<(), LineError> {
-    let mut before = Before::default();
+    let mut before = CharContext::default();
     for (position, character) in (1..).zip(text.chars()) {
         before = before.then(character).map_err(|flaw| LineError::Character {
             position,
@@ -118,16 +118,16 @@ pub fn check_line(text: &str) -> Result<(), LineError> {
 
 /// The context of preceding characters in which the next one is checked.
 #[derive(Clone, Copy, Debug, Default)]
-struct Before {
+struct CharContext {
     is_letter: bool,
     is_emoji: bool,
     /// The number of consecutive non-spacing marks.
     marks: usize,
     /// The number of those marks that stack around the letter.
-    piled: usize,
+    stacked: usize,
 }
 
-impl Before {
+impl CharContext {
     fn then(self, c: char) -> Result<Self, Flaw> {
         use GeneralCategory as Is;
 
@@ -147,7 +147,7 @@ impl Before {
             Is::PrivateUse | Is::Surrogate | Is::Unassigned => Err(Flaw::Unknown),
             Is::SpaceSeparator if c != ' ' => Err(Flaw::Space),
             Is::EnclosingMark => Err(Flaw::Mark),
-            Is::NonspacingMark => self.marked(canonical_combining_class(c)),
+            Is::NonspacingMark => self.with_mark(canonical_combining_class(c)),
             Is::SpacingMark if !self.is_letter => Err(Flaw::Mark),
             Is::SpacingMark
             | Is::UppercaseLetter
@@ -160,13 +160,13 @@ impl Before {
     }
 
     /// Adds a non-spacing mark.
-    fn marked(self, class: u8) -> Result<Self, Flaw> {
-        let piled = self.piled.saturating_add(usize::from(class >= PLACED));
+    fn with_mark(self, class: u8) -> Result<Self, Flaw> {
+        let stacked = self.stacked.saturating_add(usize::from(class >= MIN_STACKING_CLASS));
         let marks = self.marks.saturating_add(1);
-        if !self.is_letter || class == OVERLAY || piled > MAX_PILED || marks > MAX_MARKS {
+        if !self.is_letter || class == OVERLAY || stacked > MAX_STACKED || marks > MAX_MARKS {
             return Err(Flaw::Mark);
         }
-        Ok(Self { marks, piled, ..self })
+        Ok(Self { marks, stacked, ..self })
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notes_in_many_scripts_are_taken() {
+    fn notes_in_many_scripts_are_accepted() {
         for text in [
             "",
             "invoice 7: 12,50 = ok; {x} ~",
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a104_what_misleads_the_eye_is_refused_with_its_place() {
+    fn a104_deceptive_characters_are_refused_with_their_position() {
         use Flaw::{Hidden, Mark, RightToLeft, Space, Unknown};
         for (text, position, flaw) in [
             ("ab\ncd", 3, Hidden),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn one_text_has_one_spelling() {
+    fn text_must_be_in_nfc() {
         let apart = "Pru\u{308}fung";
         assert_eq!(check_line(apart), Err(LineError::NotComposed));
         assert_eq!(composed(apart), "Prüfung");
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn printable_ascii_is_what_it_was() {
+    fn ascii_is_accepted_exactly_if_printable() {
         for byte in 0..=0x7f_u8 {
             let text = format!("a{}b", char::from(byte));
             let printable = (0x20..=0x7e).contains(&byte);

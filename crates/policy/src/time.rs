@@ -11,7 +11,8 @@ use jiff::Timestamp;
 /// The longest duration that a document may name: 366 days.
 pub const MAX_PERIOD_MS: u64 = 366 * 24 * 60 * 60 * 1000;
 
-/// The last instant that has a text form: 9999-12-30T22:00:00Z, the end of the range the calendar library covers.
+/// The last instant that has a text form: 9999-12-30T22:00:00Z, the end of the range the calendar
+/// library covers.
 pub const MAX_INSTANT_MS: u64 = 253_402_207_200_000;
 
 /// A length of time in milliseconds.
@@ -36,7 +37,8 @@ impl Period {
     /// The zero duration.
     pub const ZERO: Self = Self(0);
 
-    /// Reads a duration: a whole number without a leading zero and one unit, `s`, `m`, `h` or `d`; at most 366 days.
+    /// Reads a duration: a whole number without a leading zero and one unit, `s`, `m`, `h` or `d`;
+    /// at most 366 days.
     ///
     /// # Errors
     /// [`TimeError`] for any other format or a longer duration.
@@ -75,7 +77,8 @@ impl Period {
 }
 
 impl fmt::Display for Period {
-    /// The largest unit that divides the duration, so that `"24h"` reads `1d` and `"90m"` reads `90m`.
+    /// The largest unit that divides the duration, so that `"24h"` reads `1d` and `"90m"` reads
+    /// `90m`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (unit, factor) in [("d", 86_400_000_u64), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]
         {
@@ -92,10 +95,12 @@ impl fmt::Display for Period {
 
 /// Reads an RFC 3339 instant in UTC as Unix milliseconds.
 ///
-/// The format is canonical: `YYYY-MM-DDTHH:MM:SSZ`, with `.mmm` before the `Z` only where the milliseconds are not zero.
+/// The format is canonical: `YYYY-MM-DDTHH:MM:SSZ`, with `.mmm` before the `Z` only where the
+/// milliseconds are not zero.
 ///
 /// # Errors
-/// [`TimeError::BadInstant`] for any other format, a date that does not exist, or an instant before 1970.
+/// [`TimeError::BadInstant`] for any other format, a date that does not exist, or an instant
+/// before 1970.
 pub fn parse_utc(text: &str) -> Result<u64, TimeError> {
     let shape = match text.len() {
         20 => b"dddd-dd-ddTdd:dd:ddZ".as_slice(),

@@ -6,8 +6,8 @@
 //! signature = Ed25519(H("http-token"; cluster, name, u64be(expires_ms), method, target, SHA-256 of the body))
 //! ```
 //!
-//! Like a certificate, a token grants access but authorises no action. It carries the body's digest so that it can be verified before an
-//! unauthenticated body is read.
+//! Like a certificate, a token grants access but authorises no action. It carries the body's digest
+//! so that it can be verified before an unauthenticated body is read.
 
 use core::{fmt, str::FromStr};
 
@@ -15,7 +15,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 
 use crate::codec::is_identifier;
 use crate::digest::{Hasher, Tag, sha256};
-use crate::ed25519::verify_unremembered;
+use crate::ed25519::verify_uncached;
 
 /// The scheme in the header `Authorization`.
 pub const SCHEME: &str = "Quorate";
@@ -105,7 +105,7 @@ impl Token {
             return Err(TokenError::Time { expires_ms, now_ms });
         }
         let message = self.signed_hash(call);
-        let signer = keys.iter().find(|key| verify_unremembered(key, &message, &self.signature));
+        let signer = keys.iter().find(|key| verify_uncached(key, &message, &self.signature));
         signer.copied().ok_or(TokenError::Signature)
     }
 

@@ -1,4 +1,5 @@
-//! The policy document: the annotated example, and a corpus of documents that must be refused with exact faults.
+//! The policy document: the annotated example, and a corpus of invalid documents with their exact
+//! error messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -25,7 +26,7 @@ fn the_annotated_example_parses() {
     assert!(call.to_string().starts_with("rule stake: the effect of the calls"));
 }
 
-/// The example in docs/reference/policy.md says what it means and means what it says.
+/// The example in docs/reference/policy.md parses and has only the expected lint.
 #[test]
 fn the_example_of_the_manual_parses() {
     let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/policy.md");
@@ -42,9 +43,9 @@ fn the_example_of_the_manual_parses() {
     assert!(call.starts_with("rule eth-stake: the effect of the calls"));
 }
 
-/// Every file under `data/bad` begins with the faults that must be found in it, one `#! ` line each and nothing else.
+/// Every file under `data/bad` begins with its expected problems, one `#! ` line each.
 #[test]
-fn every_bad_document_is_refused_with_exactly_its_faults() {
+fn every_bad_document_reports_exactly_its_expected_problems() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bad");
     let mut files: Vec<_> =
         fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -69,7 +70,7 @@ fn every_bad_document_is_refused_with_exactly_its_faults() {
     assert_eq!(files.len(), 49);
 }
 
-/// The keys of each kind of table, by the way to it without numbers, such as `rule.limits`.
+/// Collects the keys of each kind of table by its path without indices, such as `rule.limits`.
 fn keys_of(value: &toml::Value, kind: &str, found: &mut BTreeMap<String, BTreeSet<String>>) {
     match value {
         toml::Value::Table(table) => {
@@ -83,11 +84,11 @@ fn keys_of(value: &toml::Value, kind: &str, found: &mut BTreeMap<String, BTreeSe
     }
 }
 
-/// The way to a table without numbers, and the keys that the reader knows there, from its complaint about a surplus one.
+/// Extracts a table's path without indices, and its known keys, from an unknown-key error.
 fn known_by_the_reader(problem: &Problem) -> (String, BTreeSet<String>) {
     let (table, _) = problem.path.rsplit_once('.').unwrap_or_default();
     let kind = table.split('.').map(|part| part.split('[').next().unwrap_or_default());
-    let (_, known) = problem.message.split_once("known here: ").unwrap_or_default();
+    let (_, known) = problem.message.split_once("expected one of: ").unwrap_or_default();
     let known = known.split(", ").map(str::to_owned).collect();
     (kind.collect::<Vec<_>>().join("."), known)
 }
@@ -96,7 +97,7 @@ fn known_by_the_reader(problem: &Problem) -> (String, BTreeSet<String>) {
 fn any_unknown_key_anywhere_refuses_the_document() {
     let mut written = BTreeMap::new();
     keys_of(&toml::from_str(FULL).unwrap(), "", &mut written);
-    // Behind every line that sets a key, and in every inline table, one key too many.
+    // Add an unknown key after every line that sets a key, and in every inline table.
     let mut tried = 0;
     for (number, line) in FULL.lines().enumerate() {
         let trimmed = line.trim_start();
@@ -129,7 +130,7 @@ fn replace_line(number: usize, with: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// TOML lets the second set of control characters stand in comments, where terminals obey them.
+/// TOML allows C1 control characters in comments, and terminals interpret them.
 #[test]
 fn a104_a_comment_cannot_hide_or_add_lines_on_a_screen() {
     for hidden in ['\u{85}', '\u{9b}', '\u{3164}', '\u{fe0f}', '\u{e0100}'] {
@@ -144,7 +145,7 @@ fn a104_a_comment_cannot_hide_or_add_lines_on_a_screen() {
 }
 
 #[test]
-fn bytes_that_are_no_text_or_too_many_are_refused() {
+fn invalid_utf8_and_oversized_documents_are_refused() {
     let error = Document::parse(b"schema = 1\n\xff").unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -157,13 +158,13 @@ fn bytes_that_are_no_text_or_too_many_are_refused() {
     assert!(Document::parse(nested.as_bytes()).is_err());
     let cut = FULL.char_indices().map(|(at, _)| at).step_by(97);
     for at in cut {
-        // Whatever a cut leaves, it is read without a panic; before the last rule is complete it is refused or shorter.
+        // No truncation causes a panic.
         let _ = Document::parse(&FULL.as_bytes()[..at]);
     }
 }
 
 #[test]
-fn a_hundred_faults_are_reported_and_the_rest_is_not_looked_for() {
+fn at_most_a_hundred_problems_are_reported() {
     let keys: String = (0..50_000).map(|n| format!("k{n} = 1\n")).collect();
     let error = Document::parse(keys.as_bytes()).unwrap_err();
     assert_eq!(error.problems.len(), MAX_PROBLEMS);

@@ -25,8 +25,8 @@ use ssh_key::{Algorithm, HashAlg, LineEnding, PublicKey, SshSig};
 
 use self::security_key::security_key_signature;
 
-/// Whether the tool is here; says so where it is not, because the test then proves nothing.
-fn ssh_keygen_is_here() -> bool {
+/// Returns whether `ssh-keygen` is installed, and reports the test as skipped if not.
+fn has_ssh_keygen() -> bool {
     let found =
         Command::new("ssh-keygen").arg("-?").stdout(Stdio::null()).stderr(Stdio::null()).status();
     if found.is_err() {
@@ -77,8 +77,8 @@ fn statement() -> Statement {
 }
 
 #[test]
-fn what_ssh_keygen_signs_is_verified() {
-    if !ssh_keygen_is_here() {
+fn signatures_from_ssh_keygen_verify() {
+    if !has_ssh_keygen() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -100,7 +100,7 @@ fn what_ssh_keygen_signs_is_verified() {
 
 #[test]
 fn ssh_keygen_signs_a_note_in_any_script() {
-    if !ssh_keygen_is_here() {
+    if !has_ssh_keygen() {
         return;
     }
     let Statement::Freeze(Freeze { common }) = statement() else {
@@ -130,7 +130,7 @@ fn ssh_keygen_signs_a_note_in_any_script() {
 
 #[test]
 fn a91_another_namespace_key_or_text_is_refused() {
-    if !ssh_keygen_is_here() {
+    if !has_ssh_keygen() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -157,8 +157,8 @@ fn a91_another_namespace_key_or_text_is_refused() {
 }
 
 #[test]
-fn a_signature_has_one_spelling() {
-    if !ssh_keygen_is_here() {
+fn a_signature_has_one_encoding() {
+    if !has_ssh_keygen() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

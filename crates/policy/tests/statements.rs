@@ -1,4 +1,5 @@
-//! Statements, approvals and intents: one spelling, nothing left out of the signature, no panic on any bytes.
+//! Statements, approvals and intents: canonical encoding, complete signature coverage, and no panic
+//! on any input.
 
 #![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 
@@ -268,7 +269,7 @@ fn a104_an_approval_of_other_lines_is_refused() {
 }
 
 #[test]
-fn a104_a_line_cannot_bring_its_own_lines() {
+fn a104_a_line_cannot_inject_further_lines() {
     for line in ["", " a", "a ", "a\nline: b", "a\tb", "1\u{2024}5 SOL", "\u{430}"] {
         let approval =
             Approval::new(common(), &intent(), POLICY, Decision::Approve, vec![line.to_owned()]);
@@ -279,7 +280,7 @@ fn a104_a_line_cannot_bring_its_own_lines() {
 }
 
 #[test]
-fn a_note_is_in_its_writers_own_script_and_nothing_else_is() {
+fn only_the_note_may_be_non_ascii() {
     let mut noted = intent();
     noted.note = "Miete für März ✅ 四月の家賃".to_owned();
     let signed = SignedIntent::sign(noted.clone(), &key()).unwrap();
@@ -293,7 +294,7 @@ fn a_note_is_in_its_writers_own_script_and_nothing_else_is() {
     let text = String::from_utf8(statement.render()).unwrap();
     assert!(text.ends_with("line: note by the initiator: Miete für März ✅ 四月の家賃\n"));
 
-    // The same letters in a line that this side writes itself, and in a field.
+    // Non-ASCII letters are rejected in generated lines and in fields.
     for (from, to) in [
         ("line: transfer", "line: trаnsfer"),
         ("cluster: c-01", "cluster: с-01"),
@@ -303,7 +304,7 @@ fn a_note_is_in_its_writers_own_script_and_nothing_else_is() {
         let refused = Statement::parse(text.replace(from, to).as_bytes());
         assert!(matches!(refused, Err(StatementError::NotText { .. })), "{to}: {refused:?}");
     }
-    // What a note may not have is refused in the intent as in the statement.
+    // A forbidden note is rejected in both the intent and the statement.
     for hidden in ["a\u{202e}b", "שלום", "Pru\u{308}fung", "a\u{a0}b"] {
         noted.note = hidden.to_owned();
         let refused = SignedIntent::sign(noted.clone(), &key());
@@ -314,7 +315,7 @@ fn a_note_is_in_its_writers_own_script_and_nothing_else_is() {
 }
 
 #[test]
-fn texts_that_are_no_statement() {
+fn malformed_statements_are_refused() {
     let good = String::from_utf8(Statement::Freeze(Freeze { common: common() }).render()).unwrap();
     let policy = String::from_utf8(one_of_each()[4].render()).unwrap();
     let expected = |line, key| StatementError::Expected { line, key };
@@ -355,7 +356,7 @@ fn texts_that_are_no_statement() {
 }
 
 #[test]
-fn a_field_that_no_statement_may_have_cannot_be_signed() {
+fn a_statement_with_an_invalid_field_cannot_be_signed() {
     let mut freeze = Freeze { common: common() };
     freeze.common.person = "alice\ncredential: root".to_owned();
     let refused = SignedStatement::sign(&Statement::Freeze(freeze), &key());
@@ -363,7 +364,7 @@ fn a_field_that_no_statement_may_have_cannot_be_signed() {
 }
 
 #[test]
-fn the_signer_beside_the_text_must_be_the_one_in_it() {
+fn the_encoded_signer_must_match_the_text() {
     let signed = SignedStatement::sign(&one_of_each()[2], &key()).unwrap();
     let bytes = signed.encode();
     let at = bytes.len() - 64 - 1 - "laptop".len() - 4 - "alice".len();
@@ -382,7 +383,7 @@ fn the_signer_beside_the_text_must_be_the_one_in_it() {
 }
 
 #[test]
-fn statements_have_their_time() {
+fn statements_are_valid_only_within_their_period() {
     let common = common();
     assert_eq!(common.check_time(NOW, 0), Ok(()));
     assert_eq!(common.check_time(NOW + 3_599_999, 0), Ok(()));
@@ -492,7 +493,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn what_decodes_encodes_to_the_same_bytes(
+    fn decoding_and_encoding_round_trip(
         which in 0..5_usize,
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
     ) {

@@ -68,7 +68,7 @@ impl Sums {
     }
 
     /// Drops empty buckets.
-    pub(super) fn tidy(&mut self) {
+    pub(super) fn drop_empty(&mut self) {
         self.seconds.retain(|(_, part)| !part.is_zero());
         self.hours.retain(|(_, part)| !part.is_zero());
     }

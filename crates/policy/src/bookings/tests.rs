@@ -31,7 +31,7 @@ fn units(amount: u64) -> Part {
 }
 
 #[test]
-fn a_signer_books_its_part_of_every_scope_also_of_those_that_no_limit_names() {
+fn a_signer_reserves_its_share_in_every_scope_even_without_a_limit() {
     let mut bookings = Bookings::default();
     let booking = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
     bookings.book([1; 32], [1; 32], booking);
@@ -47,7 +47,7 @@ fn a_signer_books_its_part_of_every_scope_also_of_those_that_no_limit_names() {
 }
 
 #[test]
-fn a_limit_with_another_window_finds_what_others_were_told() {
+fn a_limit_with_another_window_counts_explicit_shares() {
     let day = wallet(Counted::Amounts);
     let two = Meter::named(day.scope(), Period::from_ms(2 * DAY.as_ms()), Counted::Amounts);
     let two = two.unwrap();
@@ -66,7 +66,7 @@ fn a_limit_with_another_window_finds_what_others_were_told() {
 }
 
 #[test]
-fn a_named_part_takes_the_place_of_the_share_on_that_meter_alone() {
+fn an_explicit_share_replaces_the_default_only_on_its_counter() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let mut booking = Booking::of_signer(5_000, &[debit(9, 100)], 2);
@@ -83,7 +83,7 @@ fn a_named_part_takes_the_place_of_the_share_on_that_meter_alone() {
 }
 
 #[test]
-fn versions_of_which_the_chain_takes_one_count_as_the_largest_at_the_latest_time() {
+fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
@@ -106,7 +106,7 @@ fn versions_of_which_the_chain_takes_one_count_as_the_largest_at_the_latest_time
 }
 
 #[test]
-fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
+fn a_settled_request_still_counts_after_conflicting_ones_are_refunded() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Booking, last_of_step, place, sums};
+use super::{Booking, index_of, last_of_step, sums};
 use crate::meter::{Counted, Meter};
 use crate::part::Part;
 
@@ -27,7 +27,7 @@ pub struct Totals {
 }
 
 /// Returns the time under which a sum of this age is stored.
-fn settled(at_ms: u64, now_ms: u64) -> u64 {
+fn bucket_time(at_ms: u64, now_ms: u64) -> u64 {
     let age_ms = now_ms.saturating_sub(at_ms);
     let long = |step_ms: u64| age_ms >= step_ms.saturating_mul(STEPS);
     if !long(SHORTEST_MS) {
@@ -53,14 +53,14 @@ impl Totals {
         let parts = booking.parts.keys();
         for meter in parts.filter(|meter| meter.scope() == scope) {
             if !self.named.contains_key(meter) {
-                let before = self.unnamed.get(place(meter.counted()));
+                let before = self.unnamed.get(index_of(meter.counted()));
                 let before = before.cloned().unwrap_or_default();
                 self.named.insert(meter.clone(), before);
             }
         }
         let counted = [Counted::Amounts, Counted::Requests];
         for (steps, counted) in self.unnamed.iter_mut().zip(counted) {
-            add(steps, booking.at_ms, booking.of_later(scope, counted));
+            add(steps, booking.at_ms, booking.share_for_new_limit(scope, counted));
         }
         for (meter, steps) in &mut self.named {
             add(steps, booking.at_ms, booking.part(meter));
@@ -72,7 +72,7 @@ impl Totals {
     pub fn age(&mut self, now_ms: u64, forget_ms: u64) {
         for steps in self.unnamed.iter_mut().chain(self.named.values_mut()) {
             for (at_ms, part) in core::mem::take(steps) {
-                let at_ms = settled(at_ms, now_ms);
+                let at_ms = bucket_time(at_ms, now_ms);
                 if at_ms >= forget_ms {
                     add(steps, at_ms, part);
                 }
@@ -81,7 +81,7 @@ impl Totals {
     }
 
     fn of(&self, meter: &Meter) -> Option<&Steps> {
-        let unnamed = || self.unnamed.get(place(meter.counted()));
+        let unnamed = || self.unnamed.get(index_of(meter.counted()));
         self.named.get(meter).or_else(unnamed)
     }
 

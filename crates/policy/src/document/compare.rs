@@ -11,7 +11,7 @@ mod words;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::cautions::{Cautions, NewKey, cautions};
-use self::parts::{Part, Visitor};
+use self::parts::{Section, Visitor};
 pub use self::words::{KEYS, PARTS};
 use super::{AddressEntry, AssetEntry, Destinations, Document, Limit, Requirement};
 use crate::amount::Amount;
@@ -21,7 +21,7 @@ use crate::time::Period;
 
 /// The work budget per document section: the number of individually classified differences times
 /// the document's [`size`]. Further differences inherit the classification of the whole change.
-const WORK: usize = 150_000;
+const WORK_BUDGET: usize = 150_000;
 
 /// The changes that a document makes, and the requirements for activating it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -160,12 +160,12 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     let whole = classify(old, new);
     let (old, new) = &without_common_entries(old, new);
     let size = size(old).max(size(new));
-    let mut walk = Walk {
+    let mut walk = DifferenceCollector {
         old,
         new,
         change: whole.change,
-        per_part: WORK.checked_div(size).unwrap_or(WORK).max(1),
-        judgements: 0,
+        per_part: WORK_BUDGET.checked_div(size).unwrap_or(WORK_BUDGET).max(1),
+        classifications_left: 0,
         found: Vec::new(),
     };
     parts::visit(&mut walk);
@@ -201,13 +201,13 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
 pub fn describe(document: &Document) -> Vec<Difference> {
     struct All<'d>(&'d Document, Vec<Difference>);
     impl Visitor for All<'_> {
-        fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
+        fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
             let entries = (part.entries)(self.0).into_iter();
             self.1.extend(entries.map(|(name, entry)| Difference {
                 part: part.name,
                 name,
                 action: Action::Added,
-                fields: said(part, None, Some(&entry)),
+                fields: changed_fields(part, None, Some(&entry)),
                 direction: Direction::Loosens,
             }));
         }
@@ -217,8 +217,8 @@ pub fn describe(document: &Document) -> Vec<Difference> {
     all.1
 }
 
-/// Copies without the allow-list entries and asset names that are equal in both. Those affect no classification, and are most of a
-/// large document.
+/// Copies without the allow-list entries and asset names that are equal in both. Those affect no
+/// classification, and are most of a large document.
 fn without_common_entries(old: &Document, new: &Document) -> (Document, Document) {
     fn only_in<T: Clone + PartialEq, K: Ord>(own: &[T], other: &[T], key: fn(&T) -> K) -> Vec<T> {
         let other: BTreeMap<K, &T> = other.iter().map(|entry| (key(entry), entry)).collect();
@@ -257,29 +257,29 @@ fn size(document: &Document) -> usize {
 }
 
 /// Returns the keys of an entry whose values differ.
-fn said<T>(part: &Part<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
+fn changed_fields<T>(part: &Section<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
     let fields = part.keys.iter().map(|key| key.compare(before, after));
     fields.filter(|field| field.before != field.after).collect()
 }
 
-struct Walk<'d> {
+struct DifferenceCollector<'d> {
     old: &'d Document,
     new: &'d Document,
     change: Change,
     /// The number of differences per section that are classified individually.
     per_part: usize,
     /// The number of classifications left for the current section.
-    judgements: usize,
+    classifications_left: usize,
     found: Vec<Difference>,
 }
 
-impl Visitor for Walk<'_> {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
-        self.judgements = self.per_part;
+impl Visitor for DifferenceCollector<'_> {
+    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
+        self.classifications_left = self.per_part;
         let (old, new) = ((part.entries)(self.old), (part.entries)(self.new));
         for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
-            let mut note = |action, fields, made, unmade| {
-                let direction = self.direction(part, name, made, unmade);
+            let mut note = |action, fields, applied, reverted| {
+                let direction = self.direction(part, name, applied, reverted);
                 self.found.push(Difference {
                     part: part.name,
                     name: name.clone(),
@@ -296,40 +296,45 @@ impl Visitor for Walk<'_> {
                         if field.before == field.after {
                             continue;
                         }
-                        let (mut made, mut unmade) = (before.clone(), after.clone());
-                        (key.swap)(&mut made, &mut unmade);
-                        note(Action::Changed, vec![field], Some(made), Some(unmade));
+                        let (mut applied, mut reverted) = (before.clone(), after.clone());
+                        (key.swap)(&mut applied, &mut reverted);
+                        note(Action::Changed, vec![field], Some(applied), Some(reverted));
                     }
                 }
                 (before, after) => {
                     let action = before.map_or(Action::Added, |_| Action::Removed);
-                    note(action, said(part, before, after), after.cloned(), before.cloned());
+                    note(
+                        action,
+                        changed_fields(part, before, after),
+                        after.cloned(),
+                        before.cloned(),
+                    );
                 }
             }
         }
     }
 }
 
-impl Walk<'_> {
+impl DifferenceCollector<'_> {
     /// Classifies one difference. `applied` is the old entry with the difference, `reverted` the
     /// new entry without it.
     fn direction<T>(
         &mut self,
-        part: &Part<T>,
+        part: &Section<T>,
         name: &str,
-        made: Option<T>,
-        unmade: Option<T>,
+        applied: Option<T>,
+        reverted: Option<T>,
     ) -> Direction {
-        let Some(left) = self.judgements.checked_sub(1) else {
+        let Some(left) = self.classifications_left.checked_sub(1) else {
             return match self.change {
                 Change::Loosen => Direction::Loosens,
                 Change::Tighten => Direction::Tightens,
             };
         };
-        self.judgements = left;
+        self.classifications_left = left;
         let (mut first, mut all_others) = (self.old.clone(), self.new.clone());
-        (part.put)(&mut first, name, made);
-        (part.put)(&mut all_others, name, unmade);
+        (part.put)(&mut first, name, applied);
+        (part.put)(&mut all_others, name, reverted);
         let loosens = |from, to| classify(from, to).change == Change::Loosen;
         let loosens_last = loosens(&all_others, self.new);
         if self.change == Change::Loosen && (loosens_last || loosens(self.old, &first)) {

@@ -37,7 +37,7 @@ pub fn successor(active: &[u8]) -> Result<String, DraftError> {
     let text = String::from_utf8_lossy(active);
     let hash = format!("\"{}\"", PolicyHash::of(active));
     let next = set(&text, "version", &version.to_string()).ok_or(DraftError::Unusual)?;
-    checked(set(&next, "prev_hash", &hash).or_else(|| {
+    validated(set(&next, "prev_hash", &hash).or_else(|| {
         let version = span_of(&next, "version")?;
         add_lines(&next, version, &[format!("prev_hash = {hash}")])
     }))
@@ -58,7 +58,7 @@ pub fn with_credential(
     }
     let mut pairs = key.toml_pairs();
     pairs.insert(0, format!("id = \"{credential}\""));
-    checked(add_credential(text, person, pairs))
+    validated(add_credential(text, person, pairs))
 }
 
 /// Adds these restrictions to `lift`.
@@ -70,13 +70,13 @@ pub fn with_lifts(text: &str, records: &BTreeSet<RecordId>) -> Result<String, Dr
     let all = document.lifts().union(records);
     let all: Vec<String> = all.map(|record| format!("\"{record}\"")).collect();
     let list = format!("[{}]", all.join(", "));
-    checked(set(text, "lift", &list).or_else(|| {
+    validated(set(text, "lift", &list).or_else(|| {
         let place = span_of(text, "not_before")?;
         add_lines(text, place, &[format!("lift = {list}")])
     }))
 }
 
-fn checked(text: Option<String>) -> Result<String, DraftError> {
+fn validated(text: Option<String>) -> Result<String, DraftError> {
     let text = text.ok_or(DraftError::Unusual)?;
     Document::parse(text.as_bytes())?;
     Ok(text)

@@ -16,7 +16,8 @@ pub struct GroupOptions {
     pub synced_passkeys: bool,
     /// Whether an SSH security key must verify its user, as a passkey always must.
     pub user_verification: bool,
-    /// Whether passkeys count at all. A passkey has no screen, so its holder cannot see the text that it signs.
+    /// Whether passkeys count at all. A passkey has no screen, so its holder cannot see the text
+    /// that it signs.
     pub passkeys: bool,
 }
 

@@ -9,7 +9,7 @@ use crate::cluster::{MAX_NODES, MIN_THRESHOLD};
 use crate::time::Period;
 
 /// The default retention period of idempotency keys.
-const NAMES: &str = "365d";
+const DEFAULT_KEY_RETENTION: &str = "365d";
 
 /// The table `[ledger]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(super) struct Ledger {
 
 impl Default for Ledger {
     fn default() -> Self {
-        Self { keepers: None, names: Period::parse(NAMES).unwrap_or_default() }
+        Self { keepers: None, names: Period::parse(DEFAULT_KEY_RETENTION).unwrap_or_default() }
     }
 }
 

@@ -11,8 +11,9 @@
 //! delay = "2h"
 //! ```
 //!
-//! The format cannot allow anything. A restriction is not a policy version: it has no version number, invalidates no approval and
-//! replaces no pending version. Like a version, it is signed, stored and replicated under the hash of its bytes.
+//! The format cannot allow anything. A restriction is not a policy version: it has no version
+//! number, invalidates no approval and replaces no pending version. Like a version, it is signed,
+//! stored and replicated under the hash of its bytes.
 
 mod in_force;
 
@@ -245,7 +246,9 @@ fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Block
 /// Parses one address per line. A TOML array would take several times as much memory to parse.
 fn parse_addresses(text: &str) -> Result<BTreeSet<Address>, String> {
     if !(1..=MAX_ADDRESSES).contains(&text.lines().count()) {
-        return Err(format!("a block list must have 1 to {MAX_ADDRESSES} lines, each with one address"));
+        return Err(format!(
+            "a block list must have 1 to {MAX_ADDRESSES} lines, each with one address"
+        ));
     }
     let read = |line| Address::read(line).map_err(|error| format!("`{}`: {error}", shown(line)));
     text.lines().map(read).collect()

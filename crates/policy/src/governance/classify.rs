@@ -126,7 +126,7 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
         loosened.push("a group may no longer freeze".to_owned());
     }
     for group in &before.freeze {
-        if !everybody(old, group).is_subset(&everybody(new, group)) {
+        if !listed_members(old, group).is_subset(&listed_members(new, group)) {
             loosened.push(format!("somebody leaves group {group}, which may freeze"));
         }
     }
@@ -141,7 +141,7 @@ fn same_people(old: &Document, quorum: &[Requirement], new: &Document) -> bool {
 }
 
 /// Returns every person and machine that lists the group, whether or not it counts there.
-fn everybody(document: &Document, group: &GroupId) -> BTreeSet<String> {
+fn listed_members(document: &Document, group: &GroupId) -> BTreeSet<String> {
     let people = document.people().values().filter(|person| person.groups.contains(group));
     let machines = document.machines().values().filter(|machine| machine.groups.contains(group));
     people
@@ -175,7 +175,10 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
                 if before.key != machine.key
                     || before.may_count_as_human != machine.may_count_as_human =>
             {
-                loosened.push(format!("the key or may_count_as_human of machine {} changes", machine.id));
+                loosened.push(format!(
+                    "the key or may_count_as_human of machine {} changes",
+                    machine.id
+                ));
             }
             Some(_) => {}
         }

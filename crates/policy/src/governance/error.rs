@@ -89,7 +89,8 @@ pub enum GovernanceError {
 /// Error of a freeze or unfreeze. The state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FreezeError {
-    /// The signer is in none of the groups that may freeze, or is a machine and suspends another key.
+    /// The signer is in none of the groups that may freeze, or is a machine and suspends another
+    /// key.
     #[error(
         "{name} is in none of the groups that may freeze, or is a machine and may suspend only itself"
     )]

@@ -15,7 +15,7 @@ const VERSION: u8 = 1;
 
 /// The maximum number of applied freezes remembered for replay protection. Each is dropped when it
 /// expires.
-const MAX_FOLLOWED: usize = 4096;
+const MAX_APPLIED: usize = 4096;
 
 /// The freeze status of signing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Phase {
 ///
 /// # Errors
 /// [`FreezeError`].
-pub(crate) fn check_stopper(
+pub(crate) fn check_freeze_group_member(
     document: &Document,
     signed: &SignedStatement,
     when: SignatureCheck,
@@ -64,7 +64,7 @@ pub(crate) fn check_stopper(
     Ok(when.check_time(common)?)
 }
 
-/// Like [`check_stopper`], but for a freeze, which a guardian may also sign.
+/// Like [`check_freeze_group_member`], but for a freeze, which a guardian may also sign.
 ///
 /// # Errors
 /// [`FreezeError`].
@@ -74,7 +74,7 @@ pub(crate) fn check_freezer(
     when: SignatureCheck,
 ) -> Result<(), FreezeError> {
     if document.guardian(signed.person()).is_none() {
-        return check_stopper(document, signed, when);
+        return check_freeze_group_member(document, signed, when);
     }
     let common = signed.statement().common();
     if common.cluster != document.cluster_id().as_str() {
@@ -100,7 +100,7 @@ fn unknown_signer(signed: &SignedStatement) -> FreezeError {
 ///
 /// # Errors
 /// [`FreezeError::Quorum`].
-pub(crate) fn resuming_quorum(
+pub(crate) fn check_unfreeze_quorum(
     document: &Document,
     signatures: &[SignedStatement],
     since_ms: Option<u64>,
@@ -149,14 +149,14 @@ pub struct FreezeState {
     phase: Phase,
     /// The applied freezes by statement hash, each with its expiry. This prevents replaying an old
     /// freeze after an unfreeze.
-    followed: BTreeMap<[u8; 32], u64>,
+    applied: BTreeMap<[u8; 32], u64>,
 }
 
 impl FreezeState {
     /// Creates the initial state, with signing enabled.
     #[must_use]
     pub const fn new() -> Self {
-        Self { phase: Phase::Running, followed: BTreeMap::new() }
+        Self { phase: Phase::Running, applied: BTreeMap::new() }
     }
 
     /// The phase at that time.
@@ -190,15 +190,15 @@ impl FreezeState {
         };
         check_freezer(document, signed, SignatureCheck::Fresh(now_ms))?;
         let id = signed_hash(signed.body());
-        if self.followed.contains_key(&id) {
+        if self.applied.contains_key(&id) {
             return Err(FreezeError::Replayed);
         }
-        let mut followed = self.followed.clone();
-        followed.retain(|_, expires_ms| *expires_ms > now_ms);
-        if followed.len() < MAX_FOLLOWED {
-            followed.insert(id, freeze.common.expires_ms);
+        let mut applied = self.applied.clone();
+        applied.retain(|_, expires_ms| *expires_ms > now_ms);
+        if applied.len() < MAX_APPLIED {
+            applied.insert(id, freeze.common.expires_ms);
         }
-        Ok(Self { phase: Phase::Frozen { since_ms: now_ms }, followed })
+        Ok(Self { phase: Phase::Frozen { since_ms: now_ms }, applied })
     }
 
     /// Starts the unfreeze delay if the active policy's unfreeze clause is satisfied.
@@ -220,10 +220,10 @@ impl FreezeState {
             Phase::Thawing { resumes_ms, .. } => return Err(FreezeError::Thawing { resumes_ms }),
             Phase::Frozen { since_ms } => since_ms,
         };
-        resuming_quorum(document, signatures, Some(since_ms), SignatureCheck::Fresh(now_ms))?;
+        check_unfreeze_quorum(document, signatures, Some(since_ms), SignatureCheck::Fresh(now_ms))?;
         let delay_ms = document.authority().unfreeze.delay.as_ms();
         let resumes_ms = now_ms.saturating_add(delay_ms);
-        Ok(Self { phase: Phase::Thawing { since_ms, resumes_ms }, followed: self.followed.clone() })
+        Ok(Self { phase: Phase::Thawing { since_ms, resumes_ms }, applied: self.applied.clone() })
     }
 
     /// Encodes for storage: version 1, phase, two timestamps, the applied freezes.
@@ -234,7 +234,7 @@ impl FreezeState {
             Phase::Frozen { since_ms } => (1, since_ms, 0),
             Phase::Thawing { since_ms, resumes_ms } => (2, since_ms, resumes_ms),
         };
-        let count = u64::try_from(self.followed.len()).unwrap_or(u64::MAX);
+        let count = u64::try_from(self.applied.len()).unwrap_or(u64::MAX);
         let writer = Writer::new()
             .byte(VERSION)
             .byte(phase)
@@ -244,7 +244,7 @@ impl FreezeState {
         let write = |writer: Writer, (id, expires_ms): (&[u8; 32], &u64)| {
             writer.array(id).number(*expires_ms)
         };
-        self.followed.iter().fold(writer, write).finish()
+        self.applied.iter().fold(writer, write).finish()
     }
 
     /// Decodes. Never panics.
@@ -270,10 +270,10 @@ impl FreezeState {
             }
         };
         let count = usize::try_from(reader.number("followed")?).unwrap_or(usize::MAX);
-        if count > MAX_FOLLOWED {
-            return Err(CodecError::TooLong { field: "followed", len: count, max: MAX_FOLLOWED });
+        if count > MAX_APPLIED {
+            return Err(CodecError::TooLong { field: "followed", len: count, max: MAX_APPLIED });
         }
-        let mut followed = BTreeMap::new();
+        let mut applied = BTreeMap::new();
         let mut last: Option<[u8; 32]> = None;
         for _ in 0..count {
             let id: [u8; 32] = reader.array("followed")?;
@@ -281,9 +281,9 @@ impl FreezeState {
                 return Err(CodecError::BadText { field: "followed" });
             }
             last = Some(id);
-            followed.insert(id, reader.number("expires")?);
+            applied.insert(id, reader.number("expires")?);
         }
         reader.finish()?;
-        Ok(Self { phase, followed })
+        Ok(Self { phase, applied })
     }
 }

@@ -42,7 +42,8 @@ impl SignedDocument {
     /// Decodes. Never panics.
     ///
     /// # Errors
-    /// [`StatementError`] for bytes that are not exactly one encoding, or too many or too long parts.
+    /// [`StatementError`] for bytes that are not exactly one encoding, or too many or too long
+    /// parts.
     pub fn decode(bytes: &[u8]) -> Result<Self, StatementError> {
         let mut reader = Reader::new(bytes);
         match reader.byte("version")? {
@@ -203,11 +204,11 @@ pub(crate) fn install_after(
         Some(current) => {
             let follows = check_succession(current, &document, &hash);
             let before = &current.document;
-            let elsewhere = succession == Succession::Any
+            let is_other_branch = succession == Succession::Any
                 && document.policy_id() == before.policy_id()
                 && document.version() > before.version();
             let continues = follows.is_ok();
-            if !elsewhere {
+            if !is_other_branch {
                 follows?;
             }
             let consent =
@@ -247,9 +248,9 @@ pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), G
         return Ok(());
     };
     let has = |keeper: &u16| cluster.nodes.iter().any(|node| node.index == *keeper);
-    let stranger = keepers.iter().find(|keeper| !has(keeper));
-    let message = match stranger {
-        Some(stranger) => format!("the cluster has no node {stranger}"),
+    let unknown_node = keepers.iter().find(|keeper| !has(keeper));
+    let message = match unknown_node {
+        Some(unknown_node) => format!("the cluster has no node {unknown_node}"),
         None if keepers.len() < usize::from(cluster.threshold) => format!(
             "there are {} quota holders, but {} nodes must sign; list at least that many",
             keepers.len(),

@@ -213,7 +213,9 @@ pub fn refresh_every(document: &Document, key: &[u8; 32]) -> Option<Period> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotDue {
     /// The attempts reserved for scheduled refreshes are exhausted.
-    #[error("attempt {attempt} is above {STANDING_ATTEMPTS}; further attempts need a signed authorisation")]
+    #[error(
+        "attempt {attempt} is above {STANDING_ATTEMPTS}; further attempts need a signed authorisation"
+    )]
     Attempts {
         /// The requested attempt.
         attempt: u32,

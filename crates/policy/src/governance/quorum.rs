@@ -14,7 +14,7 @@ pub(crate) enum SignatureCheck {
     /// Every statement must be valid now.
     Fresh(u64),
     /// Statements may have expired.
-    ExpiredOrNot(u64),
+    AllowExpired(u64),
     /// The rules of earlier releases for stored records, under which suspended keys alone could
     /// form a quorum.
     Legacy(u64),
@@ -22,13 +22,13 @@ pub(crate) enum SignatureCheck {
 
 impl SignatureCheck {
     pub(crate) const fn now_ms(self) -> u64 {
-        let (Self::Fresh(now_ms) | Self::ExpiredOrNot(now_ms) | Self::Legacy(now_ms)) = self;
+        let (Self::Fresh(now_ms) | Self::AllowExpired(now_ms) | Self::Legacy(now_ms)) = self;
         now_ms
     }
 
     pub(super) fn check_time(self, common: &Common) -> Result<(), TimingError> {
         let at_ms = match self {
-            Self::ExpiredOrNot(now_ms) => now_ms.min(common.expires_ms.saturating_sub(1)),
+            Self::AllowExpired(now_ms) => now_ms.min(common.expires_ms.saturating_sub(1)),
             Self::Fresh(now_ms) | Self::Legacy(now_ms) => now_ms,
         };
         common.check_time(at_ms, MAX_SKEW_MS)

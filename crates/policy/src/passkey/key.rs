@@ -1,6 +1,7 @@
 //! The public key of a passkey.
 //!
-//! DER gives a `SubjectPublicKeyInfo` one encoding, so each accepted algorithm is a fixed prefix and a point.
+//! DER gives a `SubjectPublicKeyInfo` one encoding, so each accepted algorithm is a fixed prefix
+//! and a point.
 
 use super::PasskeyError;
 use crate::credential::{check_ed25519, ed25519_material, p256_material};

@@ -25,7 +25,7 @@ const MAX_SUMS: usize = 3;
 const MAX_WORD: usize = 20;
 
 /// Renders the headlines of one transaction with the policy's labels and asset names.
-pub(super) struct Names<'d> {
+pub(super) struct HeadlineRenderer<'d> {
     document: &'d Document,
     chain: Chain,
     /// The request's creation time, used because the lines must not depend on a local clock.
@@ -34,7 +34,7 @@ pub(super) struct Names<'d> {
     reach: Reach,
 }
 
-impl<'d> Names<'d> {
+impl<'d> HeadlineRenderer<'d> {
     pub(super) fn new(
         document: &'d Document,
         chain: Chain,
@@ -46,7 +46,7 @@ impl<'d> Names<'d> {
 
     /// Returns one line for the whole transaction. If there are several transfers, adds one line
     /// for each, or for the largest ones that fit in `budget` bytes.
-    pub(super) fn headlines(&self, transfers: &[Transfer], room: usize) -> Vec<String> {
+    pub(super) fn headlines(&self, transfers: &[Transfer], budget: usize) -> Vec<String> {
         let memo =
             if self.caveats.has_memo { "; with data that a recipient may act on" } else { "" };
         if let [only] = transfers {
@@ -54,7 +54,7 @@ impl<'d> Names<'d> {
         }
         let whole = self.whole(transfers) + memo;
         let rest = |count: usize| format!("and {count} more, see below");
-        let mut room = room
+        let mut budget = budget
             .saturating_sub(size(HEADLINE, &whole))
             .saturating_sub(size(HEADLINE, &rest(transfers.len())));
         let mut largest: Vec<(usize, &Transfer)> = transfers.iter().enumerate().collect();
@@ -62,10 +62,10 @@ impl<'d> Names<'d> {
         let mut shown = BTreeMap::new();
         for (index, transfer) in largest.into_iter().take(MAX_MOVEMENTS) {
             let line = self.movement(transfer);
-            let Some(left) = room.checked_sub(size(HEADLINE, &line)) else {
+            let Some(left) = budget.checked_sub(size(HEADLINE, &line)) else {
                 break;
             };
-            room = left;
+            budget = left;
             shown.insert(index, line);
         }
         let hidden = transfers.len().saturating_sub(shown.len());

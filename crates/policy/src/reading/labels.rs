@@ -21,7 +21,8 @@ impl<'d> Labels<'d> {
         Self { document, reach: Reach::default() }
     }
 
-    /// The label of an address that is listed for this asset, or of the owner of such a token account.
+    /// The label of an address that is listed for this asset, or of the owner of such a token
+    /// account.
     #[must_use]
     pub fn of(&self, chain: Chain, asset: Asset, to: Address) -> Option<&'d str> {
         let transfer = Transfer {

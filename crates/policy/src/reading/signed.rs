@@ -67,7 +67,7 @@ impl Reading {
         let headlines = self.lines.headlines().iter();
         headlines
             .fold(head, |writer, line| writer.line(HEADLINE, line))
-            .words(self.lines.details())
+            .description(self.lines.details())
             .finish()
     }
 

@@ -73,7 +73,7 @@ impl Readings {
         is_drained: impl Fn(u16) -> bool,
         headlines_count: bool,
     ) -> Self {
-        let judge = |node: &NodeEntry| {
+        let compare_node = |node: &NodeEntry| {
             let signed = signed.iter().find(|it| it.reading().node() == node.index);
             NodeReading {
                 node: node.index,
@@ -88,7 +88,7 @@ impl Readings {
             }
         };
         let mut readings = Self {
-            nodes: cluster.nodes.iter().map(judge).collect(),
+            nodes: cluster.nodes.iter().map(compare_node).collect(),
             lines,
             policy,
             headlines_count,

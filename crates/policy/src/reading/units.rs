@@ -18,7 +18,8 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
     }
 }
 
-/// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a token without a name.
+/// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a
+/// token without a name.
 #[must_use]
 pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
     in_unit(unit(document, chain, asset), asset, amount)

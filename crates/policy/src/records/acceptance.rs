@@ -4,8 +4,8 @@ use super::{Moment, RecordId};
 use crate::codec::{CodecError, Reader, Writer};
 use crate::governance::Change;
 
-/// The version byte of the encoding. It differs from that of a `FreezeState`, which earlier releases
-/// stored in the same column.
+/// The version byte of the encoding. It differs from that of a `FreezeState`, which earlier
+/// releases stored in the same column.
 const VERSION: u8 = 2;
 
 /// The maximum length of a name or a key's text, in bytes.
@@ -17,7 +17,7 @@ const MAX_TEXT: usize = 16 << 10;
 pub struct Acceptance {
     /// The start of its wait: the party's own acceptance, or the attested time.
     pub(super) at: Moment,
-    /// When this party decided.
+    /// The time of this party's decision.
     pub(super) decided: Moment,
     pub(super) effect: Effect,
 }

@@ -42,7 +42,8 @@ pub struct Suspension {
     pub by: String,
     /// The time from which it applies at this party, in Unix milliseconds.
     pub since_ms: u64,
-    /// [`CredentialKey::material`](crate::credential::CredentialKey::material) of the key: it stays suspended under any name.
+    /// [`CredentialKey::material`](crate::credential::CredentialKey::material) of the key: it stays
+    /// suspended under any name.
     key: String,
     /// The time at which this party applied it, in Unix milliseconds.
     applied_ms: u64,
@@ -91,8 +92,8 @@ impl Book {
     /// Restores a book from stored records. Policies and restrictions must come in the order in
     /// which they were stored, and so must the other records.
     ///
-    /// A record with an [`Acceptance`] is applied as it was decided. Records of earlier releases have
-    /// none and give the state that those releases had.
+    /// A record with an [`Acceptance`] is applied as it was decided. Records of earlier releases
+    /// have none and give the state that those releases had.
     #[must_use]
     pub fn restore(
         cluster: ClusterFile,
@@ -128,15 +129,15 @@ impl Book {
                 None => book.accept(id, &record, Basis::Attested(at), at),
             };
             if let Err(error) = outcome {
-                book.leave_out(id, record, at, error);
+                book.record_refusal(id, record, at, error);
             }
         }
         book.index();
         book
     }
 
-    /// Adds a key retirement that the caller has [authorised](crate::governance::authorise) and stored
-    /// itself. Any other record is ignored.
+    /// Adds a key retirement that the caller has [authorised](crate::governance::authorise) and
+    /// stored itself. Any other record is ignored.
     pub fn note_retirement(&mut self, record: Record, at: Moment) {
         let id = record.id();
         if record.kind() == StatementKind::Retire && !self.follows(&id) {
@@ -195,7 +196,13 @@ impl Book {
         Ok(())
     }
 
-    fn leave_out(&mut self, id: RecordId, record: Arc<Record>, at: Moment, error: RecordError) {
+    fn record_refusal(
+        &mut self,
+        id: RecordId,
+        record: Arc<Record>,
+        at: Moment,
+        error: RecordError,
+    ) {
         let outcome = Err(error);
         self.entries.insert(id, Entry { record, at, outcome });
     }
@@ -271,13 +278,13 @@ impl Book {
     /// replicate.
     #[must_use]
     pub fn digest(&self, now: &Moment) -> [u8; 32] {
-        hash_names(self.reported(now).keys())
+        hash_ids(self.reported(now).keys())
     }
 
     /// A hash over the ids of all records, including vetoed ones.
     #[must_use]
     pub fn summary(&self) -> [u8; 32] {
-        hash_names(self.entries.keys())
+        hash_ids(self.entries.keys())
     }
 
     /// The active policy, if any.
@@ -348,7 +355,7 @@ impl Book {
     }
 }
 
-fn hash_names<'a>(names: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
+fn hash_ids<'a>(names: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
     let names: Vec<&[u8; 32]> = names.map(RecordId::as_bytes).collect();
     digest::hash_list(Tag::RECORDS, &names)
 }

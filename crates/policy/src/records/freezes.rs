@@ -99,13 +99,13 @@ impl Freezes {
     }
 
     /// The freezes that no unfreeze covers, not even a pending one.
-    pub(super) fn lasting(&self) -> impl Iterator<Item = &Freeze> {
+    pub(super) fn unlifted(&self) -> impl Iterator<Item = &Freeze> {
         self.freezes.iter().filter(|one| !self.is_lifted(one))
     }
 
     /// Counts one signer's freezes that no unfreeze covers.
-    pub(super) fn lasting_of(&self, by: &str) -> usize {
-        self.lasting().filter(|one| one.by == by).count()
+    pub(super) fn count_unlifted_by(&self, by: &str) -> usize {
+        self.unlifted().filter(|one| one.by == by).count()
     }
 
     /// The freezes that are active now.

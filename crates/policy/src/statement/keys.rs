@@ -66,7 +66,7 @@ impl KeyRef {
     }
 
     /// Formats the key for display: name, scheme and the first digits of its id.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn display_name(&self) -> String {
         let id: String = hex::encode(self.key).chars().take(16).collect();
         format!("{} ({}, {id}...)", self.name, self.scheme)
     }
@@ -114,7 +114,7 @@ impl Retirement {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         vec![
-            format!("take key {} out of use for good", self.key.shown()),
+            format!("take key {} out of use for good", self.key.display_name()),
             "no node signs with it again; its shares stay where they are".to_owned(),
             "move what it holds to another key first".to_owned(),
         ]
@@ -156,7 +156,7 @@ impl Exportation {
         vec![
             format!(
                 "give the whole secret of key {} to the holder of {}",
-                self.key.shown(),
+                self.key.display_name(),
                 hex::encode(self.recipient)
             ),
             "who has it signs alone, outside of every policy, for ever".to_owned(),
@@ -221,7 +221,7 @@ impl Retire {
     ) -> Result<Self, StatementError> {
         let matter = Retirement::read(reader)?;
         let common = Common::read(cluster, reader)?;
-        reader.same_lines(&matter.lines())?;
+        reader.expect_description(&matter.lines())?;
         Ok(Self { common, matter })
     }
 }
@@ -242,7 +242,7 @@ impl Export {
     ) -> Result<Self, StatementError> {
         let matter = Exportation::read(reader)?;
         let common = Common::read(cluster, reader)?;
-        reader.same_lines(&matter.lines())?;
+        reader.expect_description(&matter.lines())?;
         Ok(Self { common, matter })
     }
 }

@@ -19,8 +19,9 @@
 //! line: <description in words>
 //! ```
 //!
-//! `holder` and `member` are the committees before and after: party index, index in the cluster file, node id. The description
-//! at the end is derived from the fields; a statement with a different description is rejected.
+//! `holder` and `member` are the committees before and after: party index, index in the cluster
+//! file, node id. The description at the end is derived from the fields; a statement with a
+//! different description is rejected.
 
 use core::fmt::Display;
 use std::collections::BTreeSet;
@@ -39,7 +40,7 @@ pub const MAX_ATTEMPTS: u32 = 16;
 /// numbers cannot be exhausted.
 pub const LAST_ATTEMPT: u32 = 1_000_000;
 /// The maximum number of keys named in the description. The fields always list all of them.
-const NAMED: usize = 8;
+const MAX_NAMED_KEYS: usize = 8;
 
 /// One member of a committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,7 +84,8 @@ pub struct Plan {
     pub members: Vec<Seat>,
     /// The new threshold.
     pub new_threshold: u16,
-    /// Whether all pairs of members make new pair setups with the first key; otherwise they keep those they have.
+    /// Whether all pairs of members make new pair setups with the first key; otherwise they keep
+    /// those they have.
     pub fresh_pairs: bool,
 }
 
@@ -98,8 +100,8 @@ impl Plan {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let refresh = self.is_refresh();
-        let named: Vec<String> = self.keys.iter().map(|key| key.key.shown()).collect();
-        let keys = if named.len() <= NAMED {
+        let named: Vec<String> = self.keys.iter().map(|key| key.key.display_name()).collect();
+        let keys = if named.len() <= MAX_NAMED_KEYS {
             format!("key {}", named.join(", key "))
         } else {
             format!("{} keys, as listed above", named.len())
@@ -321,7 +323,7 @@ impl Reshare {
     ) -> Result<Self, StatementError> {
         let plan = Plan::read(reader)?;
         let common = Common::read(cluster, reader)?;
-        reader.same_lines(&plan.lines())?;
+        reader.expect_description(&plan.lines())?;
         Ok(Self { common, plan })
     }
 }

@@ -30,7 +30,7 @@ impl TextWriter {
 
     /// Appends a statement's description as `line` entries.
     #[must_use]
-    pub(crate) fn words(self, words: &[String]) -> Self {
+    pub(crate) fn description(self, words: &[String]) -> Self {
         words.iter().fold(self, |writer, line| writer.line("line", line))
     }
 
@@ -114,7 +114,7 @@ impl<'a> TextReader<'a> {
     }
 
     /// Checks that the remaining lines are exactly this description.
-    pub(crate) fn same_lines(&mut self, words: &[String]) -> Result<(), StatementError> {
+    pub(crate) fn expect_description(&mut self, words: &[String]) -> Result<(), StatementError> {
         if self.values("line")? == words {
             Ok(())
         } else {
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_have_one_spelling() {
+    fn only_canonical_times_parse() {
         assert_eq!(parse_time("t", "2026-11-20T10:00:00.123Z"), Ok(1_795_168_800_123));
         for bad in [
             "2026-11-20T10:00:00.000Z",
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn hex_has_one_spelling() {
+    fn only_canonical_hex_parses() {
         assert_eq!(parse_hex::<2>("h", "0aff"), Ok([10, 255]));
         for bad in ["0AFF", "0af", "0aff00", "", "0x0aff"] {
             assert_eq!(

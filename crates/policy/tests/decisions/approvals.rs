@@ -1,4 +1,5 @@
-//! Who counts, for what, and how long (attacks A91, A92, A93, A104).
+//! Approval counting: eligible voters, binding to the request, and expiry (attacks A91, A92, A93,
+//! A104).
 
 use quorate_policy::approval::{Approval, Decision, display_digest};
 use quorate_policy::evaluate::{Code, Verdict};
@@ -14,8 +15,8 @@ fn setup() -> (Installed, SignedIntent) {
     (installed(&document(TWO)), pay(place(1), SOL))
 }
 
-/// How many approvals of the first group are still missing, and the sentence about the first that does not count.
-fn have(verdict: &Verdict) -> (u32, Option<String>) {
+/// Returns the first group's approval count, and the reason for the first ignored approval.
+fn approval_count(verdict: &Verdict) -> (u32, Option<String>) {
     match verdict {
         Verdict::Needs(needs) => {
             let ignored = needs.reasons.iter().find(|reason| reason.code == Code::ApprovalIgnored);
@@ -26,7 +27,7 @@ fn have(verdict: &Verdict) -> (u32, Option<String>) {
 }
 
 #[test]
-fn two_people_of_the_group_are_two() {
+fn two_group_members_count_as_two_approvals() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
     let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
@@ -38,13 +39,13 @@ fn two_people_of_the_group_are_two() {
         sentences(&verdict),
         ["1 of 2 treasury approved (rule two); needs 1 more of treasury (bob, carol)"]
     );
-    // Somebody outside the group is heard and does not help.
+    // An approval from outside the group is accepted but not counted.
     let outside = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "dave")];
-    assert_eq!(have(&case.decide(&intent, &outside)), (1, None));
+    assert_eq!(approval_count(&case.decide(&intent, &outside)), (1, None));
 }
 
 #[test]
-fn a92_two_credentials_of_one_person_are_one() {
+fn a92_two_credentials_of_one_person_count_once() {
     let (policy, intent) = setup();
     let phone = sign(&Statement::Approval(vote(
         intent.intent(),
@@ -55,11 +56,11 @@ fn a92_two_credentials_of_one_person_are_one() {
     )));
     let laptop = approve(&intent, &policy, "alice");
     let verdict = Case::new(&policy).decide(&intent, &[laptop.clone(), phone, laptop]);
-    assert_eq!(have(&verdict), (1, None));
+    assert_eq!(approval_count(&verdict), (1, None));
 }
 
 #[test]
-fn a92_the_initiator_is_nobody() {
+fn a92_the_initiators_approval_does_not_count() {
     let (policy, _) = setup();
     let intent = submit(intent_of(message(&[(place(1), SOL)], &[], 3), "alice"));
     let phone = sign(&Statement::Approval(vote(
@@ -70,7 +71,7 @@ fn a92_the_initiator_is_nobody() {
         Decision::Approve,
     )));
     let verdict = Case::new(&policy).decide(&intent, &[approve(&intent, &policy, "bob"), phone]);
-    let (have, ignored) = have(&verdict);
+    let (have, ignored) = approval_count(&verdict);
     assert_eq!(have, 1);
     assert_eq!(
         ignored.unwrap(),
@@ -81,7 +82,7 @@ fn a92_the_initiator_is_nobody() {
 }
 
 #[test]
-fn a92_a_group_that_cannot_approve_without_its_initiator_says_so() {
+fn a92_a_quorum_that_needs_the_initiator_is_reported_unreachable() {
     let rules = TWO.replace("min = 2", "min = 3");
     let policy = installed(&document(&rules));
     let intent = submit(intent_of(message(&[(place(1), SOL)], &[], 3), "alice"));
@@ -101,7 +102,7 @@ fn a92_a_machine_counts_only_in_a_group_of_machines() {
     assert!(is_approved(
         &Case::new(&policy).decide(&intent, &[approve(&intent, &policy, "aml-1")])
     ));
-    // It cannot join people unless the document says so in as many words.
+    // It cannot join a group of people without `may_count_as_human`.
     let text = document(&rules).replace("groups = [\"aml\"]", "groups = [\"aml\", \"treasury\"]");
     let error = quorate_policy::document::Document::parse(text.as_bytes()).unwrap_err();
     assert_eq!(error.problems.len(), 1);
@@ -114,22 +115,22 @@ fn a92_a_machine_counts_only_in_a_group_of_machines() {
 }
 
 #[test]
-fn one_no_ends_it_and_does_not_age() {
+fn one_rejection_denies_and_does_not_expire() {
     let (policy, intent) = setup();
     let mut case = Case::new(&policy);
     let yes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     let with = |no: SignedStatement| yes.iter().cloned().chain([no]).collect::<Vec<_>>();
-    // A member of the group, any other person, and the initiator's own second thoughts.
+    // A group member, any other person, or someone who approved before can reject.
     for name in ["carol", "dave", "alice"] {
         let verdict = case.decide(&intent, &with(reject(&intent, &policy, name)));
         assert_eq!(denied(&verdict), [Code::Rejected], "{name}");
     }
-    // A machine that no rule asks has no say.
+    // A machine that no rule requires cannot reject.
     assert!(is_approved(&case.decide(&intent, &with(reject(&intent, &policy, "siem-1")))));
-    // A no about another request is no no to this one.
+    // A rejection of another request has no effect.
     let other = pay(place(2), SOL);
     assert!(is_approved(&case.decide(&intent, &with(reject(&other, &policy, "carol")))));
-    // A forged no does nothing.
+    // A forged rejection has no effect.
     let statement = Statement::Approval(vote(
         intent.intent(),
         policy.hash(),
@@ -139,7 +140,7 @@ fn one_no_ends_it_and_does_not_age() {
     ));
     let forged = SignedStatement::sign(&statement, &key("mallory", "laptop")).unwrap();
     assert!(is_approved(&case.decide(&intent, &with(forged))));
-    // The yes has expired by then; the no stands.
+    // By then the approvals have expired, but the rejection still applies.
     case.now_ms = NOW + 2 * HOUR;
     assert_eq!(
         denied(&case.decide(&intent, &with(reject(&intent, &policy, "carol")))),
@@ -148,7 +149,7 @@ fn one_no_ends_it_and_does_not_age() {
 }
 
 #[test]
-fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
+fn a91_altering_any_field_invalidates_an_approval() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
     let first = approve(&intent, &policy, "alice");
@@ -176,16 +177,17 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
     other.display = display_digest(&other.lines);
     altered.push(("display", other));
     for (field, approval) in altered {
-        let (have, ignored) =
-            have(&case.decide(&intent, &[first.clone(), sign(&Statement::Approval(approval))]));
+        let (have, ignored) = approval_count(
+            &case.decide(&intent, &[first.clone(), sign(&Statement::Approval(approval))]),
+        );
         assert_eq!(have, 1, "{field}");
         let expected = format!(
-            "the statement by bob does not count: the approval was given for another {field} than the one at hand"
+            "the statement by bob does not count: the approval was given for a different {field}"
         );
         assert_eq!(ignored.unwrap(), expected);
     }
 
-    // Altered after it was signed: the text is what the signature is over.
+    // Altered after signing, which invalidates the signature.
     let signed = sign(&Statement::Approval(good.clone()));
     type Alter = Box<dyn Fn(&mut Approval)>;
     let mut changes: Vec<(&str, Alter)> = Vec::new();
@@ -211,7 +213,7 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
         change(&mut approval);
         let body = Statement::Approval(approval).render();
         let moved = SignedStatement::new(body, signed.signature().clone()).unwrap();
-        let (have, ignored) = have(&case.decide(&intent, &[first.clone(), moved]));
+        let (have, ignored) = approval_count(&case.decide(&intent, &[first.clone(), moved]));
         assert_eq!(have, 1, "{field}");
         assert!(ignored.is_some(), "{field}");
     }
@@ -223,7 +225,8 @@ fn a91_an_approval_is_for_one_request_only() {
     let case = Case::new(&policy);
     let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     assert!(is_approved(&case.decide(&intent, &votes)));
-    // The same transfer under another idempotency key, note, expiry, initiator, blockhash is another request.
+    // The same transfer under another idempotency key, note, expiry, initiator, blockhash is
+    // another request.
     let mut others = Vec::new();
     for change in 0..5 {
         let mut other = intent.intent().clone();
@@ -238,12 +241,12 @@ fn a91_an_approval_is_for_one_request_only() {
     }
     for other in others {
         let verdict = case.decide(&submit(other), &votes);
-        assert_eq!(have(&verdict).0, 0);
+        assert_eq!(approval_count(&verdict).0, 0);
     }
 }
 
 #[test]
-fn a91_an_approval_counts_from_its_issue_to_its_expiry_by_this_clock() {
+fn a91_an_approval_is_valid_from_issue_to_expiry_by_the_local_clock() {
     let (policy, intent) = setup();
     let first = approve(&intent, &policy, "alice");
     let mut approval = vote(intent.intent(), policy.hash(), "bob", "laptop", Decision::Approve);
@@ -267,27 +270,27 @@ fn a91_an_approval_counts_from_its_issue_to_its_expiry_by_this_clock() {
 }
 
 #[test]
-fn a104_an_approver_who_was_shown_something_else_has_not_approved_this() {
+fn a104_an_approval_of_a_different_summary_does_not_count() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
-    // The approver's side was handed other bytes under the same names: it signs the request id and lines of those bytes.
+    // The approver was given a different transaction, and signs its request id and lines.
     let shown = pay(place(7), SOL);
     let votes = [approve(&shown, &policy, "alice"), approve(&shown, &policy, "bob")];
-    assert_eq!(have(&case.decide(&intent, &votes)).0, 0);
-    // Even with the right request id, lines that this side does not render itself are not an approval.
+    assert_eq!(approval_count(&case.decide(&intent, &votes)).0, 0);
+    // Even with the right request id, lines that differ from the local rendering do not count.
     let mut approval = vote(intent.intent(), policy.hash(), "bob", "laptop", Decision::Approve);
     approval.lines = vote(shown.intent(), policy.hash(), "bob", "laptop", Decision::Approve).lines;
     approval.display = display_digest(&approval.lines);
-    let (have, ignored) = have(&case.decide(
+    let (have, ignored) = approval_count(&case.decide(
         &intent,
         &[approve(&intent, &policy, "alice"), sign(&Statement::Approval(approval))],
     ));
     assert_eq!(have, 1);
-    assert!(ignored.unwrap().contains("another display"));
+    assert!(ignored.unwrap().contains("a different display"));
 }
 
 #[test]
-fn a93_approvals_die_with_the_policy_they_were_given_under() {
+fn a93_a_policy_change_invalidates_approvals() {
     let (policy, intent) = setup();
     let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     assert!(is_approved(&Case::new(&policy).decide(&intent, &votes)));
@@ -299,13 +302,13 @@ fn a93_approvals_die_with_the_policy_they_were_given_under() {
         install(Some(&policy), &cluster(), &signed_document(&text, &["erin"], NOW), NOW).unwrap();
     assert_eq!(next.effective_ms(), NOW);
     let case = Case::new(&next);
-    assert_eq!(have(&case.decide(&intent, &votes)).0, 0);
+    assert_eq!(approval_count(&case.decide(&intent, &votes)).0, 0);
     // Given again under the new policy, only alice's counts.
     let again = [approve(&intent, &next, "alice"), approve(&intent, &next, "bob")];
-    assert_eq!(have(&case.decide(&intent, &again)), (1, None));
+    assert_eq!(approval_count(&case.decide(&intent, &again)), (1, None));
     let carol = [approve(&intent, &next, "alice"), approve(&intent, &next, "carol")];
     assert!(is_approved(&case.decide(&intent, &carol)));
-    // A no outlives the change.
+    // A rejection survives the policy change.
     let no = reject(&intent, &policy, "bob");
     assert_eq!(
         denied(&case.decide(&intent, &[carol.to_vec(), vec![no]].concat())),
@@ -314,7 +317,7 @@ fn a93_approvals_die_with_the_policy_they_were_given_under() {
 }
 
 #[test]
-fn statements_of_other_kinds_and_strangers_do_not_count() {
+fn statements_of_other_kinds_and_unknown_signers_do_not_count() {
     let (policy, intent) = setup();
     let stranger = Statement::Approval(vote(
         intent.intent(),

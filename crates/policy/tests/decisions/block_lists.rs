@@ -25,7 +25,7 @@ pub(crate) fn list(addresses: &[Address]) -> String {
     )
 }
 
-/// The first sentence of a refusal for a listed address.
+/// Returns the first reason of a denial by a block list or deny rule.
 fn refusal(verdict: &Verdict) -> String {
     assert_eq!(denied(verdict)[0], Code::DeniedByRule);
     sentences(verdict).remove(0)
@@ -47,7 +47,7 @@ fn a_refusal_names_address_list_source_and_date() {
 }
 
 #[test]
-fn a_solana_owner_stands_for_its_token_accounts() {
+fn blocking_a_solana_owner_blocks_its_token_accounts() {
     let open = book(&(solana::with_tokens(ALL) + &guardian(SIEM)));
     let closed = restrict(&open, &list(&[place(2), place(3)]));
     let case = Case::new(policy(&closed));
@@ -59,7 +59,7 @@ fn a_solana_owner_stands_for_its_token_accounts() {
     }
 }
 
-/// The accounts of wrapped SOL that follow from an owner.
+/// Returns an owner's associated accounts for wrapped SOL.
 fn wrapped(owner: Address) -> [Address; 2] {
     [
         ("So11111111111111111111111111111111111111112", TokenProgram::Token),
@@ -70,8 +70,8 @@ fn wrapped(owner: Address) -> [Address; 2] {
     })
 }
 
-/// A policy with a guardian under each way to stop payments to an address: block list, restriction, deny rule.
-fn stopping(text: &str, address: Address) -> [Book; 3] {
+/// Builds one policy for each way to block an address: block list, restriction and deny rule.
+fn blocking_policies(text: &str, address: Address) -> [Book; 3] {
     let text = text.to_owned() + &guardian(SIEM);
     let matches = format!("{{ to = ['{address}'] }}");
     [
@@ -82,18 +82,18 @@ fn stopping(text: &str, address: Address) -> [Book; 3] {
 }
 
 #[test]
-fn lamports_do_not_reach_a_stopped_owner_as_wrapped_sol() {
-    let books = stopping(&document(ALL), place(2));
+fn lamports_do_not_reach_a_blocked_owner_as_wrapped_sol() {
+    let books = blocking_policies(&document(ALL), place(2));
     let me = Address::from_bytes(wallet_key());
-    for (other, stopped) in wrapped(place(1)).into_iter().zip(wrapped(place(2))) {
-        let withdrawal = solana::ask(&[Instruction::withdraw_nonce(place(50), stopped, me, 1)]);
+    for (other, blocked) in wrapped(place(1)).into_iter().zip(wrapped(place(2))) {
+        let withdrawal = solana::ask(&[Instruction::withdraw_nonce(place(50), blocked, me, 1)]);
         for book in &books {
             let case = Case::new(policy(book));
             assert!(is_approved(&case.decide(&pay(other, 1), &[])));
-            refusal(&case.decide(&pay(stopped, 1), &[]));
+            refusal(&case.decide(&pay(blocked, 1), &[]));
             refusal(&case.decide(&withdrawal, &[]));
         }
-        let said = refusal(&Case::new(policy(&books[0])).decide(&pay(stopped, 1), &[]));
+        let said = refusal(&Case::new(policy(&books[0])).decide(&pay(blocked, 1), &[]));
         assert!(said.contains(&format!("its owner {}", place(2))), "{said}");
     }
 }
@@ -119,14 +119,14 @@ fn an_allow_rule_does_not_allow_wrapped_sol_but_its_conditions_apply() {
 }
 
 #[test]
-fn a_stopped_bitcoin_key_is_not_paid_at_its_other_address() {
+fn a_blocked_bitcoin_key_is_not_paid_at_its_other_address() {
     let chain = psbt::CHAIN.to_string();
     let text =
         document(ALL).replace("solana:devnet", &chain).replace("kinds =", "path = 'm/3'\nkinds =");
     let forms = [BitcoinScript::P2pkh, BitcoinScript::P2wpkh];
-    for (stopped, paid) in [(forms[0], forms[1]), (forms[1], forms[0])] {
-        let stopped = BitcoinAddress::new(Network::Regtest, stopped([2; 20]));
-        for book in stopping(&text, Address::Bitcoin(stopped)) {
+    for (blocked, paid) in [(forms[0], forms[1]), (forms[1], forms[0])] {
+        let blocked = BitcoinAddress::new(Network::Regtest, blocked([2; 20]));
+        for book in blocking_policies(&text, Address::Bitcoin(blocked)) {
             let decide = |hash| {
                 let mut case = psbt::Case::new(Scheme::Bip340);
                 case.outputs[0].script = paid(hash).to_script();
@@ -141,8 +141,8 @@ fn a_stopped_bitcoin_key_is_not_paid_at_its_other_address() {
 }
 
 #[test]
-fn typed_data_reaches_the_addresses_in_its_message() {
-    let [contract, stopped, other] = [1, 2, 3].map(|byte| Address::Ethereum([byte; 20]));
+fn addresses_inside_typed_data_are_checked() {
+    let [contract, blocked, other] = [1, 2, 3].map(|byte| Address::Ethereum([byte; 20]));
     let rule = format!(
         "[[rule]]\nid = 'mail'\neffect = 'allow'\nmatch = {{ contract = '{contract}', type = 'Mail' }}\n"
     );
@@ -154,13 +154,13 @@ fn typed_data_reaches_the_addresses_in_its_message() {
         });
         Case::new(policy(book)).decide_with(&messages::keys(), &mail, &[])
     };
-    for book in stopping(&text, stopped) {
+    for book in blocking_policies(&text, blocked) {
         assert!(is_approved(&decide(&book, other)));
-        refusal(&decide(&book, stopped));
+        refusal(&decide(&book, blocked));
     }
     // A rule against burning tokens does not stop messages with an empty field.
     let zero = Address::Ethereum([0; 20]);
-    assert!(is_approved(&decide(&stopping(&text, zero)[2], zero)));
+    assert!(is_approved(&decide(&blocking_policies(&text, zero)[2], zero)));
 }
 
 #[test]

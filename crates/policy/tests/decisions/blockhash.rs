@@ -1,4 +1,4 @@
-//! Solana messages that leave their blockhash open until people have approved.
+//! Solana messages whose blockhash is supplied after approval.
 
 use ed25519_dalek::Signer as _;
 use quorate_policy::evaluate::{Approved, Code, Verdict};
@@ -32,7 +32,7 @@ fn approved(policy: &Installed, intent: &SignedIntent, all: &[SignedStatement]) 
 }
 
 #[test]
-fn the_blockhash_is_the_last_thing_that_is_missing() {
+fn the_blockhash_is_required_only_after_approvals() {
     let policy = installed(&document(RULE));
     let (case, intent) = (Case::new(&policy), open());
     let yes = approve(&intent, &policy, "alice");
@@ -44,7 +44,7 @@ fn the_blockhash_is_the_last_thing_that_is_missing() {
     assert_eq!(needs(&case.decide(&intent, &people)), [Code::BlockhashMissing]);
 
     let approved = approved(&policy, &intent, &[yes, last]);
-    // Exactly what the wallet would have signed, had the blockhash been there from the start.
+    // The wallet signs the same bytes as if the blockhash had been there from the start.
     let whole = message(&[(place(1), 7)], &[], 9);
     let [task] = approved.tasks() else {
         panic!("one signature");
@@ -61,7 +61,7 @@ fn the_blockhash_is_the_last_thing_that_is_missing() {
 }
 
 #[test]
-fn nobody_but_the_initiator_puts_it_in_and_the_first_one_counts() {
+fn only_the_initiators_first_blockhash_counts() {
     let policy = installed(&document(RULE));
     let (case, intent) = (Case::new(&policy), open());
     let yes = approve(&intent, &policy, "alice");
@@ -106,7 +106,7 @@ fn equal_payments_without_a_blockhash_are_two_payments() {
     };
     assert!(case.spend(&first, &all(&first, 9)));
     assert!(case.spend(&twin, &all(&twin, 8)));
-    // With one blockhash they would be one transaction, which the chain takes once.
+    // With the same blockhash they would be one transaction, which the chain executes once.
     let mut third = twin.intent().clone();
     third.idempotency_key = "payout 3".to_owned();
     let third = submit(third);

@@ -1,4 +1,4 @@
-//! Wallets on Ethereum and Bitcoin under rules: what is counted, what is listed, what calls need.
+//! Rules for Ethereum and Bitcoin wallets: limits, allow-lists and contract calls.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address as EthereumAddress, TxKind, U256, keccak256};
@@ -123,7 +123,7 @@ fn listed_rule() -> String {
 }
 
 #[test]
-fn coins_and_tokens_are_counted_apart_and_go_where_the_list_says() {
+fn coins_and_tokens_have_separate_limits_and_follow_the_allow_list() {
     let policy = installed(&ethereum(&listed_rule()));
     assert!(is_approved(&decide(&policy, &coins(DESK, 2_000))));
     assert_eq!(denied(&decide(&policy, &coins(DESK, 2_001))), [Code::Limit]);
@@ -153,7 +153,7 @@ fn coins_and_tokens_are_counted_apart_and_go_where_the_list_says() {
 }
 
 #[test]
-fn a_fee_above_the_wallets_and_a_chain_that_is_not_the_wallets() {
+fn an_excessive_fee_or_wrong_chain_id_is_denied() {
     let policy = installed(&ethereum(&listed_rule()));
     let dear = ask(&TxEip1559 { gas_limit: 100_001, ..draft() });
     assert!(denied(&decide(&policy, &dear)).contains(&Code::FeeTooHigh));
@@ -162,7 +162,7 @@ fn a_fee_above_the_wallets_and_a_chain_that_is_not_the_wallets() {
 }
 
 #[test]
-fn a102_leave_to_spend_uses_the_limit_up() {
+fn a102_an_allowance_counts_against_the_limit() {
     let rule = format!(
         "[[rule]]\nid = \"tokens\"\neffect = \"allow\"\nmatch = {{ wallet = \"eth\", asset = \"{0}\" }}\nlimits = [{{ scope = \"wallet\", window = \"24h\", asset = \"{0}\", max = \"1000\" }}]\n",
         Asset::Erc20(TOKEN)
@@ -206,10 +206,10 @@ fn a102_an_unknown_call_needs_a_rule_that_names_contract_and_function() {
     assert_eq!(denied(&decide(&policy, &stake(DESK, 1))), [Code::NoRule]);
     let other = call(OTHER, "unstake(uint256)", &[number(5)], 0);
     assert_eq!(denied(&decide(&policy, &other)), [Code::NoRule]);
-    // The rule is about that function and lets nothing else through.
+    // The rule allows only that function.
     assert_eq!(denied(&decide(&policy, &coins(OTHER, 1))), [Code::NoRule]);
 
-    // A deny rule without names is about everything, calls included.
+    // A deny rule that names no contract also matches calls.
     let deny = "[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = { wallet = \"eth\" }\n";
     let policy = installed(&ethereum(&format!("{named}{deny}")));
     assert_eq!(denied(&decide(&policy, &stake(OTHER, 1))), [Code::DeniedByRule]);
@@ -237,7 +237,7 @@ fn a102_the_approve_of_permit2_is_an_unknown_call_at_any_other_contract() {
 }
 
 #[test]
-fn a102_what_an_unknown_call_is_stands_in_the_lines_that_people_sign() {
+fn a102_the_signed_summary_shows_an_unknown_calls_data() {
     let named = format!(
         "[[rule]]\nid = \"stake\"\neffect = \"allow\"\nmatch = {{ contract = \"{}\", selector = \"0x01020304\" }}\n",
         at(OTHER)
@@ -258,7 +258,7 @@ fn a102_what_an_unknown_call_is_stands_in_the_lines_that_people_sign() {
 }
 
 #[test]
-fn a94_naming_a_function_in_a_rule_is_no_tightening() {
+fn a94_naming_a_function_in_a_rule_is_a_loosening() {
     let rule = |more: &str| {
         ethereum(&format!(
             "[[rule]]\nid = \"open\"\neffect = \"allow\"\nmatch = {{ wallet = \"eth\"{more} }}\n"
@@ -352,25 +352,25 @@ fn a_bitcoin_payment_to_somebody_who_is_not_listed_is_denied() {
     let policy = installed(&bitcoin(1_000_000, 100_000));
     let verdict = Case::new(&policy).decide_with(&case.keys, &withdraw(&case, 0), &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);
-    // Change that nobody says is change is a payment like any other.
+    // An output without a change hint counts as a payment.
     let mut case = psbt::Case::new(Scheme::Bip340);
     case.outputs[1].hint = None;
     let verdict = Case::new(&policy).decide_with(&case.keys, &withdraw(&case, 0), &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);
 }
 
-/// The same request under another name, with other bytes.
+/// Copies a request with a new idempotency key and different bytes.
 fn another(intent: &SignedIntent, raw_tx: Vec<u8>) -> SignedIntent {
     submit(Intent { raw_tx, idempotency_key: "another".to_owned(), ..intent.intent().clone() })
 }
 
 #[test]
-fn a96_versions_with_one_nonce_are_signed_side_by_side() {
+fn a96_replacements_with_the_same_nonce_are_all_signed() {
     let policy = installed(&ethereum(&listed_rule()));
     let mut case = Case::new(&policy);
     let first = coins(DESK, 1_000);
     assert!(case.spend_with(&keys(), &first, &[]));
-    // The same with a higher fee, and nothing to oneself: the chain takes one of the three.
+    // A fee bump with the same nonce: the chain accepts only one of them.
     let raised = TxEip1559 {
         to: TxKind::Call(EthereumAddress::from(DESK)),
         value: U256::from(1_000),
@@ -382,13 +382,13 @@ fn a96_versions_with_one_nonce_are_signed_side_by_side() {
     for again in [&first, &raised] {
         assert!(is_approved(&case.decide_with(&keys(), again, &[])));
     }
-    // Bytes that were recorded once are another request's for ever.
+    // A recorded transaction stays bound to its request.
     let twin = another(&raised, first.intent().raw_tx.clone());
     assert_eq!(denied(&case.decide_with(&keys(), &twin, &[])), [Code::Conflict]);
 }
 
 #[test]
-fn a96_who_shares_an_output_spends_all_that_names_the_version_or_waits() {
+fn a96_a_partial_overlap_of_inputs_conflicts_until_the_earlier_request_expires() {
     for scheme in [Scheme::Bip340, Scheme::Ecdsa] {
         let coin = psbt::Case::new(scheme);
         let policy = installed(&bitcoin(400_000, 4_000));
@@ -401,7 +401,8 @@ fn a96_who_shares_an_output_spends_all_that_names_the_version_or_waits() {
         let raised = another(&first, withdraw(&raised, 0).intent().raw_tx.clone());
         assert!(case.spend_with(&coin.keys, &raised, &[]));
 
-        // The second output alone: a third transaction could share nothing with the first one and be confirmed beside it.
+        // The second output alone: a third transaction could share nothing with the first one and
+        // be confirmed beside it.
         let mut part = psbt::Case::new(scheme);
         part.outputs.truncate(1);
         part.outputs[0].satoshi = 38_000;
@@ -417,7 +418,7 @@ fn a96_who_shares_an_output_spends_all_that_names_the_version_or_waits() {
         let expected = format!("output {} of {}", spent.vout, spent.txid);
         assert!(said.contains(&expected) && said.contains(&named), "{said}");
 
-        // Once none of them can be signed any more, it may take their place.
+        // Once none of them can be signed any more, it may replace them.
         let mut later = alone.intent().clone();
         later.expires_ms = first.intent().expires_ms + 3_600_000;
         let later = submit(later);

@@ -1,4 +1,4 @@
-//! What people are told of a new document, and drafts of one.
+//! Policy diffs shown to signers, and drafts of new versions.
 
 use std::collections::BTreeSet;
 
@@ -15,16 +15,16 @@ use crate::support::{address, document, parse, place, public, wallet};
 const FULL: &str = include_str!("../data/full.toml");
 const LISTED: &str = "2026-11-20T00:00:00Z";
 
-fn said(edits: &[(&str, &str)]) -> Vec<String> {
+fn reported(edits: &[(&str, &str)]) -> Vec<String> {
     let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| text.replacen(old, new, 1));
     let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
     compare(&parse(FULL), &parse(&new)).differences.iter().map(line).collect()
 }
 
 #[test]
-fn each_change_is_said_with_what_it_counts_as() {
+fn each_difference_is_reported_with_its_direction() {
     assert_eq!(
-        said(&[
+        reported(&[
             ("nodes = [1, 2, 3]", "nodes = [1, 2, 3, 4]"),
             ("max_fee = \"50000\"", "max_fee = \"40000\""),
             ("max = \"5000000000\"", "max = \"6000000000\""),
@@ -40,8 +40,8 @@ fn each_change_is_said_with_what_it_counts_as() {
              now at most 6,000,000,000 base units of the native coin per transaction",
         ]
     );
-    assert!(said(&[("\"48h\"", "\"2d\""), ("# People.", "# Staff.")]).is_empty());
-    let renamed = said(&[("\"cold\"", "\"vault\"")]);
+    assert!(reported(&[("\"48h\"", "\"2d\""), ("# People.", "# Staff.")]).is_empty());
+    let renamed = reported(&[("\"cold\"", "\"vault\"")]);
     assert!(
         renamed[0].starts_with("neutral: removed rule cold; effect: allow; wallets: cold-sol"),
         "{renamed:?}"
@@ -50,7 +50,7 @@ fn each_change_is_said_with_what_it_counts_as() {
 }
 
 #[test]
-fn who_signs_and_how_long_it_waits_is_the_old_documents_word() {
+fn the_old_document_determines_signers_and_delay() {
     let new = FULL
         .replace("\"48h\"", "\"1s\"")
         .replace("groups = [\"risk\"]", "groups = [\"risk\", \"board\"]");
@@ -60,9 +60,9 @@ fn who_signs_and_how_long_it_waits_is_the_old_documents_word() {
     assert_eq!(comparison.delay.to_string(), "2d");
 }
 
-/// The sample has every key that there is.
+/// The sample document contains every key.
 #[test]
-fn nothing_that_changes_is_left_unsaid() {
+fn every_change_is_reported() {
     let old = parse(FULL);
     let lines = FULL.lines().map(|line| line.split('#').next().unwrap());
     let text: String = lines.flat_map(|line| [line, "\n"]).collect();
@@ -100,7 +100,7 @@ fn nothing_that_changes_is_left_unsaid() {
 }
 
 #[test]
-fn every_part_and_key_has_its_words() {
+fn every_section_and_key_has_an_english_name() {
     let all = describe(&parse(&FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1)));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
@@ -156,7 +156,10 @@ fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
         assert!(words.starts_with(&format!("new credential {person}/tablet")), "{words}");
         assert!(words.contains("https://pay.example.org"), "{words}");
         assert_eq!(next.matches('#').count(), text.matches('#').count());
-        assert!(matches!(add(&next, "bob"), Err(DraftError::Document(_))), "one key in two hands");
+        assert!(
+            matches!(add(&next, "bob"), Err(DraftError::Document(_))),
+            "one key for two people"
+        );
     }
     assert!(matches!(add(FULL, "zoe"), Err(DraftError::NoPerson(_))));
 }
@@ -167,7 +170,7 @@ fn a_key_that_is_new_to_its_holder_has_a_check_code() {
     let new = FULL.replace("\"bob\"", "\"rob\"").replace("\"yubikey\"", "\"token\"");
     let found = cautions(Some(&old), &parse(&new), None);
     let keys = Vec::from_iter(found.new_keys.iter().map(|key| (&*key.name, &*key.check_code)));
-    // By Python's hashlib.
+    // Computed with Python's hashlib.
     assert_eq!(keys, [("rob/laptop", "9571 2AF8 832D 1E35 3143")]);
     assert!(found.reinstated.is_empty());
 
@@ -181,7 +184,7 @@ fn a_key_that_is_new_to_its_holder_has_a_check_code() {
 }
 
 #[test]
-fn keepers_are_to_change_one_at_a_time() {
+fn changing_several_quota_holders_raises_a_caution() {
     for (nodes, several) in [
         ("nodes = [1, 2, 3]", false),
         ("nodes = [1, 2, 4]", false),
@@ -197,7 +200,8 @@ fn keepers_are_to_change_one_at_a_time() {
     }
 }
 
-/// A Solana and an Ethereum wallet. Each has a listed address and a rule about the list, which asks for an approval.
+/// A Solana and an Ethereum wallet. Each has a listed address and a rule about the list, which asks
+/// for an approval.
 fn two_chains(more: &str) -> String {
     let rule = |wallet: &str| {
         format!(
@@ -226,18 +230,21 @@ fn a_new_address_is_the_only_reason_and_names_no_rule() {
     assert_eq!(comparison.change, Change::Loosen);
     assert_eq!(
         comparison.reasons,
-        ["allow-list entry acme is new, another, or usable for more or earlier"]
+        [
+            "allow-list entry acme is new, has a different address, or is usable earlier or for more assets"
+        ]
     );
 }
 
-/// Released builds call all of these changes what this one does: stored histories depend on it.
+/// The classifications must match those of released builds, because stored histories depend on
+/// them.
 #[test]
 fn a_removed_address_names_only_rules_of_its_chain() {
     let open = "[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = { wallet = 'hot-sol' }\n";
     let (desk, exchange) = (address("desk", place(1), LISTED), ethereum_entry("exchange", 1));
     let unnamed =
         "an allow-list entry is removed or narrowed while a rule allows unlisted addresses";
-    let named = "rule hot-sol: fewer approvals of group treasury are asked";
+    let named = "rule hot-sol: fewer approvals of group treasury are required";
     for (more, removed, change, reasons) in [
         ("", &desk, Change::Tighten, vec![]),
         (open, &desk, Change::Loosen, vec![named]),
@@ -261,8 +268,8 @@ fn each_difference_of_a_large_policy_has_its_own_direction() {
     let new = old.replace("'treasury', min = 1", "'treasury', min = 2")
         + &(4_000..4_008).map(entry).collect::<String>();
     let comparison = compare(&parse(&old), &parse(&new));
-    let said = comparison.differences.iter();
-    let said: Vec<_> = said.map(|one| (one.part, one.direction.as_str())).collect();
-    assert_eq!(said[..8], [("address", "loosens"); 8]);
-    assert_eq!(said[8..], [("rule", "tightens"); 2]);
+    let reported = comparison.differences.iter();
+    let reported: Vec<_> = reported.map(|one| (one.part, one.direction.as_str())).collect();
+    assert_eq!(reported[..8], [("address", "loosens"); 8]);
+    assert_eq!(reported[8..], [("rule", "tightens"); 2]);
 }

@@ -1,4 +1,4 @@
-//! The risk gate: its answers, its silence, and what whoever carries the answers can make of them.
+//! The risk gate: answers, timeouts, and tampering by the party that relays the answers.
 
 use ed25519_dalek::Signer as _;
 use quorate_policy::chain::{Address, Chain};
@@ -23,7 +23,7 @@ fn gated(silence: &str) -> String {
     ))
 }
 
-fn asked(intent: &SignedIntent) -> String {
+fn question_for(intent: &SignedIntent) -> String {
     let intent = intent.intent();
     question(
         intent,
@@ -31,7 +31,7 @@ fn asked(intent: &SignedIntent) -> String {
     )
 }
 
-/// As the manual tells a gate to sign.
+/// Signs an answer as the manual specifies.
 fn signature(answer: &str, question: &str) -> [u8; 64] {
     let text = format!("quorate/gate/v1\n{answer}\n{question}");
     key("risk-1", "key").sign(text.as_bytes()).to_bytes()
@@ -43,25 +43,29 @@ fn envelope(policy: &Installed, intent: &SignedIntent, said: &Said) -> SignedSta
     SignedStatement::decode(&sent).unwrap()
 }
 
-fn says(policy: &Installed, intent: &SignedIntent, answer: Answer) -> SignedStatement {
-    let signature = signature(answer.as_str(), &asked(intent));
+fn signed_answer(policy: &Installed, intent: &SignedIntent, answer: Answer) -> SignedStatement {
+    let signature = signature(answer.as_str(), &question_for(intent));
     envelope(policy, intent, &Said::new(answer, " score 9\u{e9}\n", signature))
 }
 
-/// The verdict when the gate's time is over.
-fn late(policy: &Installed, intent: &SignedIntent, statements: &[SignedStatement]) -> Verdict {
+/// Returns the verdict after the gate's timeout.
+fn verdict_after_timeout(
+    policy: &Installed,
+    intent: &SignedIntent,
+    statements: &[SignedStatement],
+) -> Verdict {
     let mut case = Case::new(policy);
     case.first_seen_ms = Some(NOW - 5_000);
     case.decide(intent, statements)
 }
 
 #[test]
-fn the_question_is_json_in_one_spelling() {
+fn the_question_is_canonical_json() {
     let mut intent = pay(place(1), 7).intent().clone();
     intent.idempotency_key = r#"a"b\c"#.to_owned();
     let (request, raw) = (hex::encode(intent.digest()), hex::encode(&intent.raw_tx));
     let (from, to) = (Address::from_bytes(wallet_key()), place(1));
-    let text = asked(&submit(intent));
+    let text = question_for(&submit(intent));
     let expected = format!(
         r#"{{"version":1,"cluster":"c-01","request":"{request}","wallet":"hot-sol","chain":"solana:devnet","initiator":"svc:payout","idempotency_key":"a\"b\\c","fee_max":"5000","transfers":[{{"kind":"transfer","asset":"native","from":"{from}","to":"{to}","amount":"7"}}],"raw":"{raw}"}}"#
     );
@@ -71,13 +75,13 @@ fn the_question_is_json_in_one_spelling() {
 }
 
 #[test]
-fn a_request_goes_on_waits_for_people_or_ends_as_the_gate_says() {
+fn the_gates_answer_passes_escalates_or_denies_a_request() {
     let policy = installed(&gated("refuse"));
     let (case, intent) = (Case::new(&policy), pay(place(1), 1));
     let Verdict::Needs(waits) = case.decide(&intent, &[]) else { panic!("no wait") };
     assert_eq!(waits.not_before_ms, NOW + 5_000);
-    let [go, ask, refuse] =
-        [Answer::Go, Answer::Ask, Answer::Refuse].map(|answer| says(&policy, &intent, answer));
+    let [go, ask, refuse] = [Answer::Go, Answer::Ask, Answer::Refuse]
+        .map(|answer| signed_answer(&policy, &intent, answer));
     assert!(is_approved(&case.decide(&intent, core::slice::from_ref(&go))));
 
     let waits = sentences(&case.decide(&intent, core::slice::from_ref(&ask)));
@@ -86,7 +90,7 @@ fn a_request_goes_on_waits_for_people_or_ends_as_the_gate_says() {
     let dave = approve(&intent, &policy, "dave");
     assert!(is_approved(&case.decide(&intent, &[ask, dave.clone()])));
 
-    // Nobody overrules a refusal, not even the gate.
+    // Nothing overrides a refusal, not even another answer of the gate.
     let verdict = case.decide(&intent, &[go, refuse, dave]);
     assert_eq!(denied(&verdict), [Code::DeniedByRule]);
 }
@@ -97,19 +101,19 @@ fn the_gate_allows_nothing_by_itself() {
     let intent = pay(place(1), 1);
     let dave = approve(&intent, &policy, "dave");
     for answer in [Answer::Go, Answer::Ask] {
-        let statements = [says(&policy, &intent, answer), dave.clone()];
-        assert_eq!(denied(&late(&policy, &intent, &statements)), [Code::NoRule]);
+        let statements = [signed_answer(&policy, &intent, answer), dave.clone()];
+        assert_eq!(denied(&verdict_after_timeout(&policy, &intent, &statements)), [Code::NoRule]);
     }
 }
 
 #[test]
-fn silence_and_what_the_gate_did_not_sign_count_as_the_policy_says() {
+fn a_missing_or_forged_answer_counts_as_the_configured_default() {
     let (intent, other) = (pay(place(1), SOL), pay(place(1), 1));
-    let belittled = asked(&intent).replace(&format!("\"{SOL}\""), "\"1\"");
+    let understated = question_for(&intent).replace(&format!("\"{SOL}\""), "\"1\"");
     let forged = [
-        signature("go", &asked(&other)),
-        signature("go", &belittled),
-        signature("refuse", &asked(&intent)),
+        signature("go", &question_for(&other)),
+        signature("go", &understated),
+        signature("refuse", &question_for(&intent)),
         [0; 64],
     ];
     for silence in ["go", "ask", "refuse"] {
@@ -118,7 +122,7 @@ fn silence_and_what_the_gate_did_not_sign_count_as_the_policy_says() {
         for statements in [&forged[..], &[]] {
             let early = Case::new(&policy).decide(&intent, statements);
             assert_eq!(needs(&early), [Code::Delay]);
-            let verdict = late(&policy, &intent, statements);
+            let verdict = verdict_after_timeout(&policy, &intent, statements);
             match silence {
                 "go" => assert!(is_approved(&verdict)),
                 "ask" => assert_eq!(needs(&verdict), [Code::ApprovalsMissing; 2]),
@@ -129,7 +133,7 @@ fn silence_and_what_the_gate_did_not_sign_count_as_the_policy_says() {
 }
 
 #[test]
-fn a_new_key_or_name_of_the_gate_turns_no_objection_into_a_go() {
+fn an_objection_survives_a_change_of_the_gates_key_or_name() {
     let (text, intent) = (gated("go"), pay(place(1), 1));
     let before = installed(&text);
     let key = |name| hex::encode(public(name, "key"));
@@ -137,43 +141,50 @@ fn a_new_key_or_name_of_the_gate_turns_no_objection_into_a_go() {
         [text.replace(&key("risk-1"), &key("risk-2")), text.replace("\"risk-1\"", "\"risk-2\"")]
     {
         let after = installed(&changed);
-        let go = says(&before, &intent, Answer::Go);
-        assert!(is_approved(&late(&after, &intent, &[go])));
+        let go = signed_answer(&before, &intent, Answer::Go);
+        assert!(is_approved(&verdict_after_timeout(&after, &intent, &[go])));
         for answer in [Answer::Ask, Answer::Refuse] {
-            let stored = says(&before, &intent, answer);
-            let verdict = late(&after, &intent, core::slice::from_ref(&stored));
+            let stored = signed_answer(&before, &intent, answer);
+            let verdict = verdict_after_timeout(&after, &intent, core::slice::from_ref(&stored));
             assert!(needs(&verdict).contains(&Code::ApprovalsMissing));
             let why = format!("said {answer} under another name or key");
             assert!(sentences(&verdict).concat().contains(&why));
             let dave = approve(&intent, &after, "dave");
-            assert!(is_approved(&late(&after, &intent, &[stored, dave])));
+            assert!(is_approved(&verdict_after_timeout(&after, &intent, &[stored, dave])));
         }
     }
 }
 
 #[test]
-fn a_voter_cannot_speak_as_an_earlier_gate() {
+fn a_voter_cannot_impersonate_an_earlier_gate() {
     let (policy, intent) = (installed(&gated("go")), pay(place(1), 1));
-    let Statement::Approval(mut copy) = says(&policy, &intent, Answer::Ask).statement().clone()
+    let Statement::Approval(mut copy) =
+        signed_answer(&policy, &intent, Answer::Ask).statement().clone()
     else {
         panic!("no envelope")
     };
     copy.common = common("alice", "laptop", NOW);
     let planted = sign(&Statement::Approval(copy));
-    assert!(is_approved(&late(&policy, &intent, &[planted])));
+    assert!(is_approved(&verdict_after_timeout(&policy, &intent, &[planted])));
 }
 
 #[test]
-fn a_suspended_gate_lets_nothing_go_on_and_still_refuses() {
+fn a_suspended_gate_can_refuse_but_not_pass_requests() {
     let held = book(&gated("ask")).with(suspension("risk-1", "key", "erin"), at(NOW));
     let (held, intent) = (held.unwrap(), pay(place(1), 1));
-    let verdict = |answer| late(policy(&held), &intent, &[says(policy(&held), &intent, answer)]);
+    let verdict = |answer| {
+        verdict_after_timeout(
+            policy(&held),
+            &intent,
+            &[signed_answer(policy(&held), &intent, answer)],
+        )
+    };
     assert_eq!(needs(&verdict(Answer::Go)), [Code::ApprovalsMissing; 2]);
     assert_eq!(denied(&verdict(Answer::Refuse)), [Code::DeniedByRule]);
 }
 
 #[test]
-fn a_gate_may_come_and_hold_more_back_as_a_tightening() {
+fn adding_a_gate_or_making_it_stricter_is_a_tightening() {
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     let ask = gated("ask");
     assert_eq!(change(&document(PAY), &ask), Change::Tighten);

@@ -1,4 +1,4 @@
-//! Changing the policy, stopping and resuming (attack A94).
+//! Policy changes, freezes and unfreezes (attack A94).
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
@@ -24,7 +24,7 @@ fn tighter() -> String {
 }
 
 #[test]
-fn the_first_version_takes_the_governors_of_the_cluster_file() {
+fn the_first_version_needs_the_genesis_governors() {
     let text = document(RULE);
     let one = install(None, &cluster(), &signed_document(&text, &["erin"], NOW), NOW).unwrap_err();
     let GovernanceError::Quorum { change: Change::Loosen, missing, ignored } = one else {
@@ -32,7 +32,7 @@ fn the_first_version_takes_the_governors_of_the_cluster_file() {
     };
     assert_eq!(missing, ["1 more of the governors (frank, grace)"]);
     assert!(ignored.is_empty());
-    // A person of the document who is no governor, and the same governor twice.
+    // A person of the document who is not a governor, and the same governor twice.
     for names in [["erin", "alice"], ["erin", "erin"]] {
         assert!(install(None, &cluster(), &signed_document(&text, &names, NOW), NOW).is_err());
     }
@@ -92,14 +92,14 @@ fn a_signature_is_for_one_document() {
     assert!(try_with(forged, NOW).is_err());
     assert!(try_with(freeze("frank", "laptop", NOW), NOW).is_err());
     assert!(try_with(sign(&Statement::Policy(good)), NOW + HOUR).is_err());
-    // One byte of the document, even in a comment, is another document.
+    // Any changed byte, even in a comment, makes it a different document.
     let mut signed = signed_document(&text, &["erin", "frank"], NOW);
     signed.document.extend_from_slice(b"# harmless\n");
     assert!(install(None, &cluster(), &signed, NOW).is_err());
 }
 
 #[test]
-fn tighter_at_once_looser_after_its_quorum_and_delay() {
+fn a_tightening_is_immediate_and_a_loosening_needs_quorum_and_delay() {
     let first = installed(&document(RULE));
     let text = with_rules(2, first.hash(), &tighter());
     let next =
@@ -119,7 +119,7 @@ fn tighter_at_once_looser_after_its_quorum_and_delay() {
     let signed = signed_document(&text, &["erin", "frank", "grace"], NOW);
     let next = install(Some(&first), &cluster(), &signed, NOW).unwrap();
     assert_eq!((next.change(), next.effective_ms()), (Change::Loosen, NOW + 48 * HOUR));
-    // A later not_before moves it further out, an earlier one does not bring it nearer.
+    // A later not_before postpones activation; an earlier one does not advance it.
     let later = text.replace("2026-11-01T00:00:00Z\"\n[gov", "2027-01-01T00:00:00Z\"\n[gov");
     let signed = signed_document(&later, &["erin", "frank", "grace"], NOW);
     let next = install(Some(&first), &cluster(), &signed, NOW).unwrap();
@@ -127,7 +127,7 @@ fn tighter_at_once_looser_after_its_quorum_and_delay() {
 }
 
 #[test]
-fn a94_an_older_version_never_comes_back() {
+fn a94_an_older_version_cannot_be_reinstalled() {
     let mut all = vec![signed_document(&document(RULE), &["erin", "frank"], NOW)];
     let mut policies = Policies::start(&cluster(), &all[0], NOW).unwrap();
     for version in 2..=4 {
@@ -182,14 +182,15 @@ fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
     assert_eq!(policies.in_force(NOW + 48 * HOUR).document().version(), 2);
     assert!(policies.pending(NOW + 48 * HOUR).is_none());
 
-    // A tightening on top of what waits would bring it into force early; it is no successor of the version in force.
+    // A tightening of the pending version would activate it early, and is not a successor of the
+    // active version.
     let waiting = *policies.pending(NOW).unwrap().hash();
     let on_top = signed_document(&with_rules(3, &waiting, &tighter()), &["erin"], NOW);
     assert!(matches!(
         policies.install(&cluster(), &on_top, NOW),
         Err(GovernanceError::Version { expected: 2, found: 3 })
     ));
-    // Another loosening cannot push in.
+    // Another loosening cannot replace it.
     let other = RULE.replace("\"1000\"", "\"3000\"");
     let other = signed_document(&with_rules(2, &hash, &other), &["erin", "frank", "grace"], NOW);
     let pending = GovernanceError::Pending { version: 2, effective_ms: NOW + 48 * HOUR };
@@ -200,7 +201,7 @@ fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
     policies.install(&cluster(), &veto, at).unwrap();
     assert!(policies.pending(at).is_none());
     assert_eq!(*policies.in_force(NOW + 1000 * HOUR).hash(), PolicyHash::of(&veto.document));
-    // The vetoed document does not follow any more.
+    // The vetoed document can no longer be installed.
     assert!(policies.install(&cluster(), &loosening, at).is_err());
     // The same history gives the same state.
     let accepted = [(first, NOW), (loosening, NOW), (veto, at)];
@@ -210,7 +211,7 @@ fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
 }
 
 #[test]
-fn a_waiting_tightening_gives_way_only_to_a_tighter_one() {
+fn only_a_tighter_version_replaces_a_pending_tightening() {
     let first = signed_document(&document(RULE), &["erin", "frank"], NOW);
     let mut policies = Policies::start(&cluster(), &first, NOW).unwrap();
     let hash = *policies.in_force(NOW).hash();
@@ -219,7 +220,8 @@ fn a_waiting_tightening_gives_way_only_to_a_tighter_one() {
         signed_document(&text.replace("2026-11-01", from), &["erin"], NOW)
     };
     policies.install(&cluster(), &version("\"500\"", "2026-12-05"), NOW).unwrap();
-    // Neither a looser one nor a tighter one that would come later, which would put the tightening off.
+    // Neither a looser version nor a tighter one that starts later, which would postpone the
+    // tightening.
     for other in [version("\"900\"", "2026-12-05"), version("\"400\"", "2026-12-06")] {
         assert!(matches!(
             policies.install(&cluster(), &other, NOW),
@@ -246,14 +248,14 @@ fn signed_documents_have_one_encoding() {
     assert!(SignedDocument::decode(&other).is_err());
 }
 
-/// Whether the second text tightens the first, and what is looser if not.
+/// Classifies the change between two texts, with the reasons for a loosening.
 fn change(old: &str, new: &str) -> (Change, Vec<String>) {
     let it = classify(&parse(old), &parse(new));
     (it.change, it.loosened)
 }
 
 #[test]
-fn each_part_is_classified_by_itself() {
+fn each_kind_of_edit_is_classified() {
     let list = [
         address("x", place(1), "2026-11-20T00:00:00Z"),
         address("y", place(2), "2026-11-20T00:00:00Z"),
@@ -456,7 +458,7 @@ fn each_part_is_classified_by_itself() {
             Change::Loosen,
         ),
         (
-            "a person less, who could have said no",
+            "a removed person, who could have rejected",
             old.replace(&person("dave", "\"risk\"", &["laptop"]), ""),
             Change::Loosen,
         ),
@@ -481,14 +483,14 @@ fn each_part_is_classified_by_itself() {
 }
 
 #[test]
-fn a_wallet_that_goes_takes_its_part_of_a_rule_along() {
+fn removing_a_wallet_and_its_rules_is_a_tightening() {
     let cold = wallet().replace("hot-sol", "cold-sol").replace(&"11".repeat(32), &"22".repeat(32));
     let both = RULE.replace("wallet = \"hot-sol\"", "wallet = [\"hot-sol\", \"cold-sol\"]");
     let deny = "[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = { wallet = \"cold-sol\" }\n";
     let old = document_of(1, None, &[GOVERNANCE, &people(), &wallet(), &cold, &both, deny]);
     assert_eq!(change(&old, &document(RULE)), (Change::Tighten, Vec::new()));
     assert_eq!(change(&document(RULE), &old).0, Change::Loosen);
-    // A machine that was asked by a rule may not go: it could have said no.
+    // A machine that a rule requires cannot be removed by a tightening: it could have rejected.
     let asked = document(&RULE.replace("\"treasury\", min = 1", "\"aml\", min = 1")).replace(
         &machine("siem-1", "\"siem\""),
         &format!("{}{}", machine("siem-1", "\"siem\""), machine("aml-2", "\"aml\"")),
@@ -499,7 +501,7 @@ fn a_wallet_that_goes_takes_its_part_of_a_rule_along() {
 }
 
 #[test]
-fn asking_from_a_lower_amount_on_is_tighter_and_from_a_higher_one_looser() {
+fn lowering_amount_over_tightens_and_raising_it_loosens() {
     let with = |over: &str| {
         let large = format!(
             "[[rule]]\nid = \"large\"\neffect = \"allow\"\nmatch = {{ asset = \"native\"{over} }}\nrequire = [{{ group = \"risk\", min = 1 }}]\n"
@@ -526,7 +528,7 @@ fn a_successor_never_comes_into_force_before_the_one_it_follows() {
 }
 
 #[test]
-fn a_smaller_allow_list_is_tighter_where_no_other_rule_reaches_what_left_it() {
+fn shrinking_the_allow_list_tightens_unless_another_rule_allows_the_address() {
     let list = [
         address("x", place(1), "2026-11-20T00:00:00Z"),
         address("y", place(2), "2026-11-20T00:00:00Z"),
@@ -538,7 +540,8 @@ fn a_smaller_allow_list_is_tighter_where_no_other_rule_reaches_what_left_it() {
         document_of(1, None, &[GOVERNANCE, &people(), &wallet(), list, rules])
     };
     assert_eq!(change(&with(&list, rule), &with(&short, rule)).0, Change::Tighten);
-    // With a rule for everybody, what leaves the list would need fewer approvals than before.
+    // With a catch-all rule, an address that leaves the list would need fewer approvals than
+    // before.
     let open = format!(
         "{rule}[[rule]]\nid = \"any\"\neffect = \"allow\"\nmatch = {{ }}\nrequire = [{{ group = \"treasury\", min = 1 }}]\n"
     );
@@ -546,7 +549,7 @@ fn a_smaller_allow_list_is_tighter_where_no_other_rule_reaches_what_left_it() {
 }
 
 #[test]
-fn freezing_takes_one_and_resuming_a_quorum_and_time() {
+fn freezing_takes_one_signer_and_unfreezing_a_quorum_and_delay() {
     let policy: Installed = installed(&document(RULE));
     let document = policy.document();
     let running = FreezeState::new();
@@ -566,7 +569,7 @@ fn freezing_takes_one_and_resuming_a_quorum_and_time() {
     assert_eq!(thawing.phase(at), Phase::Thawing { since_ms: NOW, resumes_ms });
     assert!(thawing.is_frozen(resumes_ms - 1));
     assert!(!thawing.is_frozen(resumes_ms));
-    // Asking again, with a quorum or with nothing, neither starts the wait again nor is recorded as another order.
+    // Another unfreeze, with or without a quorum, neither restarts the delay nor is recorded.
     for again in [&quorum()[..], &[unfreeze("mallory", at)], &[]] {
         assert_eq!(
             thawing.unfreeze(document, again, at + HOUR / 2),
@@ -575,13 +578,13 @@ fn freezing_takes_one_and_resuming_a_quorum_and_time() {
     }
     assert_eq!(thawing.unfreeze(document, &quorum(), resumes_ms), Err(FreezeError::NotFrozen));
 
-    // The old freeze does not stop it again, a new one does, and the old consents do not lift the new one.
+    // The old freeze cannot be replayed. A new one applies, and the old consents do not lift it.
     assert_eq!(thawing.freeze(document, &first, at), Err(FreezeError::Replayed));
     let again = thawing.freeze(document, &freeze("erin", "laptop", at + 1), at + MINUTE).unwrap();
     assert_eq!(again.phase(at + MINUTE), Phase::Frozen { since_ms: at + MINUTE });
     let error = again.unfreeze(document, &quorum(), at + 2 * MINUTE).unwrap_err();
     assert!(matches!(&error, FreezeError::Quorum { ignored, .. } if ignored.len() == 3), "{error}");
-    // Nor do consents dated ahead.
+    // Nor do post-dated consents.
     let ahead: Vec<_> =
         ["erin", "frank", "grace"].iter().map(|name| unfreeze(name, at + 3 * MINUTE)).collect();
     assert!(again.unfreeze(document, &ahead, at + 2 * MINUTE).is_err());
@@ -597,7 +600,7 @@ fn freezing_takes_one_and_resuming_a_quorum_and_time() {
 }
 
 #[test]
-fn a_freeze_is_signed_by_somebody_who_may() {
+fn a_freeze_needs_an_authorised_signer() {
     let policy = installed(&document(RULE));
     let document = policy.document();
     let state = FreezeState::new();

@@ -1,5 +1,6 @@
-//! Vectors of the headlines of `quorate/reading/v1`, with those in `readings.rs`. Builds compare these words with each other and people
-//! sign them: other words need another version, not other expectations here.
+//! Test vectors for the headlines of `quorate/reading/v1`; more are in `readings.rs`. Builds
+//! compare this text and approvers sign it, so new wording needs a new format version, not new
+//! expectations here.
 
 use alloy_primitives::keccak256;
 use bitcoin::ScriptBuf;
@@ -59,7 +60,7 @@ fn solana(instructions: &[Instruction]) -> Vec<String> {
 }
 
 #[test]
-fn what_adds_to_an_allowance_reads_as_neither_a_total_nor_a_revocation() {
+fn an_allowance_increase_is_not_shown_as_a_total_or_revocation() {
     let desk = format!("to desk ({})", at(DESK));
     for name in ["increaseAllowance", "increaseApproval"] {
         for whole in [0, 100] {
@@ -154,7 +155,7 @@ fn decimals_that_the_transaction_contradicts_are_not_used() {
 }
 
 #[test]
-fn what_older_accounts_hold_is_not_summed_up_as_nothing() {
+fn unknown_balances_of_existing_accounts_are_not_totalled_as_zero() {
     let (first, second, vote) = (place(1), place(2), place(3));
     let delegate = |stake| Instruction {
         program: Address::parse("Stake11111111111111111111111111111111111111").unwrap(),

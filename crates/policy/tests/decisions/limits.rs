@@ -39,7 +39,7 @@ fn a_transaction_limit_counts_the_fee() {
 }
 
 #[test]
-fn a86_fifty_requests_of_six_tenths_pass_once() {
+fn a86_only_one_of_fifty_requests_for_60_percent_of_a_limit_passes() {
     let limit =
         format!("{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{SOL}\" }}");
     let policy = installed(&document(&rule(&limit)));
@@ -53,7 +53,7 @@ fn a87_splitting_into_ten_does_not_help() {
     let limit =
         format!("{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{SOL}\" }}");
     let policy = installed(&document(&rule(&limit)));
-    // In ten requests: the fees leave no room for the tenth.
+    // In ten requests: because of the fees, the tenth exceeds the limit.
     let mut case = Case::new(&policy);
     let passed = (0..10).filter(|n| case.spend(&payment(*n, *n, SOL / 10), &[])).count();
     assert_eq!(passed, 9);
@@ -95,7 +95,7 @@ fn a87_requests_around_the_edge_of_a_window() {
     assert!(case.spend(&payment(1, 1, SOL / 10 * 9), &[]));
     let second = payment(2, 1, SOL / 10 * 2);
     let verdict = case.decide(&second, &[]);
-    // The refusal names the instant from which it would pass, and that is exact.
+    // The denial states the exact time from which the request would pass.
     let unlocks = NOW + day.as_ms() + bucket_ms(day);
     let Verdict::Denied(denial) = &verdict else { panic!() };
     let remedy = denial.reasons[0].remedy.clone().unwrap();
@@ -136,7 +136,7 @@ fn a87_destination_and_asset_limits_count_on_their_own() {
     let verdict = case.decide(&payment(2, 1, 1), &[]);
     assert_eq!(denied(&verdict), [Code::Limit]);
     assert!(sentences(&verdict)[0].contains(&format!("destination {}", place(1))));
-    // Another destination has its own, and the asset's total is shared.
+    // Another destination has its own limit, but the asset's total is shared.
     assert_eq!(denied(&case.decide(&payment(3, 2, SOL), &[])), [Code::Limit]);
     assert!(is_approved(&case.decide(&payment(4, 2, SOL - 2 * FEE), &[])));
     // Two transfers to one destination within one transaction add up.
@@ -153,7 +153,7 @@ fn a_count_limit_counts_requests() {
     let mut case = Case::new(&policy);
     let passed = (1..=10).filter(|n| case.spend(&payment(*n, 1, 1), &[])).count();
     assert_eq!(passed, 3);
-    // The same request again is not a fourth one.
+    // Repeating a request does not count as a fourth one.
     assert!(is_approved(&case.decide(&payment(1, 1, 1), &[])));
     let verdict = case.decide(&payment(9, 1, 1), &[]);
     assert!(
@@ -163,7 +163,7 @@ fn a_count_limit_counts_requests() {
 }
 
 #[test]
-fn limits_count_what_other_rules_let_through() {
+fn limits_count_spending_under_other_rules() {
     let rules = format!(
         "[[rule]]\nid = \"one\"\neffect = \"allow\"\nmatch = {{ to = \"{}\" }}\n\
          [[rule]]\nid = \"two\"\neffect = \"allow\"\nmatch = {{ to = \"{}\" }}\nlimits = [{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{SOL}\" }}]\n",
@@ -178,8 +178,8 @@ fn limits_count_what_other_rules_let_through() {
 
 #[test]
 fn the_shares_of_all_nodes_never_exceed_the_limit() {
-    // Any two of three nodes sign; a hostile coordinator rotates the pairs. Each node applies two thirds of the limit to what
-    // it took part in itself.
+    // Any two of three nodes sign; a hostile coordinator rotates the pairs. Each node applies two
+    // thirds of the limit to what it took part in itself.
     let limit =
         format!("{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{SOL}\" }}");
     let policy = installed(&document(&rule(&limit)));
@@ -203,7 +203,7 @@ fn the_shares_of_all_nodes_never_exceed_the_limit() {
 }
 
 #[test]
-fn a_share_is_of_windows_and_not_of_single_transactions() {
+fn quota_shares_apply_to_windowed_limits_only() {
     let limits = format!(
         "{{ scope = \"tx\", asset = \"native\", max = \"{SOL}\" }}, {{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{}\" }}, {{ scope = \"wallet\", window = \"24h\", count = 4 }}",
         3 * SOL
@@ -254,7 +254,7 @@ fn a87_each_asset_has_its_own_limit_and_a_token_transfer_still_costs_its_fee() {
             .contains(&format!("wallet hot-sol for {mint} has 400 left; this asks 401"))
     );
     assert!(case.spend(&pay(60, 2, 399), &[]));
-    // One token would be left, but the third fee passes the limit on lamports.
+    // The token limit has 1 left, but the third fee exceeds the limit on lamports.
     let verdict = case.decide(&pay(60, 3, 1), &[]);
     assert!(
         sentences(&verdict)[0].contains("wallet hot-sol for native has 4999 left; this asks 5000")
@@ -274,7 +274,7 @@ fn a87_an_asset_limit_spans_all_wallets_and_a_destination_limit_too() {
         let policy = installed(&document(&rules));
         let mut case = Case::new(&policy);
         assert!(case.spend(&payment(1, 1, SOL / 10 * 6), &[]));
-        // The other wallet, whose key this side knows to be another one.
+        // A payment from the other wallet, which has a different key.
         let mut intent = intent_of(Vec::new(), "svc:payout");
         let warm = Address::from_bytes(public("warm-sol", "wallet"));
         intent.raw_tx =
@@ -295,7 +295,7 @@ fn a87_an_asset_limit_spans_all_wallets_and_a_destination_limit_too() {
 }
 
 #[test]
-fn amounts_at_the_end_of_256_bits_neither_wrap_nor_pass() {
+fn totals_near_the_256_bit_maximum_do_not_wrap() {
     let rules = rule(&format!(
         "{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{}\" }}",
         Amount::MAX
@@ -323,7 +323,7 @@ fn amounts_at_the_end_of_256_bits_neither_wrap_nor_pass() {
 }
 
 #[test]
-fn a_place_on_the_allow_list_takes_only_the_assets_listed_for_it() {
+fn an_allow_list_entry_covers_only_its_assets() {
     let rules = "[[rule]]\nid = \"list\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
     let entry = address("native only", place(1), "2026-11-20T00:00:00Z");
     let text = document(&format!("{entry}{rules}"))

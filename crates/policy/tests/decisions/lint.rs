@@ -1,4 +1,4 @@
-//! Warnings, each with a document that has it and the complete list of what is said; notes, which are no fault.
+//! Lints. Each warning is tested with a document that triggers it and the complete expected output.
 
 use quorate_policy::lint::{Level, Lint, Nodes, lint, waits_on_solana};
 
@@ -6,14 +6,14 @@ use crate::support::*;
 
 const GOOD: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\", initiator = \"svc:payout\" }\nlimits = [{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"1000\" }]\nrequire = [{ group = \"treasury\", min = 2 }, { group = \"risk\", min = 1 }, { group = \"aml\", min = 1 }]\n";
 
-fn said(text: &str) -> Vec<(Lint, String)> {
+fn warnings(text: &str) -> Vec<(Lint, String)> {
     lint(&parse(text), None)
         .into_iter()
         .map(|warning| (warning.lint, warning.to_string()))
         .collect()
 }
 
-/// What is said of one matter if there is a cluster.
+/// Returns the messages of one lint for a cluster of the given size.
 fn about(text: &str, (threshold, parties): (u16, u16), wanted: Lint) -> Vec<String> {
     lint(&parse(text), Some(Nodes { threshold, parties }))
         .iter()
@@ -23,8 +23,8 @@ fn about(text: &str, (threshold, parties): (u16, u16), wanted: Lint) -> Vec<Stri
 }
 
 #[test]
-fn a_sound_document_is_not_nagged_about() {
-    assert_eq!(said(&document(GOOD)), []);
+fn a_sound_document_has_no_warnings() {
+    assert_eq!(warnings(&document(GOOD)), []);
 }
 
 #[test]
@@ -136,28 +136,28 @@ fn each_warning_is_given_for_its_cause_alone() {
         ),
     ];
     for (text, lint, message) in cases {
-        assert_eq!(said(&text), [(lint, message.to_owned())]);
+        assert_eq!(warnings(&text), [(lint, message.to_owned())]);
     }
 }
 
 #[test]
-fn a_limit_of_a_wider_rule_is_a_limit() {
+fn a_wider_rules_limit_suppresses_the_no_limit_warning() {
     let narrow = |matches: &str| {
         document(&format!(
             "{GOOD}[[rule]]\nid = \"r\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot-sol\", {matches} }}\nrequire = [{{ group = \"treasury\", min = 2 }}]\n"
         ))
     };
     assert_eq!(
-        said(&narrow("initiator = \"svc:payout\", asset = \"native\", amount_over = \"5\"")),
+        warnings(&narrow("initiator = \"svc:payout\", asset = \"native\", amount_over = \"5\"")),
         []
     );
-    let anybody = said(&narrow("asset = \"native\", amount_over = \"5\""));
+    let anybody = warnings(&narrow("asset = \"native\", amount_over = \"5\""));
     assert_eq!(anybody.len(), 1, "others may ask under this rule alone");
     assert_eq!(anybody[0].0, Lint::NoLimit);
 }
 
 #[test]
-fn what_passes_of_a_limit_is_said_in_numbers() {
+fn the_spendable_amount_of_a_limit_is_reported() {
     let print = |text: &str, threshold, parties| about(text, (threshold, parties), Lint::NodeShare);
     let good = document(&GOOD.replace("1000", "3000000000"));
     assert_eq!(
@@ -188,7 +188,7 @@ fn what_passes_of_a_limit_is_said_in_numbers() {
 }
 
 #[test]
-fn a_node_that_is_enrolled_changes_no_figure_where_keepers_are_named() {
+fn enrolling_a_node_changes_nothing_if_quota_holders_are_listed() {
     let nodes = |parties| (2, parties);
     let named = document(GOOD) + "[ledger]\nnodes = [1, 2, 3]\n";
     let shares = about(&named, nodes(3), Lint::NodeShare);
@@ -196,7 +196,7 @@ fn a_node_that_is_enrolled_changes_no_figure_where_keepers_are_named() {
     assert_eq!(about(&named, nodes(4), Lint::NodeShare), shares);
     assert!(about(&named, nodes(4), Lint::KeepersUnnamed).is_empty());
 
-    // Where none are named the new one counts, and has no room at first.
+    // If no quota holders are listed, the new node counts and starts without quota.
     let unnamed = document(GOOD);
     assert_ne!(about(&unnamed, nodes(4), Lint::NodeShare), shares);
     assert_eq!(
@@ -209,7 +209,7 @@ fn a_node_that_is_enrolled_changes_no_figure_where_keepers_are_named() {
 }
 
 #[test]
-fn one_number_for_two_coins_is_written_as_both() {
+fn a_limit_on_two_chains_is_shown_in_both_coins() {
     let ether = "[[wallet]]\nid = \"eth\"\nkey_id = \"2222222222222222222222222222222222222222222222222222222222222222\"\nchain = \"ethereum:1\"\nkinds = [\"transfer\"]\nmax_fee = \"1\"\n";
     let both = GOOD
         .replace("wallet = \"hot-sol\"", "wallet = [\"hot-sol\", \"eth\"]")
@@ -224,7 +224,7 @@ fn one_number_for_two_coins_is_written_as_both() {
 }
 
 #[test]
-fn payments_on_solana_that_wait_are_told_how() {
+fn delayed_solana_payments_get_a_blockhash_note() {
     let told = |text: &str| {
         waits_on_solana(&parse(text)).map(|hint| (hint.lint.level(), hint.to_string()))
     };

@@ -1,5 +1,5 @@
-//! What the policy lets through and what it does not, with real keys, real transactions and real documents.
-//! Names starting with `a` and a number follow the project's catalogue of attacks.
+//! Policy decisions, tested with real keys, transactions and documents. The prefix `aNN_` refers to
+//! the project's catalogue of attacks.
 
 #![expect(
     clippy::arithmetic_side_effects,
@@ -7,7 +7,7 @@
     clippy::indexing_slicing,
     clippy::panic,
     clippy::unwrap_used,
-    reason = "helpers of tests stand outside test functions and fail the test just the same"
+    reason = "test helpers outside test functions may panic to fail the test"
 )]
 
 mod approvals;

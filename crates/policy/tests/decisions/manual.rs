@@ -1,4 +1,5 @@
-//! The payments that docs/reference/policy.md lists, under the rules of the example that follows them there.
+//! The payments that docs/reference/policy.md lists, under the rules of the example that follows
+//! them there.
 
 use std::path::Path;
 
@@ -24,7 +25,7 @@ fn manual() -> String {
     std::fs::read_to_string(path).unwrap()
 }
 
-/// The example, with machines whose keys are known here, and without what waits for people and time.
+/// Returns the manual's example with test keys for its machines, and without approvals and delays.
 fn example() -> String {
     let manual = manual();
     let (_, text) = manual.split_once("```toml\n").unwrap();
@@ -42,8 +43,8 @@ fn example() -> String {
     text
 }
 
-/// What the example says about a transaction of one of its wallets.
-fn judged(
+/// Evaluates a transaction of one of the example's wallets.
+fn evaluate_example(
     text: &str,
     (wallet, initiator): (&str, &str),
     keys: &dyn WalletKeys,
@@ -79,7 +80,7 @@ fn exchange(text: &str, chain: &str) -> Address {
     entries.find(|entry| entry.chain.to_string() == chain).unwrap().to
 }
 
-/// The row of the manual about a payment names the rule that let it through, and no other one did.
+/// Asserts that exactly one rule allowed the payment, and that the manual's row names it.
 fn assert_row(payment: &str, outline: &Outline) {
     let manual = manual();
     let (_, section) = manual.split_once("## One payment of each kind").unwrap();
@@ -98,24 +99,24 @@ fn solana() {
     let text = example();
     let (me, to) = (Address::from_bytes(wallet_key()), exchange(&text, "solana:mainnet"));
     let keys = root(wallet_key());
-    let judge = |instructions: &[Instruction]| {
+    let evaluate = |instructions: &[Instruction]| {
         let message = build::message(me, instructions, [4; 32], Version::V0).unwrap();
-        judged(&text, ("sol", "svc:payout"), &keys, message)
+        evaluate_example(&text, ("sol", "svc:payout"), &keys, message)
     };
-    assert_row("SOL", &judge(&[Instruction::transfer(me, to, SOL)]));
+    assert_row("SOL", &evaluate(&[Instruction::transfer(me, to, SOL)]));
 
     let mint = Address::parse(USDC).unwrap();
     let account = |owner| associated_token_account(&owner, &mint, TokenProgram::Token).unwrap();
     let token =
         TokenTransfer { from: account(me), mint, to: account(to), authority: me, decimals: 6 };
     let open = Instruction::open_token_account(me, to, mint, TokenProgram::Token).unwrap();
-    let paid = judge(&[open, Instruction::token_transfer(&token, 2_500_000)]);
+    let paid = evaluate(&[open, Instruction::token_transfer(&token, 2_500_000)]);
     assert_eq!(paid.transaction.rent.to_string(), "2039280");
     assert_row("USDC to somebody who has none yet", &paid);
 
     let nonce = Instruction::create_nonce_account(me, "nonce:0", NONCE_ACCOUNT_LAMPORTS).unwrap();
     assert_eq!(NONCE_ACCOUNT_LAMPORTS, 1_447_680);
-    assert_row("a nonce account", &judge(&nonce));
+    assert_row("a nonce account", &evaluate(&nonce));
 
     // As web3.js makes it, with the wallet and the validator of its corpus.
     let corpus: Value = serde_json::from_str(include_str!("../data/solana/programs.json")).unwrap();
@@ -125,7 +126,7 @@ fn solana() {
     let keys = root(bytes(&corpus["wallet"]).try_into().unwrap());
     let validator = stake["expected"]["transfers"][0][3].as_str().unwrap();
     let text = text.replace("ExampLeVaLidator1111111111111111111111111111", validator);
-    let staked = judged(&text, ("sol", "svc:payout"), &keys, bytes(&stake["message"]));
+    let staked = evaluate_example(&text, ("sol", "svc:payout"), &keys, bytes(&stake["message"]));
     assert_row("a stake", &staked);
 }
 
@@ -149,7 +150,7 @@ fn bitcoin() {
         case.outputs.push(output(25_000, to.script().to_script()));
     }
     let batch = case.maps(0).write();
-    let paid = judged(&text, ("btc", "svc:payout"), &case.keys, batch);
+    let paid = evaluate_example(&text, ("btc", "svc:payout"), &case.keys, batch);
     assert_eq!(paid.transaction.transfers.len(), 3);
     assert_row("BTC to many at once", &paid);
 
@@ -157,7 +158,7 @@ fn bitcoin() {
     case.outputs[0] = output(70_000, psbt::stranger(1));
     let memo = ScriptBuf::from_hex("6a026869").unwrap();
     case.outputs.push(output(0, memo));
-    let swap = judged(&text, ("btc", "svc:swap"), &case.keys, case.maps(0).write());
+    let swap = evaluate_example(&text, ("btc", "svc:swap"), &case.keys, case.maps(0).write());
     assert_row("BTC with data for the recipient", &swap);
 }
 
@@ -170,7 +171,7 @@ fn ethereum() {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     let keys = Child(RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() });
-    let judge = |contract: [u8; 20], value: U256, data: Vec<u8>| {
+    let evaluate = |contract: [u8; 20], value: U256, data: Vec<u8>| {
         let transaction = TxEip1559 {
             chain_id: 1,
             nonce: 4,
@@ -182,7 +183,7 @@ fn ethereum() {
             input: data.into(),
             ..TxEip1559::default()
         };
-        judged(&text, ("eth", "svc:payout"), &keys, transaction.encoded_for_signing())
+        evaluate_example(&text, ("eth", "svc:payout"), &keys, transaction.encoded_for_signing())
     };
     let Asset::Erc20(usdc) =
         Asset::parse("erc20:0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48").unwrap()
@@ -192,7 +193,7 @@ fn ethereum() {
     let word = EthereumAddress::from(to).into_word().0;
     let amount: [u8; 32] = U256::from(2_500_000).to_be_bytes();
     let call = [&keccak256("transfer(address,uint256)")[..4], &word, &amount].concat();
-    assert_row("ERC-20 tokens", &judge(usdc, U256::ZERO, call));
+    assert_row("ERC-20 tokens", &evaluate(usdc, U256::ZERO, call));
 
     let deposit = "deposit(bytes,bytes,bytes,bytes32)";
     let call = [&keccak256(deposit)[..4], &[0; 128]].concat();
@@ -201,11 +202,11 @@ fn ethereum() {
         panic!("a contract");
     };
     let ether = U256::from(1_000_000_000_000_000_000_u64);
-    let staked = judge(contract, ether * U256::from(32), call);
+    let staked = evaluate(contract, ether * U256::from(32), call);
     assert_row("a contract call", &staked);
 }
 
-/// A key that stands at every path.
+/// A key that is the same at every derivation path.
 struct Child(RootKey);
 
 impl WalletKeys for Child {

@@ -1,4 +1,4 @@
-//! Messages under rules: what lets them through, what their fields may hold, what they count for.
+//! Rules for message signing: matching, field constraints and limits.
 
 use std::fs;
 use std::path::Path;
@@ -92,7 +92,7 @@ fn a_text_is_signed_where_a_rule_names_the_kind() {
     );
     let named = allow("wallet = \"eth\", kind = \"message\"");
     assert!(is_approved(&decide(&with(&named), &proof)));
-    // What the remedy says is a rule.
+    // The rule above is the one that the remedy suggests.
     let wallet = installed(&text_with("\"transfer\"", &named));
     let refused = decide(&wallet, &proof);
     assert_eq!(denied(&refused), [Code::KindNotAllowed]);
@@ -105,7 +105,7 @@ fn a_text_is_signed_where_a_rule_names_the_kind() {
 }
 
 #[test]
-fn a96_a_message_may_be_asked_for_again_and_a_transaction_may_not() {
+fn a96_a_message_may_be_requested_twice_but_a_transaction_may_not() {
     let policy = with(&allow("wallet = \"eth\", kind = [\"message\", \"transfer\"]"));
     let raw = from_text(Family::Ethereum, "Sign in");
     let mut case = Case::new(&policy);
@@ -147,7 +147,7 @@ fn typed_data_is_signed_where_a_rule_names_contract_and_type() {
         let refused = decide(&with(&allow(&other)), &mail);
         assert_eq!(denied(&refused), [Code::NoRule], "{other}");
     }
-    // Such a rule is about typed data and nothing else.
+    // Such a rule matches only typed data.
     assert_eq!(denied(&decide(&with(&allow(&named)), &text("Mail"))), [Code::NoRule]);
     let deny = format!(
         "{}[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = {{ {named} }}\n",
@@ -157,7 +157,7 @@ fn typed_data_is_signed_where_a_rule_names_contract_and_type() {
 }
 
 #[test]
-fn fields_are_held_to_what_the_rule_says() {
+fn field_constraints_are_enforced() {
     let order = |amounts: &[u64], to: &str| {
         let (amounts, to) = (amounts.to_vec(), to.to_owned());
         typed("mail", move |data| {
@@ -183,7 +183,7 @@ fn fields_are_held_to_what_the_rule_says() {
     for refused in [
         order(&[1, 101], &desk),
         order(&[1], TOKEN),
-        // Nothing there is not what the rule asks for.
+        // An empty list or a missing field does not satisfy the constraint.
         order(&[], &desk),
         typed("mail", |_| {}),
     ] {
@@ -192,7 +192,7 @@ fn fields_are_held_to_what_the_rule_says() {
 }
 
 #[test]
-fn a102_a_permit_uses_the_limit_up_like_an_approval() {
+fn a102_a_permit_counts_against_the_limit_like_an_allowance() {
     let asset = Asset::parse(&format!("erc20:{TOKEN}")).unwrap();
     let policy = with(&format!(
         "{}limits = [{{ scope = \"wallet\", window = \"24h\", asset = \"{asset}\", max = \"1000\" }}]\n",
@@ -222,7 +222,7 @@ fn a102_a_permit_uses_the_limit_up_like_an_approval() {
 }
 
 #[test]
-fn a_safes_transaction_needs_what_it_would_need_from_the_wallet() {
+fn a_safe_transaction_follows_the_same_rules_as_a_direct_one() {
     let pay = |to: &str, data: &str| {
         let (to, data) = (to.to_owned(), data.to_owned());
         typed("safe", move |all| {
@@ -242,14 +242,14 @@ fn a_safes_transaction_needs_what_it_would_need_from_the_wallet() {
     });
     assert_eq!(denied(&case.decide_with(&keys(), &next, &[])), [Code::Limit]);
 
-    // For one Safe alone.
+    // A rule for one specific Safe.
     let one = |safe: &str| {
         with(&allow(&format!("contract = \"{safe}\", type = \"SafeTx\", to = \"allowlist\"")))
     };
     assert!(is_approved(&decide(&one(SAFE), &pay(&desk, "0x"))));
     assert_eq!(denied(&decide(&one(MAIL), &pay(&desk, "0x"))), [Code::NoRule]);
     assert_eq!(denied(&decide(&one(SAFE), &pay(TOKEN, "0x"))), [Code::NoRule]);
-    // A call of unknown effect needs the rule that it needs from everybody.
+    // A call of unknown effect needs the same rule as it does outside a Safe.
     let call = pay(&desk, "0x01020304");
     assert_eq!(denied(&decide(&one(SAFE), &call)), [Code::NoRule]);
     let named = with(&allow(&format!("contract = \"{desk}\", selector = \"0x01020304\"")));
@@ -257,7 +257,7 @@ fn a_safes_transaction_needs_what_it_would_need_from_the_wallet() {
 }
 
 #[test]
-fn a_rule_for_messages_is_a_loosening_and_less_of_it_a_tightening() {
+fn widening_a_message_rule_loosens_and_narrowing_it_tightens() {
     let rule = |matches: &str| parse(&text_with(KINDS, &allow(matches)));
     let change = |old: &str, new: &str| classify(&rule(old), &rule(new)).change;
     let named = format!("contract = \"{MAIL}\", type = \"Mail\"");
@@ -286,7 +286,7 @@ fn a_rule_for_messages_is_a_loosening_and_less_of_it_a_tightening() {
 }
 
 #[test]
-fn warnings_know_messages() {
+fn lints_cover_message_rules() {
     let said = |rule: &str| -> Vec<Lint> {
         let document = parse(&text_with(KINDS, rule));
         let all = lint(&document, None).into_iter();
@@ -299,7 +299,7 @@ fn warnings_know_messages() {
     assert!(said(&allow(&named)).contains(&Lint::CallNotCounted));
 }
 
-/// The examples of the manual are rules, and do what stands beside them.
+/// The manual's example rules for messages are valid.
 #[test]
 fn the_manuals_rules_for_messages_hold() {
     let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/policy.md");

@@ -1,4 +1,4 @@
-//! Who may order what about keys, and when the policy orders it itself.
+//! Authorisation of key operations and scheduled refreshes.
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
@@ -86,7 +86,7 @@ fn governed(more: &str) -> String {
 }
 
 #[test]
-fn the_text_of_a_reshare_says_everything_twice_in_numbers_and_in_words() {
+fn a_reshare_statement_has_fields_and_a_description() {
     let text = text(&Matter::Reshare(reshare()));
     let expected = [
         "quorate/reshare/v1\ncluster: ",
@@ -118,7 +118,7 @@ fn the_text_of_a_reshare_says_everything_twice_in_numbers_and_in_words() {
 }
 
 #[test]
-fn a91_words_that_do_not_follow_from_the_fields_are_refused() {
+fn a91_a_description_that_contradicts_the_fields_is_refused() {
     let good = text(&Matter::Reshare(reshare()));
     assert!(Statement::parse(good.as_bytes()).is_ok());
     for (from, to) in [
@@ -155,7 +155,7 @@ fn a91_words_that_do_not_follow_from_the_fields_are_refused() {
 }
 
 #[test]
-fn the_other_orders_say_what_they_lead_to() {
+fn an_export_statement_describes_its_consequences() {
     let text = text(&export());
     assert!(text.contains(&format!("recipient: {}\nreason: we leave\n", "07".repeat(32))));
     assert!(text.contains("line: who has it signs alone, outside of every policy, for ever\n"));
@@ -163,12 +163,15 @@ fn the_other_orders_say_what_they_lead_to() {
         &format!("recipient: {}", "07".repeat(32)),
         &format!("recipient: {}", "09".repeat(32)),
     );
-    assert!(Statement::parse(other.as_bytes()).is_err(), "the words name the recipient as well");
+    assert!(
+        Statement::parse(other.as_bytes()).is_err(),
+        "the description also names the recipient"
+    );
     assert_eq!((retire().word(), Matter::Reshare(refresh()).word()), ("retire", "refresh"));
 }
 
 #[test]
-fn each_order_takes_its_own_quorum_and_statements_about_one_matter() {
+fn each_key_operation_needs_its_quorum_of_matching_statements() {
     let document = parse(&governed(""));
     let quorum_of = |matter: &Matter, names: &[&str]| {
         authorise(Some(&document), &cluster(), &signed(matter, names), NOW)
@@ -185,7 +188,7 @@ fn each_order_takes_its_own_quorum_and_statements_about_one_matter() {
         }
         assert_eq!(quorum_of(&strong, &["erin", "frank", "grace"]), Ok(strong.clone()));
     }
-    // Statements about other matters add nothing.
+    // Statements about other operations do not count.
     let mut other = reshare();
     other.new_threshold = 2;
     let mut mixed = signed(&Matter::Reshare(reshare()), &["erin"]);
@@ -193,10 +196,10 @@ fn each_order_takes_its_own_quorum_and_statements_about_one_matter() {
     let Err(OrderError::Quorum { ignored, .. }) =
         authorise(Some(&document), &cluster(), &mixed, NOW)
     else {
-        panic!("two different orders are no order");
+        panic!("different operations must not form a quorum");
     };
-    assert_eq!(ignored, ["frank (it is about something else)"]);
-    // Nor do statements whose time is over.
+    assert_eq!(ignored, ["frank (it is for a different operation)"]);
+    // Nor do expired statements.
     let late = NOW + 40 * 24 * 3_600_000;
     let old = signed(&mild, &["erin"]);
     assert!(authorise(Some(&document), &cluster(), &old, late).is_err());
@@ -222,11 +225,11 @@ fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
 }
 
 #[test]
-fn an_export_takes_its_clause_and_two_people() {
+fn an_export_needs_its_quorum_and_two_people() {
     let open = parse(&governed("export = { quorum = [{ group = \"security\", min = 1 }] }"));
     let by = |names: &[&str]| authorise(Some(&open), &cluster(), &signed(&export(), names), NOW);
     let Err(OrderError::Quorum { missing, .. }) = by(&["erin"]) else {
-        panic!("one person exports nothing");
+        panic!("one person must not be able to export");
     };
     assert_eq!(missing, ["at least 2 people"]);
     assert_eq!(by(&["erin", "frank"]), Ok(export()));
@@ -237,7 +240,7 @@ fn an_export_takes_its_clause_and_two_people() {
 }
 
 #[test]
-fn whoever_may_order_more_than_before_has_loosened_the_policy() {
+fn changing_a_key_operation_quorum_is_a_loosening() {
     let change = |old: &str, new: &str| {
         let old = governed(old);
         let prev = PolicyHash::of(old.as_bytes());
@@ -256,7 +259,7 @@ fn whoever_may_order_more_than_before_has_loosened_the_policy() {
 }
 
 #[test]
-fn a_refresh_is_due_by_the_shortest_interval_and_only_for_a_while_without_an_order() {
+fn a_scheduled_refresh_follows_its_interval_and_has_limited_attempts() {
     let every = |period: &str| wallet() + &format!("refresh_every = \"{period}\"\n");
     let with = |wallet: &str| parse(&document_of(1, None, &[GOVERNANCE, &people(), wallet, RULE]));
     let key = *with(&wallet()).wallets().values().next().map(|wallet| &wallet.key_id).unwrap();

@@ -1,4 +1,4 @@
-//! Passkeys in a policy, and what groups ask of credentials.
+//! Passkeys in a policy, and groups' credential options.
 
 use quorate_policy::approval::Decision;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
@@ -94,18 +94,18 @@ fn suspend(book: &Book, holder: &str, credential: &str) -> Book {
 }
 
 #[track_caller]
-fn says(error: &impl ToString, expected: &str) {
+fn assert_contains(error: &impl ToString, expected: &str) {
     let said = error.to_string();
     assert!(said.contains(expected), "{said}");
 }
 
 #[track_caller]
 fn refused(text: &str, expected: &str) {
-    says(&Document::parse(text.as_bytes()).unwrap_err(), expected);
+    assert_contains(&Document::parse(text.as_bytes()).unwrap_err(), expected);
 }
 
 #[test]
-fn a_passkey_reads_back_as_it_was_written_and_faults_name_their_key() {
+fn a_passkey_round_trips_and_errors_name_their_key() {
     let id = CredentialId::parse("phone").unwrap();
     let full = passkey("heidi").with_credential_id(&[0xff; 1023]).unwrap().with_synced(true);
     let text =
@@ -122,7 +122,7 @@ fn a_passkey_reads_back_as_it_was_written_and_faults_name_their_key() {
 }
 
 #[test]
-fn a92_the_key_of_a_passkey_is_nobody_elses_under_any_kind_or_domain() {
+fn a92_a_passkeys_key_is_unique_across_kinds_and_domains() {
     let es256 = |rp_id, origin| {
         CredentialKey::from(SoftwareAuthenticator::new(&[1; 32], rp_id, origin).unwrap().passkey())
     };
@@ -143,7 +143,7 @@ fn a92_the_key_of_a_passkey_is_nobody_elses_under_any_kind_or_domain() {
 }
 
 #[test]
-fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all() {
+fn a95_a_synced_passkey_approves_only_where_accepted_and_can_always_reject() {
     let intent = pay(place(1), SOL);
     let decide = |text: &str, flags, decision, other| {
         let policy = installed(text);
@@ -160,24 +160,33 @@ fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all(
         "one person is one vote"
     );
     let declared = strict.replace("rp_id", "synced = true\nrp_id");
-    // 0x0d: it can be copied and has not been yet.
+    // 0x0d: eligible for backup but not backed up yet.
     for (text, flags) in [(&strict, SYNCED), (&strict, 0x0d), (&declared, BOUND)] {
-        says(
+        assert_contains(
             &sentences(&with_alice(text, flags)).concat(),
-            "group treasury takes no synced passkey",
+            "group treasury does not accept synced passkeys",
         );
     }
-    says(&sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(), "bob said no");
+    assert_contains(
+        &sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(),
+        "bob said no",
+    );
 
     let none = text(&group("treasury", NO_PASSKEYS));
-    says(&sentences(&with_alice(&none, BOUND)).concat(), "group treasury accepts no passkeys");
-    says(&sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(), "bob said no");
+    assert_contains(
+        &sentences(&with_alice(&none, BOUND)).concat(),
+        "group treasury accepts no passkeys",
+    );
+    assert_contains(
+        &sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(),
+        "bob said no",
+    );
 
     let both = strict
         .replace("\"bob\"\ngroups = [", "\"bob\"\ngroups = [\"risk\", ")
         .replace("require = [", "require = [{ group = \"risk\", min = 1 }, ");
     let missing = sentences(&with_alice(&both, SYNCED)).concat();
-    says(&missing, "needs 1 more of treasury (bob, carol)");
+    assert_contains(&missing, "needs 1 more of treasury (bob, carol)");
     assert!(!missing.contains("risk"), "{missing}");
 }
 
@@ -210,18 +219,22 @@ fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
 }
 
 #[test]
-fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_later() {
+fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
     let text = text(&group("security", NO_SYNCED));
-    let objection = "erin (group security takes no synced passkey";
+    let objection = "erin (group security does not accept synced passkeys";
     let retire: Matter = crate::orders::retire();
     let order = |flags| {
         GOVERNORS.map(|name| touch(&retire.clone().statement(common(name, "passkey", NOW)), flags))
     };
-    let judge = |text: &str, flags| authorise(Some(&parse(text)), &cluster(), &order(flags), NOW);
-    assert!(judge(&text, BOUND).is_ok());
-    says(&judge(&text, SYNCED).unwrap_err(), objection);
+    let authorise_with =
+        |text: &str, flags| authorise(Some(&parse(text)), &cluster(), &order(flags), NOW);
+    assert!(authorise_with(&text, BOUND).is_ok());
+    assert_contains(&authorise_with(&text, SYNCED).unwrap_err(), objection);
     let both = text.replace("groups = [\"security\"]", "groups = [\"security\", \"board\"]");
-    says(&judge(&both, SYNCED).unwrap_err(), "2 more of security (erin, frank)");
+    assert_contains(
+        &authorise_with(&both, SYNCED).unwrap_err(),
+        "2 more of security (erin, frank)",
+    );
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let mut book =
@@ -236,7 +249,7 @@ fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_late
         ]
     };
     for (synced, bound) in records(SYNCED).into_iter().zip(records(BOUND)) {
-        says(&book.with(synced, soon).unwrap_err(), objection);
+        assert_contains(&book.with(synced, soon).unwrap_err(), objection);
         book = book.with(bound, soon).unwrap();
     }
     let rows = book.records().map(|(_, record, at)| (record.clone(), *at, None));
@@ -262,14 +275,14 @@ fn first_governors_may_have_passkeys() {
         .collect();
     assert_eq!(ClusterFile::parse(cluster.render().as_bytes()).unwrap(), cluster);
     assert!(install(None, &cluster, &consented(&text(""), SYNCED), NOW).is_ok());
-    says(
+    assert_contains(
         &install(None, &cluster, &consented(&text(""), 0x01), NOW).unwrap_err(),
         "did not verify its user",
     );
 }
 
 #[test]
-fn a_suspended_passkey_counts_no_more() {
+fn a_suspended_passkey_does_not_count() {
     let book = suspend(&book(&text("")), "bob", "passkey");
     let policy = book.in_force(&Moment::of_wall(NOW)).unwrap();
     assert_eq!(policy.document().passkeys("bob"), []);
@@ -281,7 +294,7 @@ fn a_suspended_passkey_counts_no_more() {
         "passkey",
         Decision::Approve,
     ));
-    says(
+    assert_contains(
         &sentences(&Case::new(policy).decide(&intent, &[touch(&bobs, BOUND)])).concat(),
         "is suspended",
     );
@@ -325,12 +338,12 @@ fn a_passkey_that_the_policy_rules_out_makes_no_suspended_key_count() {
         let touched = consented(&looser, SYNCED).signatures.into_iter();
         signed.signatures.extend(touched.filter(|one| one.person() == "erin"));
         let outcome = book.with(Record::Policy(signed), Moment::of_wall(NOW));
-        says(&outcome.map(drop).unwrap_err(), "1 more of security");
+        assert_contains(&outcome.map(drop).unwrap_err(), "1 more of security");
     }
 }
 
 #[test]
-fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
+fn stricter_approver_options_tighten_and_other_changes_loosen() {
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     let plain = text("");
     for option in [NO_PASSKEYS, NO_SYNCED, VERIFY] {
@@ -352,7 +365,7 @@ fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
 }
 
 #[test]
-fn lint_says_what_one_loss_would_take_away() {
+fn lint_reports_single_points_of_credential_failure() {
     let level = |text: &str, message: &str| {
         let found = lint::credentials(&parse(text));
         found.iter().find(|one| one.message.contains(message)).map(|one| one.level)
@@ -390,7 +403,7 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
     let (book, next, now) =
         (book(&text), successor(&text).replace(NO_PASSKEYS, ""), Moment::of_wall(NOW));
     let touched = book.with(Record::Policy(consented(&next, BOUND)), now);
-    says(&touched.unwrap_err(), "group board accepts no passkeys");
+    assert_contains(&touched.unwrap_err(), "group board accepts no passkeys");
     book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now).unwrap();
     refused(&text.replace(&laptop("grace"), ""), "it has 0 whose credentials count there");
 

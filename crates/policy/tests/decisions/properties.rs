@@ -1,5 +1,5 @@
-//! What must hold for every request and every document: more approvals never hurt, more spending never helps, and a
-//! document that is called tighter lets nothing through that the one before did not.
+//! Properties of all requests and documents: more approvals never hurt, more spending never helps,
+//! and a tightening allows nothing that its predecessor did not.
 
 use std::sync::LazyLock;
 
@@ -38,7 +38,7 @@ fn cast(
     )))
 }
 
-/// The text of a rule from small numbers, so that two documents often differ in one part only.
+/// A rule generated from small numbers, so that two documents often differ in only one part.
 #[derive(Clone, Debug)]
 struct RuleShape {
     deny: bool,
@@ -165,11 +165,11 @@ fn rule_shape() -> impl Strategy<Value = RuleShape> {
 
 /// A whole document from small numbers.
 #[derive(Clone, Debug)]
-struct Shape {
+struct DocumentShape {
     rules: Vec<RuleShape>,
-    /// For each of two places: 0 not listed, else usable since or from that hour around now.
+    /// For each of two addresses: 0 if not listed, else the index of its `usable_after` time.
     listed: [usize; 2],
-    /// Who is in which group, one bit each.
+    /// Group memberships.
     treasury: [bool; 3],
     dave_in_risk: bool,
     dave_in_treasury: bool,
@@ -178,7 +178,7 @@ struct Shape {
     aml: bool,
 }
 
-impl Shape {
+impl DocumentShape {
     fn text(&self) -> String {
         let group = |name: &str, is: bool| {
             if is { format!("\"{name}\"") } else { String::new() }
@@ -193,7 +193,7 @@ impl Shape {
                 .filter(|name| !name.is_empty())
                 .collect();
         all.push_str(&person("dave", &dave.join(", ")));
-        // Somebody keeps each group from being empty, so that rules may name it.
+        // Zoe keeps each group non-empty, so that rules may name it.
         all.push_str(&person("zoe", "\"treasury\", \"risk\""));
         for (name, groups) in
             [("erin", "\"security\""), ("frank", "\"security\""), ("grace", "\"board\"")]
@@ -229,25 +229,27 @@ fn person(name: &str, groups: &str) -> String {
     )
 }
 
-fn shape() -> impl Strategy<Value = Shape> {
+fn shape() -> impl Strategy<Value = DocumentShape> {
     let rules = prop::collection::vec(rule_shape(), 1..4);
     let people = (any::<[bool; 3]>(), any::<bool>(), any::<bool>());
     (rules, [0..4usize, 0..4usize], people, 0..4usize, any::<bool>(), any::<bool>()).prop_map(
-        |(rules, listed, (treasury, dave_in_risk, dave_in_treasury), max_fee, payout, aml)| Shape {
-            rules,
-            listed,
-            treasury,
-            dave_in_risk,
-            dave_in_treasury,
-            max_fee,
-            payout,
-            aml,
+        |(rules, listed, (treasury, dave_in_risk, dave_in_treasury), max_fee, payout, aml)| {
+            DocumentShape {
+                rules,
+                listed,
+                treasury,
+                dave_in_risk,
+                dave_in_treasury,
+                max_fee,
+                payout,
+                aml,
+            }
         },
     )
 }
 
-/// One small change of a document, towards tighter or looser as it happens.
-fn change(shape: &Shape, which: u8, at: Index, to: usize) -> Shape {
+/// Makes one small random change, which may tighten or loosen.
+fn change(shape: &DocumentShape, which: u8, at: Index, to: usize) -> DocumentShape {
     let mut new = shape.clone();
     let count = new.rules.len();
     let index = at.index(count);
@@ -285,9 +287,9 @@ fn change(shape: &Shape, which: u8, at: Index, to: usize) -> Shape {
     new
 }
 
-/// A request, what was spent before, and when it is decided.
+/// A request with its votes, prior spending and first-seen time.
 #[derive(Clone, Debug)]
-struct Scene {
+struct Scenario {
     transfers: Vec<(Address, u64)>,
     initiator: &'static str,
     yes: Vec<&'static str>,
@@ -296,7 +298,7 @@ struct Scene {
     seen_minutes_ago: Option<u64>,
 }
 
-fn scene() -> impl Strategy<Value = Scene> {
+fn scenario() -> impl Strategy<Value = Scenario> {
     let transfers = prop::collection::vec((1..4u8, 1..150_000u64), 1..3)
         .prop_map(|all| all.into_iter().map(|(n, lamports)| (place(n), lamports)).collect());
     let initiator = select(vec!["svc:payout", "svc:payout", "alice"]);
@@ -305,7 +307,7 @@ fn scene() -> impl Strategy<Value = Scene> {
     let spent = prop::collection::vec((0..1_600u64, 1..4u8, 1..200_000u64), 0..3);
     let seen = prop_oneof![1 => Just(None), 4 => (0..70u64).prop_map(Some)];
     (transfers, initiator, yes, no, spent, seen).prop_map(
-        |(transfers, initiator, yes, no, spent, seen_minutes_ago)| Scene {
+        |(transfers, initiator, yes, no, spent, seen_minutes_ago)| Scenario {
             transfers,
             initiator,
             yes,
@@ -316,7 +318,7 @@ fn scene() -> impl Strategy<Value = Scene> {
     )
 }
 
-impl Scene {
+impl Scenario {
     fn intent(&self) -> SignedIntent {
         submit(intent_of(message(&self.transfers, &[], 3), self.initiator))
     }
@@ -374,16 +376,16 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn another_approval_never_hurts(scene in scene(), extra in select(VOTERS.to_vec()), at in any::<Index>()) {
-        let intent = scene.intent();
-        let case = scene.case(&LARGE);
-        let mut votes = scene.votes(&intent, &LARGE);
+    fn another_approval_never_hurts(scenario in scenario(), extra in select(VOTERS.to_vec()), at in any::<Index>()) {
+        let intent = scenario.intent();
+        let case = scenario.case(&LARGE);
+        let mut votes = scenario.votes(&intent, &LARGE);
         let before = rank(&case.decide(&intent, &votes));
         let place = at.index(votes.len() + 1);
         votes.insert(place, cast(&intent, &LARGE, extra, Decision::Approve));
         let after = rank(&case.decide(&intent, &votes));
         prop_assert!(after >= before, "{before} {after}");
-        // A no from any person ends it, whatever else there is.
+        // A rejection by any person denies the request.
         votes.insert(place, cast(&intent, &LARGE, "grace", Decision::Reject));
         let Verdict::Denied(denied) = case.decide(&intent, &votes) else { return Err(TestCaseError::fail("not denied")) };
         prop_assert!(denied.reasons.iter().any(|reason| reason.code == Code::Rejected));
@@ -391,13 +393,13 @@ proptest! {
 
     #[test]
     fn more_spending_and_a_smaller_share_never_help(
-        scene in scene(),
+        scenario in scenario(),
         more in (0..1_600u64, 1..4u8, 1..300_000u64),
         share in 0..4u64,
     ) {
-        let intent = scene.intent();
-        let mut case = scene.case(&LARGE);
-        let votes = scene.votes(&intent, &LARGE);
+        let intent = scenario.intent();
+        let mut case = scenario.case(&LARGE);
+        let votes = scenario.votes(&intent, &LARGE);
         let before = rank(&case.decide(&intent, &votes));
         case.share = Fraction::new(share, 3).unwrap_or(Fraction::WHOLE);
         let shared = rank(&case.decide(&intent, &votes));
@@ -407,9 +409,9 @@ proptest! {
     }
 
     #[test]
-    fn a_remedy_in_time_is_exact(scene in scene()) {
-        let intent = scene.intent();
-        let mut case = scene.case(&LARGE);
+    fn the_suggested_retry_time_is_exact(scenario in scenario()) {
+        let intent = scenario.intent();
+        let mut case = scenario.case(&LARGE);
         case.first_seen_ms = None;
         let votes: Vec<SignedStatement> = Vec::new();
         if let Verdict::Denied(denied) = case.decide(&intent, &votes) {
@@ -433,14 +435,14 @@ proptest! {
     }
 
     #[test]
-    fn whatever_is_approved_was_allowed_by_a_rule_and_is_debited_whole(shape in shape(), scene in scene()) {
+    fn an_approved_request_matches_a_rule_and_is_debited_in_full(shape in shape(), scenario in scenario()) {
         let Ok(document) = Document::parse(shape.text().as_bytes()) else { return Ok(()) };
         let policy = installed(&shape.text());
-        let intent = scene.intent();
-        if let Verdict::Approved(approved) = scene.case(&policy).decide(&intent, &scene.votes(&intent, &policy)) {
+        let intent = scenario.intent();
+        if let Verdict::Approved(approved) = scenario.case(&policy).decide(&intent, &scenario.votes(&intent, &policy)) {
             prop_assert!(!approved.outline().rules.is_empty());
             let total: u64 = approved.debits().iter().map(|debit| debit.amount.to_u64().unwrap()).sum();
-            prop_assert_eq!(total, scene.transfers.iter().map(|(_, lamports)| lamports).sum::<u64>() + FEE);
+            prop_assert_eq!(total, scenario.transfers.iter().map(|(_, lamports)| lamports).sum::<u64>() + FEE);
             prop_assert!(!document.rules().is_empty());
             prop_assert_eq!(&approved.tasks()[0].message, &intent.intent().raw_tx);
         }
@@ -454,7 +456,7 @@ proptest! {
     fn a94_a_tighter_document_approves_nothing_that_the_old_one_did_not(
         shape in shape(),
         changes in prop::collection::vec((0..23u8, any::<Index>(), 0..12usize), 1..3),
-        scenes in prop::collection::vec(scene(), 8),
+        scenarios in prop::collection::vec(scenario(), 8),
     ) {
         let new = changes.into_iter().fold(shape.clone(), |shape, (which, at, to)| {
             if shape.rules.is_empty() { shape } else { change(&shape, which, at, to) }
@@ -470,11 +472,11 @@ proptest! {
             return Ok(());
         }
         let (old, new) = (installed(&old_text), installed(&new_text));
-        for scene in scenes {
-            let intent = scene.intent();
-            let after = scene.case(&new).decide(&intent, &scene.votes(&intent, &new));
+        for scenario in scenarios {
+            let intent = scenario.intent();
+            let after = scenario.case(&new).decide(&intent, &scenario.votes(&intent, &new));
             if is_approved(&after) {
-                let before = scene.case(&old).decide(&intent, &scene.votes(&intent, &old));
+                let before = scenario.case(&old).decide(&intent, &scenario.votes(&intent, &old));
                 prop_assert!(is_approved(&before), "{before:?}\n{old_text}\n----\n{new_text}");
             }
         }

@@ -1,4 +1,4 @@
-//! Requests in the names of the policy, and what follows from the nodes' signed readings.
+//! Transaction summaries with the policy's names, and the comparison of nodes' signed summaries.
 
 use ed25519_dalek::Signer as _;
 use proptest::prelude::*;
@@ -48,7 +48,7 @@ fn labelled(label: &str) -> Lines {
 }
 
 #[test]
-fn ethereum_in_the_names_of_the_policy() {
+fn ethereum_headlines_use_the_policys_names() {
     let document = parse(&ethereum(&token("USDC", 6)));
     let (desk, other) = (at(DESK), at(OTHER));
     let message = |raw_tx| submit(Intent { raw_tx, ..coins(DESK, 1).intent().clone() });
@@ -102,7 +102,7 @@ fn ethereum_in_the_names_of_the_policy() {
 }
 
 #[test]
-fn the_first_headline_is_about_all_movements() {
+fn the_first_headline_totals_all_transfers() {
     let (owner, cooling, mint) = (place(1), place(2), Asset::SplMint([9; 32]));
     let account = associated_token_account(&owner, &place(9), TokenProgram::Token).unwrap();
     let accounts = TokenTransfer {
@@ -134,7 +134,7 @@ fn the_first_headline_is_about_all_movements() {
 }
 
 #[test]
-fn a_name_holds_on_its_own_chain_only() {
+fn an_asset_name_applies_only_on_its_chain() {
     let document = parse(&ethereum(&asset("ethereum:137", Asset::Native, "POL", 18)));
     let one = Amount::from_u64(10_u64.pow(18));
     let on = |id| amount_in_words(&document, Chain::Ethereum(id), Asset::Native, one);
@@ -167,7 +167,7 @@ fn a104_no_label_passes_for_an_address_or_ends_its_quotes() {
 }
 
 #[test]
-fn a104_entries_of_assets_that_would_mislead_are_refused() {
+fn a104_misleading_asset_entries_are_refused() {
     let address = at(DESK).to_string();
     let names = ["", "000", ".5", "USDC to bob", "<b>", "USD\u{421}", r"A\u202e", &address];
     let other = asset("ethereum:1", Asset::Erc20(OTHER), "usdc", 6);
@@ -191,7 +191,7 @@ fn a104_entries_of_assets_that_would_mislead_are_refused() {
 }
 
 #[test]
-fn whatever_changes_what_people_see_is_a_loosening() {
+fn changing_what_approvers_see_is_a_loosening() {
     let named = ethereum(&token("USDC", 6));
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     assert_eq!(change(&named, &named), Change::Tighten);
@@ -207,7 +207,7 @@ fn whatever_changes_what_people_see_is_a_loosening() {
 }
 
 #[test]
-fn a104_an_approval_counts_over_true_headlines_or_none() {
+fn a104_an_approval_must_cover_the_correct_headlines_or_none() {
     let rule = "[[rule]]\nid = \"r\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nrequire = [{ group = \"treasury\", min = 1 }]\n";
     let policy = installed(&document(&(address("desk", place(1), PAST) + rule)));
     let (signed, lines) = (pay(place(1), SOL), labelled("desk"));
@@ -222,7 +222,8 @@ fn a104_an_approval_counts_over_true_headlines_or_none() {
     assert!(!counts(&[lines.headlines(), lines.all()].concat()));
 }
 
-/// The lines of a transaction, which must fit an approval and a reading beside the longest of everything else.
+/// Renders a transaction's lines and checks that they fit an approval and a signed summary whose
+/// other fields have maximum length.
 pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
     let longest = "z".repeat(64);
     let intent = Intent {
@@ -297,7 +298,7 @@ fn three_nodes() -> ClusterFile {
     ClusterFile { nodes: (1..=3).map(node).collect(), ..cluster() }
 }
 
-/// The text of a reading, written out as docs/guides/approvals.md has it.
+/// Builds the text of a signed summary as docs/guides/approvals.md specifies.
 fn text_of(node: u16, policy: &[u8], label: &str) -> String {
     let (request, policy) = (hex::encode([5; 32]), PolicyHash::of(policy));
     let lines = labelled(label);
@@ -316,7 +317,7 @@ fn signed_by(node: u16, text: &str) -> Option<SignedReading> {
 }
 
 #[test]
-fn a_reading_is_of_one_node_cluster_and_request() {
+fn a_signed_summary_is_bound_to_node_cluster_and_request() {
     let text = text_of(1, b"now", "desk");
     assert_eq!(signed_by(1, &text).unwrap().text(), text);
     assert_eq!(signed_by(2, &text), None);
@@ -363,7 +364,7 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
         assert_eq!(readings.allow_approval(), !is_stopped);
         assert_eq!(readings.objection().is_some(), is_stopped);
     }
-    // A side that cannot read the policy compares what it can.
+    // A party that cannot parse the policy compares only the details.
     for (lamports, verdict) in [(SOL, Agrees), (1, Differs)] {
         let signed = pay(place(1), lamports);
         let own = Lines::without_headlines(
@@ -375,7 +376,7 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
 }
 
 #[test]
-fn a104_amounts_are_those_that_alloy_reads() {
+fn a104_formatted_amounts_parse_back_with_alloy() {
     let document = parse(&ethereum(&token("USDC", 6)));
     proptest!(|(units: u64, shift in 0..64)| {
         let units = units >> shift;

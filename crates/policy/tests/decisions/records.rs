@@ -1,4 +1,5 @@
-//! What people decided is handed on: who comes late, in whatever order, ends where the others are (attack A94).
+//! Replication of governance records: a late party reaches the same state in any delivery order
+//! (attack A94).
 
 #![expect(deprecated, reason = "released programs still use that interface")]
 
@@ -26,7 +27,7 @@ fn version(number: u64, before: &Record, parts: &[&str]) -> String {
     document_of(number, Some(&hash), parts)
 }
 
-/// The second version, which lets less through.
+/// Version 2, with a lower limit.
 fn second(max: u64, names: &[&str], at_ms: u64) -> Record {
     let rule = RULE.replace("2000000000", &max.to_string());
     let text = version(2, &first(), &[GOVERNANCE, &people(), &wallet(), &rule]);
@@ -66,8 +67,8 @@ fn at(ms: u64) -> Moment {
     Moment::of_wall(ms)
 }
 
-/// A party that hears of everything at once.
-fn told(records: &[(Record, u64)]) -> Book {
+/// Builds a party that receives each record directly at its given time.
+fn book_with(records: &[(Record, u64)]) -> Book {
     records.iter().fold(Book::new(cluster()), |book, (record, at_ms)| {
         let id = record.id();
         let next = book.with(record.clone(), at(*at_ms));
@@ -78,17 +79,17 @@ fn told(records: &[(Record, u64)]) -> Book {
 }
 
 #[test]
-fn a94_signatures_are_judged_as_of_the_time_of_the_record_and_no_later() {
+fn a94_signatures_are_evaluated_as_of_the_records_time() {
     let tighter = second(500, &["erin"], NOW + HOUR);
     let all = [(first(), NOW), (tighter.clone(), NOW + HOUR)];
     let month = NOW + 30 * DAY;
-    let there = told(&all);
-    // A month later nobody takes the documents from people.
+    let there = book_with(&all);
+    // A month later the signatures have expired, so direct submission fails.
     let fresh = Book::new(cluster()).with(first(), at(month));
     assert!(matches!(fresh, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
-    let behind = told(&all[..1]).with(tighter, at(month));
+    let behind = book_with(&all[..1]).with(tighter, at(month));
     assert!(matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. }))));
-    // As of their time they count, in whatever order they come.
+    // As of their attested time they are valid, in any delivery order.
     for order in [[0, 1], [1, 0]] {
         let mut book = Book::new(cluster());
         for number in order {
@@ -104,12 +105,12 @@ fn a94_signatures_are_judged_as_of_the_time_of_the_record_and_no_later() {
 }
 
 #[test]
-fn a90_a_clock_that_goes_back_takes_no_document_back() {
+fn a90_setting_the_clock_back_reverts_no_version() {
     let moment = |wall_ms, witnessed_ms| Moment { wall_ms, witnessed_ms };
     // The second document came a minute after the first, while the clock was half an hour ahead.
     let two = second(500, &["erin"], NOW + MINUTE);
     let wrong = moment(NOW + 31 * MINUTE, NOW + MINUTE);
-    let book = told(&[(first(), NOW)]).with(two.clone(), wrong).unwrap();
+    let book = book_with(&[(first(), NOW)]).with(two.clone(), wrong).unwrap();
     let right = moment(NOW + 2 * MINUTE, NOW + 2 * MINUTE);
     let version = |book: &Book, now| book.in_force(&now).unwrap().document().version();
     assert_eq!(version(&book, right), 2);
@@ -117,7 +118,7 @@ fn a90_a_clock_that_goes_back_takes_no_document_back() {
     let text = self::version(3, &two, &[GOVERNANCE, &people(), &wallet(), &rule]);
     let three = Record::Policy(signed_document(&text, &["erin"], NOW + 2 * MINUTE));
     let book = book.with(three, right).unwrap();
-    // The same is worked out from the stored records.
+    // Replaying the stored records gives the same state.
     let mut again = Book::new(cluster());
     let stored = book.records();
     again.take(stored.map(|(_, record, at)| (record.clone(), *at)).collect::<Vec<_>>());
@@ -130,18 +131,20 @@ fn a90_a_clock_that_goes_back_takes_no_document_back() {
 }
 
 #[test]
-fn parties_that_follow_different_documents_meet_at_the_next_version() {
+fn forked_parties_converge_at_the_next_version() {
     let (one, other) = (second(500, &["erin"], NOW), second(400, &["frank"], NOW));
     let third = |before: &Record, names: &[&str]| {
         let text = version(3, before, &[GOVERNANCE, &people(), &wallet(), RULE]);
         (Record::Policy(signed_document(&text, names, NOW + HOUR)), NOW + HOUR)
     };
-    // One person of `tighten` is not enough to leave the own document, the quorum of `loosen` is, after its delay.
+    // Switching branches needs the `loosen` quorum and its delay; the `tighten` quorum is not
+    // enough.
     for (names, reached) in [(&["erin"][..], 2), (&["erin", "frank", "grace"], 3)] {
         let next = third(&one, names);
-        let strict = told(&[(first(), NOW), (other.clone(), NOW)]).with(next.0.clone(), at(next.1));
+        let strict =
+            book_with(&[(first(), NOW), (other.clone(), NOW)]).with(next.0.clone(), at(next.1));
         assert!(matches!(strict, Err(RecordError::Policy(GovernanceError::PrevHash { .. }))));
-        let mut book = told(&[(first(), NOW), (other.clone(), NOW)]);
+        let mut book = book_with(&[(first(), NOW), (other.clone(), NOW)]);
         book.take([(one.clone(), at(NOW + MINUTE)), (next.0, at(next.1))]);
         let version = |ms| book.in_force(&at(ms)).unwrap().document().version();
         assert_eq!(version(NOW + 49 * HOUR - 1), 2);
@@ -150,7 +153,7 @@ fn parties_that_follow_different_documents_meet_at_the_next_version() {
 }
 
 #[test]
-fn freezes_and_what_lifts_them_give_the_same_state_in_any_order() {
+fn freezes_and_unfreezes_give_the_same_state_in_any_order() {
     let (stop, again) = (
         order(vec![freeze("siem-1", "key", NOW + HOUR)]),
         order(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]),
@@ -166,14 +169,15 @@ fn freezes_and_what_lifts_them_give_the_same_state_in_any_order() {
                 let (record, at_ms) = all[number].clone();
                 book.take([(record, at(at_ms))]);
             }
-            // The second freeze was unknown to those who lifted the first: it stands for ever.
+            // The signers of the unfreeze did not know of the second freeze, so it stays active.
             let much_later = at(NOW + 100 * DAY);
             let since_ms = NOW + 3 * HOUR;
             assert_eq!(book.phase(&much_later), Phase::Frozen { since_ms });
             let standing = book.standing(&much_later);
             assert_eq!(standing.len(), 1);
             assert_eq!((standing[0].record, standing[0].by.as_str()), (again.id(), "erin"));
-            // Whoever reports it can have it lifted, whatever else is known there; the wait is that of the policy.
+            // An unfreeze that names it lifts it after the policy's delay, whatever else the party
+            // knows.
             let end = lift(&[again.id()], much_later.wall_ms);
             let lifted = book.with(end, much_later).unwrap();
             let resumes_ms = much_later.wall_ms + 4 * HOUR;
@@ -185,20 +189,20 @@ fn freezes_and_what_lifts_them_give_the_same_state_in_any_order() {
 }
 
 #[test]
-fn a_freeze_that_comes_after_its_end_stops_nothing() {
+fn a_freeze_that_arrives_after_its_unfreeze_is_still_lifted() {
     let stop = order(vec![freeze("erin", "laptop", NOW)]);
-    let mut book = told(&[(first(), NOW), (lift(&[stop.id()], NOW), NOW)]);
+    let mut book = book_with(&[(first(), NOW), (lift(&[stop.id()], NOW), NOW)]);
     book.take([(stop, at(NOW))]);
     assert!(matches!(book.phase(&at(NOW)), Phase::Thawing { .. }));
     assert_eq!(book.phase(&at(NOW + 4 * HOUR)), Phase::Running);
-    // Of one who heard of nothing else an order to resume without names is refused, as ever.
-    let refused = told(&[(first(), NOW)]).with(resume(NOW), at(NOW));
+    // A party that knows of no freeze refuses an unfreeze that names none.
+    let refused = book_with(&[(first(), NOW)]).with(resume(NOW), at(NOW));
     assert!(matches!(refused, Err(RecordError::Freeze(FreezeError::NotFrozen))));
 }
 
 #[test]
-fn a_wall_clock_set_ahead_ends_no_wait() {
-    let book = told(&[
+fn a_wall_clock_set_ahead_ends_no_delay() {
+    let book = book_with(&[
         (first(), NOW),
         (order(vec![freeze("erin", "laptop", NOW)]), NOW),
         (resume(NOW + 1), NOW + 1),
@@ -209,8 +213,8 @@ fn a_wall_clock_set_ahead_ends_no_wait() {
 }
 
 #[test]
-fn the_word_of_a_suspended_credential_counts_no_more_what_it_said_before_included() {
-    let book = told(&[(first(), NOW)]);
+fn a_suspension_also_invalidates_earlier_signatures() {
+    let book = book_with(&[(first(), NOW)]);
     let intent = pay(place(1), SOL);
     let now = at(NOW);
     let decide = |book: &Book, name: &str| {
@@ -231,17 +235,17 @@ fn the_word_of_a_suspended_credential_counts_no_more_what_it_said_before_include
         stopped.suspended(&now).map(|one| one.holder.as_str()).collect::<Vec<_>>(),
         ["alice"]
     );
-    // A machine that may ask for payments asks for none.
+    // A suspended machine can no longer initiate payments.
     let silent = book.with(suspend("svc:payout", "key", "erin", NOW), now).unwrap();
     assert!(!decide(&silent, "bob").0);
-    // Only somebody who may freeze can do it, and only to a credential that there is.
+    // Only someone who may freeze can suspend, and only an existing credential.
     for record in [suspend("alice", "laptop", "bob", NOW), suspend("alice", "watch", "erin", NOW)] {
         assert!(book.with(record, now).is_err());
     }
 }
 
 #[test]
-fn a_suspension_ends_when_a_policy_says_so_and_not_under_another_name() {
+fn a_suspension_ends_by_reinstatement_and_not_by_renaming() {
     let stop = suspend("alice", "laptop", "erin", NOW);
     let names = ["erin", "frank", "grace"];
     let next = |change: &dyn Fn(String) -> String| {
@@ -253,7 +257,7 @@ fn a_suspension_ends_when_a_policy_says_so_and_not_under_another_name() {
     let reinstated = next(&|text| text.replacen("[governance]", &line, 1));
     let after = at(NOW + 48 * HOUR);
     for (policy, count) in [(renamed, 1), (reinstated, 0)] {
-        let book = told(&[(first(), NOW), (stop.clone(), NOW), policy]);
+        let book = book_with(&[(first(), NOW), (stop.clone(), NOW), policy]);
         assert_eq!(book.suspended(&at(NOW)).count(), 1);
         assert_eq!(book.suspended(&after).count(), count);
         let policy = book.in_force(&after).unwrap();
@@ -263,22 +267,22 @@ fn a_suspension_ends_when_a_policy_says_so_and_not_under_another_name() {
 }
 
 #[test]
-fn whoever_may_suspend_cannot_keep_a_quorum_from_ever_being_reached() {
-    let all = told(&[(first(), NOW), (suspend("grace", "laptop", "erin", NOW), NOW)]);
+fn suspensions_cannot_make_a_quorum_unreachable() {
+    let all = book_with(&[(first(), NOW), (suspend("grace", "laptop", "erin", NOW), NOW)]);
     let text = version(
         2,
         &first(),
         &[GOVERNANCE, &people(), &wallet(), &RULE.replace("\"2000", "\"3000")],
     );
     let loosening = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
-    // Grace is the whole board: without her word no policy could ever reinstate her.
+    // Grace is the whole board: without her signature no policy could ever reinstate her.
     assert!(all.with(loosening(&["erin", "frank", "grace"]), at(NOW)).is_ok());
-    // Of the security group two are left beside a suspended third, so that one's word does not count.
+    // The security group has two other members, so the suspended third one does not count.
     let more = people()
         .replace("id = \"dave\"\ngroups = [\"risk\"]", "id = \"dave\"\ngroups = [\"security\"]");
     let text = document_of(1, None, &[GOVERNANCE, &more, &wallet(), RULE]);
     let begun = Record::Policy(signed_document(&text, &["erin", "frank"], NOW));
-    let book = told(&[(begun.clone(), NOW), (suspend("dave", "laptop", "erin", NOW), NOW)]);
+    let book = book_with(&[(begun.clone(), NOW), (suspend("dave", "laptop", "erin", NOW), NOW)]);
     let text =
         version(2, &begun, &[GOVERNANCE, &more, &wallet(), &RULE.replace("\"2000", "\"3000")]);
     let signed = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
@@ -288,7 +292,7 @@ fn whoever_may_suspend_cannot_keep_a_quorum_from_ever_being_reached() {
 }
 
 #[test]
-fn an_order_is_one_matter() {
+fn a_record_holds_exactly_one_governance_action() {
     let pair = vec![freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW)];
     assert_eq!(Record::order(pair), None);
     assert_eq!(Record::order(Vec::new()), None);
@@ -324,7 +328,7 @@ fn testimony(node: u16, entries: &[(RecordId, u64)]) -> Testimony {
 }
 
 #[test]
-fn a_testimony_is_one_nodes_word_about_one_cluster() {
+fn an_attestation_is_bound_to_its_node_and_cluster() {
     let (one, two) = (first().id(), second(500, &["erin"], NOW).id());
     let said = testimony(2, &[(one, NOW), (two, NOW + 1)]);
     let cluster = cluster_of_nodes();
@@ -334,7 +338,7 @@ fn a_testimony_is_one_nodes_word_about_one_cluster() {
     for length in 0..bytes.len() {
         assert!(Testimony::decode(&bytes[..length]).is_err());
     }
-    // Two records swapped are another encoding of the same, which there is none of.
+    // Swapping two records gives a non-canonical encoding, which is rejected.
     let mut swapped = bytes.clone();
     let (end, size) = (bytes.len() - 64, 40);
     swapped[end - 2 * size..end].rotate_left(size);
@@ -358,7 +362,7 @@ fn a_testimony_is_one_nodes_word_about_one_cluster() {
 }
 
 #[test]
-fn no_liar_makes_a_record_count_earlier_or_later_than_it_can_be_true() {
+fn a_lying_node_cannot_move_a_record_outside_its_plausible_times() {
     let (policy, stop) = (first(), order(vec![freeze("erin", "laptop", NOW)]));
     let now = NOW + 90 * DAY;
     let about = |record: &Record, said: &[(u16, u64)]| {
@@ -366,25 +370,26 @@ fn no_liar_makes_a_record_count_earlier_or_later_than_it_can_be_true() {
         let all = said.iter().map(|(node, at_ms)| (*node, testimony(*node, &[(id, *at_ms)])));
         moment_of(record, &id, &all.collect::<BTreeMap<_, _>>(), 2, now)
     };
-    // A liar names the year 1970.
+    // A lying node attests the year 1970.
     assert_eq!(about(&policy, &[(1, 0), (2, NOW), (3, NOW + 5)]), Some(NOW));
     assert_eq!(about(&policy, &[(1, 0), (2, 0)]), Some(NOW));
     assert_eq!(about(&policy, &[(1, 0)]), None);
     assert_eq!(about(&policy, &[]), None);
-    // Another names a moment at which the signatures had expired, so that the record would be left out.
+    // Another attests a time at which the signatures had expired, to get the record refused.
     let last = about(&policy, &[(1, NOW + 5), (2, u64::MAX)]).unwrap();
     assert!(last > NOW + 5 && last < now);
     let mut book = Book::new(cluster());
     book.take([(policy, at(last))]);
     assert_eq!(book.left_out().count(), 0);
     assert_eq!(book.versions().len(), 1);
-    // What stops is believed on one word, from now on: an early moment could have it lifted by an old order.
+    // A freeze needs only one attestation, and applies from now: with an early date an old unfreeze
+    // could lift it.
     assert_eq!(about(&stop, &[(3, 0)]), Some(now));
     assert_eq!(about(&stop, &[]), None);
 }
 
 #[test]
-fn a_freeze_heard_of_after_its_signature_expired_stops_from_then_on() {
+fn an_expired_freeze_applies_from_its_arrival() {
     let late = NOW + 90 * DAY;
     let stop = order(vec![freeze("erin", "laptop", NOW + HOUR)]);
     // By then Erin is no member any more.
@@ -392,7 +397,7 @@ fn a_freeze_heard_of_after_its_signature_expired_stops_from_then_on() {
     let text = version(2, &first(), &[GOVERNANCE, &without, &wallet(), RULE]);
     let names = ["erin", "frank", "grace"];
     let next = Record::Policy(signed_document(&text, &names, NOW + 2 * HOUR));
-    let book = told(&[(first(), NOW), (next, NOW + 2 * HOUR)]);
+    let book = book_with(&[(first(), NOW), (next, NOW + 2 * HOUR)]);
     let learnt = book.learn([(stop, at(late))]);
     assert!(learnt.left_out.is_empty(), "{:?}", learnt.left_out);
     let mut after = book;
@@ -401,8 +406,8 @@ fn a_freeze_heard_of_after_its_signature_expired_stops_from_then_on() {
 }
 
 #[test]
-fn only_what_is_followed_is_worth_keeping() {
-    let book = told(&[(first(), NOW)]);
+fn learn_returns_only_new_valid_records() {
+    let book = book_with(&[(first(), NOW)]);
     let good = order(vec![freeze("erin", "laptop", NOW)]);
     // Bob may not freeze, whatever a node says.
     let bad = order(vec![freeze("bob", "laptop", NOW)]);
@@ -411,7 +416,7 @@ fn only_what_is_followed_is_worth_keeping() {
     assert_eq!(learnt.new, [(good, at(NOW))]);
     let left_out: Vec<RecordId> = learnt.left_out.iter().map(|(id, _)| *id).collect();
     assert_eq!(left_out, [bad.id()]);
-    // Where one was kept all the same, whoever hands it in again hears why it counts for nothing.
+    // If an invalid record was stored anyway, resubmitting it reports why it is invalid.
     let mut kept = book;
     kept.take([(bad.clone(), at(NOW))]);
     assert!(kept.contains(&bad.id()) && !kept.follows(&bad.id()));
@@ -422,9 +427,9 @@ fn only_what_is_followed_is_worth_keeping() {
 }
 
 #[test]
-fn an_order_that_would_change_nothing_is_refused() {
+fn a_redundant_governance_action_is_refused() {
     let stop = order(vec![freeze("erin", "laptop", NOW)]);
-    let book = told(&[(first(), NOW), (stop, NOW), (resume(NOW + 1), NOW + 1)]);
+    let book = book_with(&[(first(), NOW), (stop, NOW), (resume(NOW + 1), NOW + 1)]);
     // Its signer's date does not lift a freeze; only an unfreeze that names it does.
     let old = order(vec![freeze("siem-1", "key", NOW)]);
     let frozen = book.with(old.clone(), at(NOW + 2)).unwrap();
@@ -440,7 +445,7 @@ fn an_order_that_would_change_nothing_is_refused() {
 }
 
 #[test]
-fn several_freezes_of_an_earlier_build_are_one_order_each() {
+fn a_legacy_row_of_freezes_splits_into_records() {
     let (one, two) = (freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW));
     let resumed = unfreeze("grace", NOW);
     let row = vec![one.clone(), resumed, two.clone()];

@@ -1,4 +1,4 @@
-//! Payments with a higher fee in the place of others that got stuck: which approvals hold on.
+//! Fee-bump replacements of stuck payments: which approvals carry over.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address as EthereumAddress, TxKind, U256};
@@ -18,14 +18,14 @@ use crate::support::*;
 
 const GAS: u64 = 21_000;
 const PRICE: u64 = 50;
-/// The highest fee for which approvals hold on, in wei.
+/// The highest fee for which approvals carry over, in wei.
 const BOUND: u64 = GAS * PRICE * 2;
 
 /// A ledger that knows of one earlier request and of nothing else.
 #[derive(Clone)]
-struct After(Earlier);
+struct LedgerWithEarlier(Earlier);
 
-impl LedgerView for After {
+impl LedgerView for LedgerWithEarlier {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
         Amount::ZERO
     }
@@ -111,7 +111,7 @@ fn yes(
     sign(&Statement::Approval(vote))
 }
 
-/// Decides about a request after one that alice and bob have approved.
+/// Evaluates a request that replaces one approved by alice and bob.
 fn decide_after(
     policy: &Installed,
     keys: &dyn WalletKeys,
@@ -120,7 +120,7 @@ fn decide_after(
     now_ms: u64,
 ) -> Verdict {
     let approvals = ["alice", "bob"].map(|who| yes(policy, keys, first, who));
-    let ledger = After(Earlier {
+    let ledger = LedgerWithEarlier(Earlier {
         signed: first.clone(),
         approvals: approvals.to_vec(),
         first_seen_ms: NOW - 2 * HOUR,
@@ -136,7 +136,7 @@ fn decide_after(
 }
 
 #[test]
-fn approvals_hold_for_a_higher_fee_up_to_the_bound_and_for_nothing_else() {
+fn approvals_carry_over_only_to_a_fee_bump_within_the_bound() {
     let policy = installed(&document_with("ethereum:1", &bound(), ""));
     let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
     let after = |next: &SignedIntent| decide_after(&policy, &keys(), &first, next, NOW);
@@ -144,7 +144,7 @@ fn approvals_hold_for_a_higher_fee_up_to_the_bound_and_for_nothing_else() {
         panic!("the same payment at twice the price");
     };
     assert_eq!(approved.replaced(), Some(&first.digest()));
-    // Nothing to oneself: who has approved the payment has nothing against it.
+    // A cancellation (a zero payment to the wallet itself) is covered by the original approvals.
     let me =
         quorate_policy::address::at(Chain::Ethereum(1), Scheme::Ecdsa, &keys().public_key).unwrap();
     let quorate_policy::chain::Address::Ethereum(me) = me else {
@@ -168,7 +168,7 @@ fn approvals_hold_for_a_higher_fee_up_to_the_bound_and_for_nothing_else() {
         ("somebody else", pay_wei("d", 4, PRICE + 1, (8, 1_000), &[])),
         ("less", pay_wei("d", 4, PRICE + 1, (7, 999), &[])),
         ("more", pay_wei("d", 4, PRICE + 1, (7, 1_001), &[])),
-        ("nothing to somebody else", pay_wei("d", 4, PRICE + 1, (8, 0), &[])),
+        ("a zero payment to somebody else", pay_wei("d", 4, PRICE + 1, (8, 0), &[])),
     ] {
         let verdict = after(&next);
         assert_eq!(needs(&verdict)[0], Code::ApprovalsMissing, "{why}");
@@ -179,7 +179,7 @@ fn approvals_hold_for_a_higher_fee_up_to_the_bound_and_for_nothing_else() {
 }
 
 #[test]
-fn without_a_bound_in_the_policy_people_are_asked_again() {
+fn without_a_replacement_bound_new_approvals_are_required() {
     let policy = installed(&document_with("ethereum:1", "", ""));
     let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
     let next = pay_wei("b", 4, PRICE + 1, (7, 1_000), &[]);
@@ -188,7 +188,7 @@ fn without_a_bound_in_the_policy_people_are_asked_again() {
 }
 
 #[test]
-fn a_delay_is_served_once_and_nothing_outlives_what_was_approved() {
+fn a_replacement_inherits_the_delay_and_the_expiry() {
     let delay = "delay = \"1h\"\nexpires = \"3h\"\n";
     let policy = installed(&document_with("ethereum:1", &bound(), delay));
     let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
@@ -227,9 +227,10 @@ fn a_bitcoin_payment_with_less_change_keeps_its_approvals() {
     }
 }
 
-/// Two payments that each spend one of two outputs could both be confirmed, on the approvals of a single one.
+/// Two payments that each spend one of two outputs could both be confirmed, on the approvals of a
+/// single one.
 #[test]
-fn approvals_do_not_hold_for_a_part_of_what_was_spent() {
+fn approvals_do_not_carry_over_to_a_subset_of_the_inputs() {
     let text = document_with(&psbt::CHAIN.to_string(), &bound(), "");
     let policy = installed(&text.replace("kinds =", "path = \"m/3\"\nkinds ="));
     let first = psbt::Case::new(Scheme::Bip340);
@@ -266,7 +267,7 @@ fn a_higher_bound_is_a_loosening() {
 }
 
 #[test]
-fn approvals_hold_for_their_initiator_only_and_nothing_replaces_itself() {
+fn a_replacement_must_be_a_new_request_of_the_same_initiator() {
     let policy = installed(&document_with("ethereum:1", &bound(), ""));
     let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
     let mut by_dave = pay_wei("b", 4, PRICE + 1, (7, 1_000), &[]).intent().clone();

@@ -1,4 +1,5 @@
-//! Replication beside earlier releases and at a coordinator. `search` covers nodes of this release.
+//! Replication with nodes of earlier releases, and at a coordinator. `search` covers nodes of this
+//! release.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
     child(&first(), max_fee, names, at_ms)
 }
 
-/// The same record as a hostile peer can show it: its id does not cover the signatures.
+/// Copies a record with invalid signatures, as a malicious peer can: the id does not cover them.
 fn with_bad_signatures(version: &Record) -> Record {
     let Record::Policy(signed) = version else { panic!("not a policy version") };
     let text = str::from_utf8(&signed.document).unwrap();
@@ -69,8 +70,8 @@ fn in_force(book: &Book) -> RecordId {
 #[test]
 fn attestations_of_an_earlier_release_bring_no_vetoed_version_back() {
     let late = accepted(&[first()]);
-    let learn = |shown: &[Record], said: &[Testimony]| {
-        in_force(&late.replicate(shown.to_vec(), said, Role::Node, at(MONTH)).book)
+    let learn = |shown: &[Record], attestations: &[Testimony]| {
+        in_force(&late.replicate(shown.to_vec(), attestations, Role::Node, at(MONTH)).book)
     };
     let during_wait = legacy_attestations(&[first(), loosening()], NOW + MINUTE);
     assert_eq!(learn(&[loosening()], &during_wait), first().id());
@@ -91,14 +92,14 @@ fn attestations_of_an_earlier_release_bring_no_dropped_tightening_back() {
     // The rival was a tightening, or a loosening whose wait had ended.
     for (rival, dropped_ms) in [(veto(), NOW + 2 * HOUR), (loosening(), NOW + 49 * HOUR)] {
         let dropped = second("60000", &["erin"], dropped_ms);
-        let said = legacy_attestations(&[first(), rival.clone(), dropped.clone()], MONTH);
+        let attestations = legacy_attestations(&[first(), rival.clone(), dropped.clone()], MONTH);
         for (shown, expected) in [
             (None, first()),
             (Some(with_bad_signatures(&rival)), first()),
             (Some(rival.clone()), rival.clone()),
         ] {
             let shown = shown.into_iter().chain([dropped.clone()]);
-            let after = late.replicate(shown, &said, Role::Node, at(MONTH)).book;
+            let after = late.replicate(shown, &attestations, Role::Node, at(MONTH)).book;
             assert_eq!(in_force(&after), expected.id());
         }
     }
@@ -109,7 +110,7 @@ fn no_version_is_skipped_that_could_continue_the_chain() {
     let third = child(&veto(), "40000", ALL, NOW + 2 * HOUR);
     let fourth = child(&third, "30000", ALL, NOW + 3 * HOUR);
     let history = [first(), veto(), third.clone(), fourth.clone()];
-    let said = by_two_nodes(&accepted(&history).attestation(&at(MONTH)), MONTH);
+    let attestations = by_two_nodes(&accepted(&history).attestation(&at(MONTH)), MONTH);
     let late = accepted(&[first()]);
     let [bad_second, bad_third] = [&veto(), &third].map(with_bad_signatures);
     for role in [Role::Node, Role::Coordinator] {
@@ -119,11 +120,11 @@ fn no_version_is_skipped_that_could_continue_the_chain() {
             vec![bad_third.clone(), fourth.clone()],
             vec![third.clone(), fourth.clone()],
         ] {
-            let result = late.replicate(shown, &said, role, at(MONTH));
+            let result = late.replicate(shown, &attestations, role, at(MONTH));
             assert_eq!(result.accepted, [], "{role:?}");
             assert!(!result.disagreements.is_empty());
         }
-        let after = late.replicate(history.clone(), &said, role, at(MONTH)).book;
+        let after = late.replicate(history.clone(), &attestations, role, at(MONTH)).book;
         assert_eq!(in_force(&after), fourth.id());
         assert_eq!(after.versions().len(), history.len());
     }
@@ -137,8 +138,8 @@ fn one_node_cannot_defer_a_version_with_an_ancestor_that_the_others_skipped() {
     let [one, two] = by_two_nodes(&honest.unwrap().attestation(&at(MONTH)), MONTH);
     let whole_chain = accepted(&[first(), veto(), third.clone()]);
     let hostile = Testimony { node: 3, entries: whole_chain.attestation(&at(MONTH)), ..one };
-    let said = [one, two, hostile];
-    let result = late.replicate([veto(), third.clone()], &said, Role::Node, at(MONTH));
+    let attestations = [one, two, hostile];
+    let result = late.replicate([veto(), third.clone()], &attestations, Role::Node, at(MONTH));
     assert_eq!(result.accepted, [third.id()]);
 }
 
@@ -147,9 +148,9 @@ fn a_fork_ends_without_the_refused_versions_of_the_other_branch() {
     let other = second("60000", &["erin"], NOW + HOUR);
     let third = child(&other, "55000", ALL, NOW + 2 * HOUR);
     let peers = accepted(&[first(), other, third.clone()]);
-    let said = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
+    let attestations = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
     let own = accepted(&[first(), veto()]);
-    let result = own.replicate([third.clone()], &said, Role::Node, at(MONTH));
+    let result = own.replicate([third.clone()], &attestations, Role::Node, at(MONTH));
     assert_eq!(result.accepted, [third.id()]);
 }
 
@@ -193,24 +194,24 @@ fn the_end_of_a_fork_is_followed_though_few_nodes_have_its_parent() {
 #[test]
 fn the_time_of_another_branch_is_neither_used_nor_attested() {
     let fork = EndedFork::new();
-    let (said, id) = (&fork.attestations, fork.version.id());
+    let (attestations, id) = (&fork.attestations, fork.version.id());
     let own = accepted(&[first(), fork.parent.clone()]);
-    let result = own.replicate([fork.version.clone()], said, Role::Node, at(MONTH));
+    let result = own.replicate([fork.version.clone()], attestations, Role::Node, at(MONTH));
     assert_eq!(result.accepted, []);
 
     let shown = [first(), fork.parent.clone(), fork.version.clone()];
-    let result = Book::new(cluster()).replicate(shown, said, Role::Operator, at(MONTH));
+    let result = Book::new(cluster()).replicate(shown, attestations, Role::Operator, at(MONTH));
     assert_eq!(result.book.attestation(&at(MONTH))[&id], MONTH);
 }
 
 #[test]
 fn a_coordinator_follows_a_veto_that_it_missed_and_a_node_alerts() {
     let nodes = accepted(&[first(), loosening(), veto()]);
-    let said = by_two_nodes(&nodes.attestation(&at(MONTH)), MONTH);
+    let attestations = by_two_nodes(&nodes.attestation(&at(MONTH)), MONTH);
     let missed = accepted(&[first(), loosening()]);
-    let coordinator = missed.replicate([veto()], &said, Role::Coordinator, at(MONTH));
+    let coordinator = missed.replicate([veto()], &attestations, Role::Coordinator, at(MONTH));
     assert_eq!(in_force(&coordinator.book), veto().id());
-    let node = missed.replicate([veto()], &said, Role::Node, at(MONTH));
+    let node = missed.replicate([veto()], &attestations, Role::Node, at(MONTH));
     assert_eq!(in_force(&node.book), loosening().id());
     assert_eq!(node.disagreements[0].record, veto().id());
 }
@@ -220,11 +221,11 @@ fn a_tightening_of_another_branch_waits_in_full_here() {
     let other = second("60000", &["erin"], NOW + HOUR);
     let third = |names: &[&str], at_ms| child(&other, "55000", names, at_ms);
     let peers = accepted(&[first(), other.clone(), third(&["erin"], NOW + HOUR)]);
-    let said = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
+    let attestations = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
     let shown = [other.clone(), third(ALL, MONTH)];
     let own = accepted(&[first(), veto()]);
-    let after = own.replicate(shown, &said, Role::Node, at(MONTH)).book;
-    let after = after.replicate([], &said, Role::Node, at(MONTH)).book;
+    let after = own.replicate(shown, &attestations, Role::Node, at(MONTH)).book;
+    let after = after.replicate([], &attestations, Role::Node, at(MONTH)).book;
     assert_eq!(after.pending(&at(MONTH)).unwrap().effective_ms(), MONTH + 48 * HOUR);
 }
 
@@ -245,9 +246,11 @@ fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
 #[test]
 fn only_a_coordinator_learns_a_waiting_version() {
     let now = at(NOW + HOUR);
-    let said = by_two_nodes(&accepted(&[first(), loosening()]).attestation(&now), now.wall_ms);
+    let attestations =
+        by_two_nodes(&accepted(&[first(), loosening()]).attestation(&now), now.wall_ms);
     for (role, waits) in [(Role::Node, false), (Role::Coordinator, true)] {
-        let learnt = Book::new(cluster()).replicate([first(), loosening()], &said, role, now);
+        let learnt =
+            Book::new(cluster()).replicate([first(), loosening()], &attestations, role, now);
         assert_eq!(learnt.book.pending(&now).is_some(), waits, "{role:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Guardians and restrictions: what a machine key can do, and what whoever steals it cannot.
+//! Guardians and restrictions: what a guardian key can do, and the limits on a thief who has it.
 
 #![expect(deprecated, reason = "released programs still use that interface")]
 
@@ -37,7 +37,7 @@ fn first(text: &str) -> Record {
     Record::Policy(signed_document(text, &["erin", "frank"], NOW - HOUR))
 }
 
-/// A party under this first document.
+/// Builds a party with this first document.
 pub(crate) fn book(text: &str) -> Book {
     let book = Book::new(cluster());
     book.with(first(text), at(NOW - HOUR)).unwrap()
@@ -119,7 +119,7 @@ fn a_guardian_lowers_a_limit_lengthens_a_delay_and_denies() {
 }
 
 #[test]
-fn a_restriction_takes_no_version_voids_no_approval_and_vetoes_nothing() {
+fn a_restriction_affects_no_version_number_approval_or_pending_version() {
     let text = guarded(&format!("{PAY}require = [{{ group = \"treasury\", min = 1 }}]\n"));
     let open = book(&text);
     let intent = pay(place(1), 1_000);
@@ -130,7 +130,8 @@ fn a_restriction_takes_no_version_voids_no_approval_and_vetoes_nothing() {
 
     let after = restrict(&open, LIMIT);
     assert!(is_approved(&Case::new(policy(&after)).decide(&intent, &[approval])));
-    // What people had signed before is taken, waits, and comes into force whatever is restricted meanwhile.
+    // A version signed earlier is accepted and becomes active, whatever restrictions are added
+    // meanwhile.
     let after = after.with(next, at(NOW)).unwrap();
     let after = restrict(&after, "delay = \"1m\"");
     let later = NOW + 48 * HOUR;
@@ -223,12 +224,12 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
 }
 
 #[test]
-fn who_comes_late_ends_with_the_same_restrictions_in_any_order() {
+fn a_late_party_gets_the_same_restrictions_in_any_order() {
     let text = guarded(PAY);
     let records = [
         (first(&text), at(NOW - HOUR)),
         (Record::Policy(restriction(LIMIT, SIEM)), at(NOW + 2)),
-        // It has reached this party before the restriction that others took.
+        // The suspension reached this party before the restriction that other nodes accepted.
         (suspension(SIEM, "key", "erin"), at(NOW + 1)),
     ];
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [2, 1, 0]] {
@@ -243,8 +244,14 @@ fn who_comes_late_ends_with_the_same_restrictions_in_any_order() {
     assert!(book(&text).learn([(forged, at(NOW))]).new.is_empty());
 }
 
-/// Which of these records a party takes when so many nodes testify, of whom two are the threshold.
-fn heard(book: &Book, records: &[Record], nodes: u16, now_ms: u64) -> Vec<Record> {
+/// Returns the records that a party accepts when `nodes` nodes attest them, with a threshold of
+/// two.
+fn accepted_on_attestations(
+    book: &Book,
+    records: &[Record],
+    nodes: u16,
+    now_ms: u64,
+) -> Vec<Record> {
     let testimony = |node| Testimony {
         node,
         said_ms: now_ms,
@@ -267,7 +274,7 @@ fn old_freeze(name: &str, credential: &str, number: u64) -> Record {
 }
 
 #[test]
-fn one_node_brings_in_nothing_of_a_guardian_that_is_suspended_removed_or_has_a_new_key() {
+fn one_attestation_is_not_enough_for_a_suspended_removed_or_rekeyed_guardian() {
     let text = guarded(PAY);
     let (open, later) = (book(&text), NOW + 49 * HOUR);
     let suspend = suspension(SIEM, "key", "erin");
@@ -275,50 +282,50 @@ fn one_node_brings_in_nothing_of_a_guardian_that_is_suspended_removed_or_has_a_n
     let version = |text: String| Record::Policy(signed_document(&text, &LOOSEN, NOW));
     let key = |name| hex::encode(public(name, "key"));
     let stop = [old_freeze(SIEM, "key", 0)];
-    assert_eq!(heard(&open, &stop, 1, later), stop);
+    assert_eq!(accepted_on_attestations(&open, &stop, 1, later), stop);
     for end in [
         suspend.clone(),
         version(next.replace(&guardian(SIEM), "")),
         version(next.replace(&key(SIEM), &key("svc:new"))),
     ] {
         let after = open.with(end, at(NOW)).unwrap();
-        assert_eq!(heard(&after, &stop, 1, later), []);
-        assert_eq!(heard(&after, &stop, 2, later), stop);
+        assert_eq!(accepted_on_attestations(&after, &stop, 1, later), []);
+        assert_eq!(accepted_on_attestations(&after, &stop, 2, later), stop);
         let limit = [Record::Policy(restriction(LIMIT, SIEM))];
-        assert_eq!(heard(&after, &limit, 1, later), []);
+        assert_eq!(accepted_on_attestations(&after, &limit, 1, later), []);
     }
     let together = [stop[0].clone(), suspend.clone()];
-    assert!(heard(&open, &together, 1, later).contains(&suspend));
+    assert!(accepted_on_attestations(&open, &together, 1, later).contains(&suspend));
 
     let held = open.with(suspension("frank", "laptop", "erin"), at(NOW));
     let of_person = [old_freeze("frank", "laptop", 0)];
     let held = held.unwrap();
-    assert_eq!(heard(&held, &of_person, 1, later), []);
-    assert_eq!(heard(&held, &of_person, 2, later), of_person);
+    assert_eq!(accepted_on_attestations(&held, &of_person, 1, later), []);
+    assert_eq!(accepted_on_attestations(&held, &of_person, 2, later), of_person);
 }
 
 #[test]
-fn one_node_brings_in_no_freeze_of_a_guardian_that_has_too_many() {
+fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
     let mut book = book(&guarded(PAY));
     let flood: Vec<Record> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
     let of_people: Vec<Record> = (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
-    let taken = heard(&book, &[&flood[..], &of_people].concat(), 1, NOW);
+    let taken = accepted_on_attestations(&book, &[&flood[..], &of_people].concat(), 1, NOW);
     assert_eq!(taken.len(), 4 + of_people.len());
     assert!(of_people.iter().all(|one| taken.contains(one)));
     book.take(taken.into_iter().map(|one| (one, at(NOW))));
     let more = [old_freeze(SIEM, "key", 300)];
-    assert_eq!(heard(&book, &more, 1, NOW), []);
-    assert_eq!(heard(&book, &more, 2, NOW), more);
+    assert_eq!(accepted_on_attestations(&book, &more, 1, NOW), []);
+    assert_eq!(accepted_on_attestations(&book, &more, 2, NOW), more);
 
     let resume = Record::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
     let book = book.with(resume.unwrap(), at(NOW + 1)).unwrap();
-    assert_eq!(heard(&book, &more, 1, NOW + 2), more);
+    assert_eq!(accepted_on_attestations(&book, &more, 1, NOW + 2), more);
     let of_person = [old_freeze("erin", "laptop", 300)];
-    assert_eq!(heard(&book, &of_person, 1, NOW + 2), of_person);
+    assert_eq!(accepted_on_attestations(&book, &of_person, 1, NOW + 2), of_person);
 }
 
 #[test]
-fn what_is_no_restriction_or_not_its_signers_is_refused() {
+fn invalid_or_unauthorised_restrictions_are_refused() {
     let open = book(&guarded(PAY));
     let said = |book: &Book, signed: SignedDocument| {
         let refused = book.with_restriction(&signed, at(NOW));
@@ -339,11 +346,13 @@ fn what_is_no_restriction_or_not_its_signers_is_refused() {
         assert!(said.contains(why), "{measure}: {said}");
     }
     for stranger in ["alice", "svc:payout", "svc:nobody"] {
-        assert!(said(&open, restriction(LIMIT, stranger)).contains("nobody who may"));
+        assert!(
+            said(&open, restriction(LIMIT, stranger)).contains("no governor of the active policy")
+        );
     }
     let mut other_text = restriction(LIMIT, SIEM);
     other_text.document = restriction("deny = {}", SIEM).document;
-    assert!(said(&open, other_text).contains("no consent to this restriction"));
+    assert!(said(&open, other_text).contains("not a consent to this restriction"));
     let mut padded = restriction(LIMIT, SIEM);
     padded.signatures.push(freeze("alice", "laptop", NOW));
     assert!(said(&open, padded).contains("does not count here"));
@@ -391,7 +400,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn nothing_that_a_guardian_signs_allows_what_was_not_allowed(
+    fn restrictions_never_allow_anything_new(
         rules in prop::collection::vec(rule(), 1..5),
         measures in prop::collection::vec(measure(), 1..4),
         payments in prop::collection::vec((1_u8..5, 0..3 * SOL, 0..5 * MINUTE, any::<bool>()), 12),
@@ -400,7 +409,7 @@ proptest! {
         let rules: String = rules.map(|(n, rule)| format!("[[rule]]\nid = \"r{n}\"\n{rule}")).collect();
         let open = book(&guarded(&rules));
         let closed = measures.iter().fold(open.clone(), |book, measure| restrict(&book, measure));
-        // The proof for versions finds everything else as it was, in both directions.
+        // Restrictions do not affect the classification of versions, in either direction.
         let (old, new) = (policy(&open).document(), policy(&closed).document());
         prop_assert_eq!(classify(old, new).change, Change::Tighten);
         prop_assert_eq!(classify(new, old).change, Change::Tighten);

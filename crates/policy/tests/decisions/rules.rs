@@ -1,4 +1,4 @@
-//! Rules, wallets, times: what matches, what is denied, and what the refusal says.
+//! Rule matching, wallets, delays and expiry, and the text of denials.
 
 use quorate_policy::chain::{Asset, Kind};
 use quorate_policy::evaluate::{Code, Verdict};
@@ -19,7 +19,7 @@ fn nothing_is_allowed_without_a_rule() {
 }
 
 #[test]
-fn what_a_rule_allows_is_approved_as_it_was_decoded() {
+fn an_allowed_request_is_approved_as_decoded() {
     let policy = installed(&document(OPEN));
     let intent = pay(place(1), SOL);
     let Verdict::Approved(approved) = Case::new(&policy).decide(&intent, &[]) else { panic!() };
@@ -50,7 +50,7 @@ fn deny_beats_allow_whatever_the_order() {
         let verdict = Case::new(&policy).decide(&pay(place(2), SOL), &[]);
         assert_eq!(denied(&verdict), [Code::DeniedByRule]);
         assert!(is_approved(&Case::new(&policy).decide(&pay(place(1), SOL), &[])));
-        // One transfer that is denied takes the others with it.
+        // One denied transfer denies the whole transaction.
         let both =
             submit(intent_of(message(&[(place(1), 1), (place(2), 1)], &[], 3), "svc:payout"));
         assert_eq!(denied(&Case::new(&policy).decide(&both, &[])), [Code::DeniedByRule]);
@@ -111,7 +111,7 @@ fn every_matching_rule_applies_and_the_strictest_decides() {
 }
 
 #[test]
-fn a_delay_runs_from_the_first_sight_and_an_expiry_ends_it() {
+fn delay_and_expiry_run_from_the_first_seen_time() {
     let policy = installed(&document(&format!("{OPEN}delay = \"30m\"\nexpires = \"1h\"\n")));
     let mut case = Case::new(&policy);
     let intent = pay(place(1), SOL);
@@ -135,14 +135,15 @@ fn a90_a_clock_that_is_set_back_does_not_shorten_a_delay() {
         let mut case = Case::new(&policy);
         case.first_seen_ms = Some(NOW);
         case.now_ms = NOW - back;
-        // The delay still ends 30 minutes after the first sight on the same clock, never earlier.
+        // The delay still ends 30 minutes after the request was first seen on the same clock, never
+        // earlier.
         match case.decide(&intent, &[]) {
             Verdict::Needs(needs) => assert_eq!(needs.not_before_ms, NOW + 30 * MINUTE),
             Verdict::Denied(_) => assert!(back > HOUR, "{back}"),
             Verdict::Approved(_) => panic!("{back}"),
         }
     }
-    // A request from further ahead than clocks may differ is refused: its initiator's clock, or this one, is wrong.
+    // A request dated beyond the allowed clock skew is denied: one of the two clocks is wrong.
     for (ahead, refused) in [(5 * MINUTE, false), (5 * MINUTE + 1, true)] {
         let mut intent = intent.intent().clone();
         intent.created_ms = NOW + ahead;
@@ -156,7 +157,7 @@ fn a90_a_clock_that_is_set_back_does_not_shorten_a_delay() {
 }
 
 #[test]
-fn a90_nothing_overflows_at_the_end_of_time() {
+fn a90_extreme_timestamps_do_not_overflow() {
     let policy = installed(&document(
         &format!("{OPEN}delay = \"366d\"\nexpires = \"24h\"\n").replace("\"366d\"", "\"23h\""),
     ));
@@ -176,7 +177,7 @@ fn a90_nothing_overflows_at_the_end_of_time() {
 }
 
 #[test]
-fn the_allow_list_is_by_all_bytes_by_asset_and_after_its_cool_off() {
+fn the_allow_list_matches_exact_addresses_after_their_cool_off() {
     let rule = "[[rule]]\nid = \"list\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
     let text = document_of(
         1,
@@ -212,7 +213,7 @@ fn the_allow_list_is_by_all_bytes_by_asset_and_after_its_cool_off() {
 }
 
 #[test]
-fn a99_names_of_another_cluster_wallet_key_or_chain_are_refused() {
+fn a99_a_wrong_cluster_wallet_key_or_chain_is_refused() {
     let policy = installed(&document(OPEN));
     let case = Case::new(&policy);
     let good = pay(place(1), SOL).intent().clone();
@@ -236,7 +237,7 @@ fn a99_names_of_another_cluster_wallet_key_or_chain_are_refused() {
     for (intent, code) in cases {
         assert_eq!(denied(&case.decide(&submit(intent), &[])), [code]);
     }
-    // The wallet's key as this side knows it decides what the bytes mean.
+    // The transaction is decoded against the locally known wallet key.
     let facts_key = public("somebody", "else");
     let ledger = quorate_policy::ledger::Ledger::new();
     let intent = submit(good);
@@ -266,7 +267,7 @@ fn a99_names_of_another_cluster_wallet_key_or_chain_are_refused() {
 }
 
 #[test]
-fn only_a_known_initiator_with_the_own_key_may_ask() {
+fn an_initiator_must_be_known_and_sign_with_its_own_key() {
     let policy = installed(&document(OPEN));
     let case = Case::new(&policy);
     let intent = intent_of(message(&[(place(1), SOL)], &[], 3), "svc:payout");
@@ -275,7 +276,7 @@ fn only_a_known_initiator_with_the_own_key_may_ask() {
     let mut stranger = intent.clone();
     stranger.initiator = "mallory".to_owned();
     assert_eq!(denied(&case.decide(&submit(stranger), &[])), [Code::Initiator]);
-    // A person may ask with any of the own ed25519 keys.
+    // A person may initiate with any of their Ed25519 keys.
     let mut person = intent;
     person.initiator = "alice".to_owned();
     for credential in ["laptop", "phone"] {
@@ -295,7 +296,7 @@ fn a_rule_can_name_its_initiators() {
 }
 
 #[test]
-fn a87_a_fee_above_the_wallets_is_refused() {
+fn a87_a_fee_above_the_wallets_maximum_is_refused() {
     let policy = installed(&document(OPEN));
     let raw = |price| {
         message(
@@ -304,7 +305,8 @@ fn a87_a_fee_above_the_wallets_is_refused() {
             3,
         )
     };
-    // 200 000 units at 0.475 lamports are 95 000 lamports: with the signature exactly the wallet's 100 000.
+    // 200 000 units at 0.475 lamports are 95 000 lamports: with the signature exactly the wallet's
+    // 100 000.
     let at_most = submit(intent_of(raw(475_000), "svc:payout"));
     assert!(is_approved(&Case::new(&policy).decide(&at_most, &[])));
     let more = submit(intent_of(raw(475_001), "svc:payout"));

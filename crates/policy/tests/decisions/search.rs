@@ -156,8 +156,11 @@ fn mutual_suspension() -> Scenario {
     })
 }
 
-/// Visits all states of a scenario. Run with `--nocapture` to see the figures.
-#[expect(clippy::print_stdout, reason = "the figures of docs/internals/simulator.md")]
+/// Visits all states of a scenario. Run with `--nocapture` to see the state counts.
+#[expect(
+    clippy::print_stdout,
+    reason = "prints the state counts quoted in docs/internals/simulator.md"
+)]
 fn holds(name: &str, scenario: &Scenario) {
     let report = Search::run(scenario, None, None);
     println!("{name}: {} states, {} evaluations", report.states, report.evaluations);

@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 use ssh_key::public::{Ed25519PublicKey, KeyData, SkEd25519};
 use ssh_key::{Algorithm, HashAlg, LineEnding, PublicKey, SshSig};
 
-/// What a security key does: it signs the hash of the application, the flags, a counter and the hash of the data.
+/// Signs like a security key: over the application's hash, the flags, a counter and the data's
+/// hash.
 pub(crate) fn security_key_signature(
     key: &SigningKey,
     application: &str,

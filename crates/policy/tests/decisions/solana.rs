@@ -1,4 +1,5 @@
-//! The ordinary payments of a Solana wallet under rules: owners and their token accounts, rent, nonces, stakes.
+//! Rules for common Solana payments: owners and their token accounts, rent, durable nonces and
+//! stakes.
 
 use quorate_policy::chain::Address;
 use quorate_policy::evaluate::Code;
@@ -10,7 +11,7 @@ use quorate_policy::solana::{TokenProgram, Version, associated_token_account};
 use crate::support::*;
 
 const MINT: u8 = 60;
-/// What stays in a token account, in lamports.
+/// The rent-exempt balance of a token account, in lamports.
 const RENT: u64 = 2_039_280;
 
 fn me() -> Address {
@@ -38,7 +39,7 @@ pub(crate) fn with_tokens(rules: &str) -> String {
 }
 
 #[test]
-fn an_owner_on_the_allow_list_stands_for_the_token_accounts_that_follow() {
+fn an_allow_listed_owner_covers_its_associated_token_accounts() {
     let mint = format!("spl:{}", place(MINT));
     let listed = |owner, from| {
         address("owner", owner, from).replace("\"native\"", &format!("\"native\", \"{mint}\""))
@@ -69,7 +70,7 @@ fn an_owner_on_the_allow_list_stands_for_the_token_accounts_that_follow() {
 }
 
 #[test]
-fn an_owner_in_a_rule_stands_for_them_too() {
+fn an_owner_in_a_rule_covers_its_associated_token_accounts() {
     let to = ask(&[tokens(account(place(1), TokenProgram::Token))]);
     let owner = place(1);
     let allow =
@@ -85,7 +86,7 @@ fn an_owner_in_a_rule_stands_for_them_too() {
 }
 
 #[test]
-fn a87_rent_of_a_recipients_account_is_spent_and_is_no_fee() {
+fn a87_rent_of_a_recipients_account_counts_as_spending_not_fee() {
     let mint = format!("spl:{}", place(MINT));
     let rules = |native: u64| {
         format!(
@@ -101,7 +102,8 @@ fn a87_rent_of_a_recipients_account_is_spent_and_is_no_fee() {
     let policy = installed(&with_tokens(&rules(RENT + FEE - 1)));
     let verdict = Case::new(&policy).decide(&paid, &[]);
     assert_eq!(denied(&verdict), [Code::Limit]);
-    // An account that nothing is paid into is a gift of the rent, which this rule says nothing about.
+    // Creating an account without paying into it gives away the rent, which this rule does not
+    // allow.
     let verdict = Case::new(&policy).decide(&ask(&[open]), &[]);
     assert!(denied(&verdict).contains(&Code::NoRule));
 }
@@ -127,18 +129,18 @@ fn a87_one_durable_nonce_is_held_by_one_request_and_each_counts() {
     let verdict = case.decide(&second, &[]);
     assert_eq!(denied(&verdict), [Code::Conflict, Code::Limit]);
     assert!(sentences(&verdict)[0].contains("uses durable nonce"));
-    // Another value, and another account, are free: only the sum stops them.
+    // A different nonce value or account does not conflict; only the limit denies it.
     for other in [pay(50, 5, 2), pay(51, 4, 2)] {
         assert_eq!(denied(&case.decide(&other, &[])), [Code::Limit]);
     }
-    // Once the first can no longer be signed the second may take its place, and still counts beside it: what sits in the place of
-    // the value may be a recent blockhash, with which the chain confirms both.
+    // Once the first can no longer be signed, the second may replace it. Both still count: the
+    // nonce value may really be a recent blockhash, in which case the chain confirms both.
     case.now_ms = NOW + 2 * HOUR;
     assert_eq!(denied(&case.decide(&second, &[])), [Code::Limit]);
 }
 
 #[test]
-fn an_account_of_the_wallets_own_is_a_transfer_or_a_kind_by_itself() {
+fn creating_an_own_account_matches_transfer_or_own_account() {
     let allow = |matches: &str| {
         format!("[[rule]]\nid = \"r\"\neffect = \"allow\"\nmatch = {{ {matches} }}\n")
     };
@@ -150,10 +152,10 @@ fn an_account_of_the_wallets_own_is_a_transfer_or_a_kind_by_itself() {
         let verdict = Case::new(&policy).decide(request, &[]);
         if is_approved(&verdict) { Vec::new() } else { denied(&verdict) }
     };
-    // A policy from before there were such kinds.
+    // A policy that predates these kinds.
     let text = document(&allow("kind = \"transfer\""));
     assert_eq!(decide(&text, &make), []);
-    // One that lets nothing else through.
+    // A policy that allows only this kind.
     let text = document(&allow("kind = \"own_account\""));
     assert_eq!(decide(&text, &make), []);
     assert_eq!(decide(&text, &pay), [Code::NoRule]);
@@ -162,13 +164,13 @@ fn an_account_of_the_wallets_own_is_a_transfer_or_a_kind_by_itself() {
     assert_eq!(decide(&text, &pay), [Code::KindNotAllowed]);
     let text = document(&allow("")).replace("\"transfer\"", "\"stake\"");
     assert_eq!(decide(&text, &make), [Code::KindNotAllowed]);
-    // Whoever denies transfers denies these too.
+    // A rule that denies transfers also denies these.
     let deny = "[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = { kind = \"transfer\" }\n";
     let text = document(&format!("{}{deny}", allow("")));
     assert_eq!(decide(&text, &make), [Code::DeniedByRule]);
 }
 
-/// Delegates a stake account that is there: program and form as in `data/solana/programs.json`.
+/// Delegates an existing stake account, in the form used in `data/solana/programs.json`.
 fn delegate(vote: Address) -> Instruction {
     let account = |address, writable| build::Account { address, writable };
     Instruction {
@@ -193,9 +195,10 @@ fn a_rule_names_the_validator() {
     assert_eq!(denied(&case.decide(&pay(place(41), 1), &[])), [Code::NoRule]);
 }
 
-/// A listed token account that goes is a loosening where the owner's name still lets money there with less asked.
+/// Removing a token account from a rule is a loosening if a rule for its owner still allows the
+/// payment with fewer approvals.
 #[test]
-fn a_rule_about_an_owner_reaches_the_transfers_of_a_rule_about_the_account() {
+fn classification_treats_owner_and_token_account_rules_as_overlapping() {
     let token_account = account(place(1), TokenProgram::Token);
     let rules = |first: &str| {
         with_tokens(&format!(
@@ -236,7 +239,8 @@ fn keyed_nonce_account(lamports: u64) -> SignedIntent {
         accounts.as_flattened(),
         &[4; 32],
         &[2],
-        // Program, accounts and the length of the data; then instruction, lamports, space and owner.
+        // Program, accounts and the length of the data; then instruction, lamports, space and
+        // owner.
         &[2, 2, 0, 1, 52],
         &0_u32.to_le_bytes(),
         &lamports.to_le_bytes(),

@@ -1,4 +1,5 @@
-//! A small treasury: people and machines with keys made from their names, one wallet, documents, requests, approvals.
+//! Test fixture: a small treasury with one wallet, and people and machines whose keys derive from
+//! their names.
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::approval::{Approval, Decision, summary_lines};
@@ -26,7 +27,7 @@ pub(crate) const SOL: u64 = 1_000_000_000;
 /// The fee of a transaction without priority.
 pub(crate) const FEE: u64 = 5_000;
 
-/// The key of a credential, from its names.
+/// Derives a credential's key from its names.
 pub(crate) fn key(name: &str, credential: &str) -> SigningKey {
     let mut seed = [0; 32];
     for (slot, byte) in
@@ -49,7 +50,7 @@ pub(crate) fn wallet_key() -> [u8; 32] {
     public("hot-sol", "wallet")
 }
 
-/// Some destination.
+/// A destination address made of one repeated byte.
 pub(crate) fn place(n: u8) -> Address {
     Address::from_bytes([n; 32])
 }
@@ -70,7 +71,7 @@ pub(crate) fn machine(name: &str, groups: &str) -> String {
     format!("[[machine]]\nid = \"{name}\"\ngroups = [{groups}]\nkey = \"{hex}\"\n")
 }
 
-/// Everybody.
+/// All people and machines.
 pub(crate) fn people() -> String {
     [
         person("alice", "\"treasury\"", &["laptop", "phone"]),
@@ -232,7 +233,7 @@ pub(crate) fn pay(to: Address, lamports: u64) -> SignedIntent {
     submit(intent_of(message(&[(to, lamports)], &[], 3), "svc:payout"))
 }
 
-/// A vote as its signer's own side makes it.
+/// Builds a vote as an approver's client does.
 pub(crate) fn vote(
     intent: &Intent,
     hash: &PolicyHash,
@@ -267,7 +268,7 @@ pub(crate) fn reject(intent: &SignedIntent, policy: &Installed, name: &str) -> S
     )))
 }
 
-/// A decision with everything that can vary.
+/// The inputs of one evaluation.
 pub(crate) struct Case<'a> {
     pub(crate) policy: &'a Installed,
     pub(crate) ledger: Ledger,
@@ -351,7 +352,7 @@ pub(crate) fn denied(verdict: &Verdict) -> Vec<Code> {
     }
 }
 
-/// The sentences of whatever is not an approval.
+/// Returns the reasons of a verdict as text; empty for an approval.
 pub(crate) fn sentences(verdict: &Verdict) -> Vec<String> {
     match verdict {
         Verdict::Approved(_) => Vec::new(),

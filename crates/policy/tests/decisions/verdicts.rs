@@ -1,4 +1,4 @@
-//! What a verdict tells its reader beyond yes and no.
+//! The details that a verdict carries.
 
 use quorate_policy::amount::Amount;
 use quorate_policy::conflict::ConflictKey;
@@ -24,10 +24,10 @@ fn decide(rules: &str) -> Verdict {
     Case::new(&installed(&document(rules))).decide(&pay(place(1), 7), &[])
 }
 
-/// A ledger that weighs by itself, and has no room although its sums are zero.
-struct Full;
+/// A ledger that checks limits itself and reports them exhausted although its sums are zero.
+struct ExhaustedLedger;
 
-impl LedgerView for Full {
+impl LedgerView for ExhaustedLedger {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
         Amount::ZERO
     }
@@ -50,13 +50,13 @@ impl LedgerView for Full {
 }
 
 #[test]
-fn a_ledger_that_weighs_has_the_last_word() {
+fn the_ledgers_own_limit_check_takes_precedence() {
     let policy = installed(&document(&rule("pay", LIMIT)));
     let facts = Facts {
         now_ms: NOW,
         first_seen_ms: None,
         frozen: false,
-        ledger: &Full,
+        ledger: &ExhaustedLedger,
         share_of_limit: Fraction::WHOLE,
     };
     let verdict = evaluate(&policy, &root(wallet_key()), &pay(place(1), 7), &[], &facts);
@@ -65,7 +65,7 @@ fn a_ledger_that_weighs_has_the_last_word() {
 }
 
 #[test]
-fn an_approval_says_what_to_book() {
+fn an_approved_verdict_lists_the_quota_to_reserve() {
     let Verdict::Approved(approved) = decide(&rule("pay", LIMIT)) else {
         panic!("it is within the limit")
     };
@@ -74,7 +74,7 @@ fn an_approval_says_what_to_book() {
 }
 
 #[test]
-fn an_approval_names_the_path_of_its_wallet() {
+fn an_approved_verdict_has_the_wallets_derivation_path() {
     let chain = psbt::CHAIN.to_string();
     let text = document(&rule("pay", "")).replace("solana:devnet", &chain);
     let policy = installed(&text.replace("kinds =", "path = \"m/3\"\nkinds ="));
@@ -85,7 +85,7 @@ fn an_approval_names_the_path_of_its_wallet() {
 }
 
 #[test]
-fn a_delay_that_cannot_be_served_names_its_rule_and_who_can_help() {
+fn a_delay_beyond_the_expiry_reports_its_rule_and_a_remedy() {
     let hasty = rule("slow", "delay = \"2h\"") + &rule("hasty", "expires = \"1h\"");
     for (rules, remedy) in
         [(rule("slow", "delay = \"24h\""), "a request's lifetime"), (hasty, "no request can pass")]
@@ -99,7 +99,7 @@ fn a_delay_that_cannot_be_served_names_its_rule_and_who_can_help() {
 }
 
 #[test]
-fn of_rules_that_ask_as_much_the_first_is_named() {
+fn the_first_of_equally_strict_rules_is_reported() {
     let rules = ["a", "b"].map(|id| rule(id, r#"require = [{ group = "treasury", min = 2 }]"#));
     let said = sentences(&decide(&rules.concat()));
     assert!(said[0].contains("(rule a)"), "{said:?}");

@@ -1,4 +1,4 @@
-//! The verifier of passkeys' answers: the specification's vectors, and one wrong field at a time.
+//! Verification of WebAuthn assertions: the specification's vectors, and one wrong field at a time.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64URL, Engine as _};
 use ed25519_dalek::Signer as _;
@@ -55,7 +55,7 @@ fn verdict(data: &[u8], json: impl AsRef<[u8]>) -> Result<(), Refusal> {
     passkey("alice").verify(&CHALLENGE, &answer("alice", data, json.as_ref())?)
 }
 
-#[expect(clippy::unwrap_in_result, reason = "a broken vector is no refusal")]
+#[expect(clippy::unwrap_in_result, reason = "a broken vector should fail the test")]
 fn verify_vector(parts: &[Vec<u8>]) -> Result<(), Refusal> {
     let passkey = Passkey::new(&parts[0], RP_ID, &[ORIGIN]).unwrap();
     passkey.verify(
@@ -64,7 +64,8 @@ fn verify_vector(parts: &[Vec<u8>]) -> Result<(), Refusal> {
     )
 }
 
-/// All their signatures are valid, which any refusal but `Signature` says too. The specification draws flag UV at random.
+/// All vectors have valid signatures, as any error other than `Signature` confirms. The
+/// specification sets the UV flag at random.
 #[test]
 fn a95_the_vectors_of_the_specification() {
     for (name, expected) in [
@@ -91,7 +92,7 @@ fn a95_the_vectors_of_the_specification() {
 }
 
 #[test]
-fn a95_one_wrong_member_of_the_client_data_is_enough() {
+fn a95_one_wrong_client_data_member_is_refused() {
     let (data, good) = (authenticator_data(RP_ID, BOUND), client_data(&CHALLENGE));
     let deep = format!(r#","a":{}{}}}"#, "[".repeat(900), "]".repeat(900));
     for (from, to, expected) in [
@@ -126,7 +127,7 @@ fn a95_one_wrong_member_of_the_client_data_is_enough() {
 }
 
 #[test]
-fn a95_one_wrong_field_of_the_authenticator_data_is_enough() {
+fn a95_one_wrong_authenticator_data_field_is_refused() {
     let json = client_data(&CHALLENGE);
     let flagged = |flags| authenticator_data(RP_ID, flags);
     let extended = |flags| [flagged(flags), vec![0xa0]].concat();
@@ -151,7 +152,7 @@ fn a95_one_wrong_field_of_the_authenticator_data_is_enough() {
 }
 
 #[test]
-fn the_longest_answer_fits_a_statement_and_a_longer_one_names_its_field() {
+fn the_longest_assertion_fits_a_statement_and_a_longer_one_names_its_field() {
     let of = |[data, json, signature]: [usize; 3]| {
         Assertion::new(&vec![0x85; data], &vec![0; json], &vec![0; signature])
     };
@@ -169,7 +170,7 @@ fn the_longest_answer_fits_a_statement_and_a_longer_one_names_its_field() {
 }
 
 #[test]
-fn a95_one_answer_is_one_statement_whatever_is_done_to_its_signature() {
+fn a95_an_assertions_signature_is_not_malleable() {
     let device = SoftwareAuthenticator::new(&[1; 32], RP_ID, ORIGIN).unwrap();
     let body = freeze("erin", "passkey", NOW).body().to_vec();
     let low = device.assert(&signed_hash(&body), 0).unwrap();
@@ -182,7 +183,9 @@ fn a95_one_answer_is_one_statement_whatever_is_done_to_its_signature() {
 
     let signed = SignedStatement::with_assertion(body.clone(), &low).unwrap();
     assert_eq!(signed.verify(&device.passkey().into()), Ok(()));
-    let Signature::Ssh(line) = signed.signature() else { panic!("an answer is a text") };
+    let Signature::Ssh(line) = signed.signature() else {
+        panic!("an assertion is encoded as text")
+    };
     let mirrored = line.replace(&BASE64URL.encode(low.signature()), &BASE64URL.encode(high));
     for other in [
         mirrored,
@@ -197,7 +200,7 @@ fn a95_one_answer_is_one_statement_whatever_is_done_to_its_signature() {
 }
 
 #[test]
-fn only_what_a_browser_could_answer_for_is_enrolled() {
+fn enrolment_refuses_passkeys_that_no_browser_could_use() {
     let new = |rp_id, origins: &[&str]| Passkey::new(&spki("alice"), rp_id, origins).map(drop);
     assert_eq!(new("localhost", &["http://localhost:8080"]), Ok(()));
     assert_eq!(new(RP_ID, &[ORIGIN, "https://pay.example.org:8443"]), Ok(()));
@@ -233,7 +236,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn no_bit_of_an_answer_or_its_challenge_can_change(part in 1..5_usize, at: prop::sample::Index, bit in 0..8) {
+    fn any_bit_flip_in_an_assertion_or_challenge_is_refused(part in 1..5_usize, at: prop::sample::Index, bit in 0..8) {
         let mut parts = vector("packed-es256");
         *at.get_mut(&mut parts[part]) ^= 1_u8 << bit;
         prop_assert!(verify_vector(&parts).is_err());

@@ -54,7 +54,7 @@ fn steps_grow_with_age_and_a_sum_moves_to_the_end_of_its_step() {
 }
 
 #[test]
-fn a_meter_that_a_booking_names_has_what_was_booked_before_too() {
+fn a_counter_with_an_explicit_share_includes_earlier_reservations() {
     let mut totals = Totals::default();
     totals.add(SCOPE, &booking(1_000, 10, None));
     totals.add(SCOPE, &booking(2_000, 10, Some(4)));
@@ -67,7 +67,7 @@ proptest! {
     /// A reservation moved to the totals counts at least as long as before, and at most a sixtieth
     /// of its age longer.
     #[test]
-    fn what_is_handed_over_counts_as_long_as_before(
+    fn reservations_moved_to_totals_count_at_least_as_long(
         all in proptest::collection::vec((0..400 * DAY_MS, 1..9_u64, proptest::option::of(0..9_u64)), 1..40),
         over in 0..40_usize,
         days in 1..366_u64,

@@ -15,7 +15,7 @@ use crate::time::{Period, format_utc};
 use crate::transaction::path_text;
 
 /// One kind of document entry.
-pub(super) struct Part<T: 'static> {
+pub(super) struct Section<T: 'static> {
     pub(super) name: &'static str,
     /// Returns the entries by unique name.
     pub(super) entries: fn(&Document) -> BTreeMap<String, T>,
@@ -42,7 +42,7 @@ impl<T> Key<T> {
 }
 
 pub(super) trait Visitor {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>);
+    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>);
 }
 
 /// Visits the sections in their usual document order.
@@ -78,8 +78,8 @@ fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> 
 }
 
 /// A section that occurs exactly once in every document.
-const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Document> {
-    Part {
+const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Section<Document> {
+    Section {
         name,
         entries: |document| [(String::new(), document.clone())].into(),
         put: |document, _, changed| {
@@ -91,7 +91,7 @@ const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Docu
     }
 }
 
-const DOCUMENT: Part<Document> = single(
+const DOCUMENT: Section<Document> = single(
     "document",
     keys![
         "policy_id": policy_id => text,
@@ -102,7 +102,7 @@ const DOCUMENT: Part<Document> = single(
     ],
 );
 
-const GOVERNANCE: Part<Document> = single(
+const GOVERNANCE: Section<Document> = single(
     "governance",
     keys![
         "tighten.quorum": authority.tighten.quorum => quorum,
@@ -117,7 +117,7 @@ const GOVERNANCE: Part<Document> = single(
     ],
 );
 
-const LEDGER: Part<Document> = single(
+const LEDGER: Section<Document> = single(
     "ledger",
     keys![
         "nodes": ledger.keepers => named_or_any,
@@ -125,7 +125,7 @@ const LEDGER: Part<Document> = single(
     ],
 );
 
-const GROUP: Part<GroupOptions> = Part {
+const GROUP: Section<GroupOptions> = Section {
     name: "group",
     entries: |document| by_id(&document.groups),
     put: |document, name, entry| put_by_id(&mut document.groups, GroupId::parse(name), entry),
@@ -136,14 +136,14 @@ const GROUP: Part<GroupOptions> = Part {
     ],
 };
 
-const PERSON: Part<Person> = Part {
+const PERSON: Section<Person> = Section {
     name: "person",
     entries: |document| by_id(&document.people),
     put: |document, name, entry| put_by_id(&mut document.people, name.parse(), entry),
     keys: keys!["groups": groups => texts,],
 };
 
-const CREDENTIAL: Part<CredentialKey> = Part {
+const CREDENTIAL: Section<CredentialKey> = Section {
     name: "credential",
     entries: |document| {
         let all = document.people.values().flat_map(|person| {
@@ -162,7 +162,7 @@ const CREDENTIAL: Part<CredentialKey> = Part {
     keys: &[Key { name: "key", read: |key| texts(key.toml_pairs()), swap }],
 };
 
-const MACHINE: Part<Machine> = Part {
+const MACHINE: Section<Machine> = Section {
     name: "machine",
     entries: |document| by_id(&document.machines),
     put: |document, name, entry| put_by_id(&mut document.machines, name.parse(), entry),
@@ -173,14 +173,14 @@ const MACHINE: Part<Machine> = Part {
     ],
 };
 
-const GUARDIAN: Part<Guardian> = Part {
+const GUARDIAN: Section<Guardian> = Section {
     name: "guardian",
     entries: |document| by_id(&document.guardians),
     put: |document, name, entry| put_by_id(&mut document.guardians, name.parse(), entry),
     keys: keys!["key": key => |key| text(&hex::encode(key)),],
 };
 
-const GATE: Part<Gate> = Part {
+const GATE: Section<Gate> = Section {
     name: "gate",
     entries: |document| by_name(document.gate.as_slice(), |gate| gate.id().to_string()),
     put: |document, name, entry| {
@@ -196,7 +196,7 @@ const GATE: Part<Gate> = Part {
     ],
 };
 
-const WALLET: Part<Wallet> = Part {
+const WALLET: Section<Wallet> = Section {
     name: "wallet",
     entries: |document| by_id(&document.wallets),
     put: |document, name, entry| put_by_id(&mut document.wallets, name.parse(), entry),
@@ -211,7 +211,7 @@ const WALLET: Part<Wallet> = Part {
     ],
 };
 
-const TOKEN: Part<AssetEntry> = Part {
+const TOKEN: Section<AssetEntry> = Section {
     name: "token",
     entries: |document| by_name(&document.assets, token_name),
     put: |document, name, entry| put_by_name(&mut document.assets, token_name, name, entry),
@@ -221,7 +221,7 @@ const TOKEN: Part<AssetEntry> = Part {
     ],
 };
 
-const ADDRESS: Part<AddressEntry> = Part {
+const ADDRESS: Section<AddressEntry> = Section {
     name: "address",
     entries: |document| by_name(&document.addresses, address_name),
     put: |document, name, entry| put_by_name(&mut document.addresses, address_name, name, entry),
@@ -233,7 +233,7 @@ const ADDRESS: Part<AddressEntry> = Part {
     ],
 };
 
-const RULE: Part<Rule> = Part {
+const RULE: Section<Rule> = Section {
     name: "rule",
     entries: |document| by_name(&document.rules, rule_name),
     put: |document, name, entry| put_by_name(&mut document.rules, rule_name, name, entry),

@@ -17,7 +17,8 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
             loosened.push(format!("deny rule {} is removed or narrowed", deny.id));
         }
     }
-    // A longer allow-list is a loosening by itself, reported for its entries and not for each rule that uses the list.
+    // A longer allow-list is a loosening by itself, reported for its entries and not for each rule
+    // that uses the list.
     for (allow, _) in &new_rules.allow {
         if !has_container(&old_rules.allow, allow, &allow.matches) {
             loosened.push(format!("rule {} allows what no single rule allowed before", allow.id));
@@ -62,10 +63,11 @@ impl<'d> Rules<'d> {
         Self { allow, deny }
     }
 
-    /// The conditions of an old allow rule that these rules no longer impose on everything in its `reach`.
+    /// The conditions of an old allow rule that these rules no longer impose on everything in its
+    /// `reach`.
     ///
-    /// An address that has left the allow-list (`is_list_shorter`) is matched by no rule about the list. That is harmless only if no
-    /// other rule allows it.
+    /// An address that has left the allow-list (`is_list_shorter`) is matched by no rule about the
+    /// list. That is harmless only if no other rule allows it.
     fn dropped_conditions(&self, old: &Rule, reach: &Match, is_list_shorter: bool) -> Vec<String> {
         let selection = Selection::new(reach);
         let overlapping = || {
@@ -78,14 +80,14 @@ impl<'d> Rules<'d> {
             |rule: &&Rule| !(escapes_list && is_listed(rule)) && contains(&rule.matches, reach);
         // Fast path: most rules are unchanged, so their own new version covers them.
         let successor = same_name(&self.allow, old).filter(covers);
-        if successor.is_some_and(|rule| unasked(old, &[rule]).is_empty())
+        if successor.is_some_and(|rule| missing_conditions(old, &[rule]).is_empty())
             || has_container(&self.deny, old, reach)
             || overlapping().next().is_none()
         {
             return Vec::new();
         }
         let allow = self.allow.iter().map(|(rule, _)| *rule);
-        unasked(old, &allow.filter(covers).collect::<Vec<_>>())
+        missing_conditions(old, &allow.filter(covers).collect::<Vec<_>>())
     }
 }
 
@@ -119,7 +121,7 @@ fn reach(matches: &Match, new: &Document) -> Option<Match> {
 
 /// Lists the old rule's conditions that none of the covering new rules imposes at least as
 /// strictly.
-fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
+fn missing_conditions(old: &Rule, covering: &[&Rule]) -> Vec<String> {
     let mut missing = Vec::new();
     for limit in &old.limits {
         let kept = |part: &Limit| {

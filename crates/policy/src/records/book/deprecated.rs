@@ -44,8 +44,8 @@ impl Book {
         now: &Moment,
     ) -> Learnt {
         let is_attested = |id: &RecordId| {
-            let count = |said: &&BTreeMap<u16, Testimony>| {
-                said.values().filter(|one| one.entries.contains_key(id)).count()
+            let count = |attestation: &&BTreeMap<u16, Testimony>| {
+                attestation.values().filter(|one| one.entries.contains_key(id)).count()
             };
             testimonies.iter().map(count).any(|count| count >= needed)
         };
@@ -91,7 +91,7 @@ impl Book {
             if !self.follows(&id)
                 && let Err(error) = self.accept(id, &record, Basis::Attested(at), at)
             {
-                self.leave_out(id, record, at, error);
+                self.record_refusal(id, record, at, error);
             }
         }
         self.index();

@@ -7,7 +7,8 @@ use super::{Book, suspended_keys};
 use crate::document::{Document, MAX_GUARDIANS, Voter};
 use crate::governance::{
     FreezeError, GovernanceError, Installed, OrderError, Phase, SignatureCheck, SignedDocument,
-    Succession, authorise_under, check_freezer, check_stopper, install_after, resuming_quorum,
+    Succession, authorise_under, check_freeze_group_member, check_freezer, check_unfreeze_quorum,
+    install_after,
 };
 use crate::records::acceptance::Effect;
 use crate::records::chain::id_of;
@@ -16,15 +17,15 @@ use crate::records::{Acceptance, Moment, Record, RecordError, RecordId};
 use crate::statement::{MAX_LIFTED, SignedStatement, Statement, StatementKind, Suspend};
 
 /// The maximum number of unlifted freezes. The first one already stops signing.
-pub(super) const MAX_STANDING: usize = 256;
+pub(super) const MAX_UNLIFTED_FREEZES: usize = 256;
 
 /// The maximum number of unlifted freezes per guardian, so that one unfreeze can name those of all
 /// guardians.
-const MAX_OF_GUARDIAN: usize = MAX_LIFTED / MAX_GUARDIANS;
+const MAX_FREEZES_PER_GUARDIAN: usize = MAX_LIFTED / MAX_GUARDIANS;
 
 /// The maximum number of suspensions of one key that are accepted without a threshold of
 /// attestations. Partitioned nodes may each have accepted a different one.
-const MAX_OF_KEY: usize = 4;
+const MAX_SUSPENSIONS_PER_KEY: usize = 4;
 
 /// The source of a record that a party receives directly, not by replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +36,8 @@ pub enum Origin {
     /// The node's own host. A higher version need not continue the node's own; it then counts as a
     /// loosening. That ends a fork.
     Host,
-    /// The node's own host, with suspensions ignored for a freeze, a suspension or a policy version.
+    /// The node's own host, with suspensions ignored for a freeze, a suspension or a policy
+    /// version.
     HostDespiteSuspension,
 }
 
@@ -81,7 +83,7 @@ impl Basis {
         match self {
             // A delay must not defeat a freeze or a suspension.
             Self::FirstHand(_) if !record.only_stops() => SignatureCheck::Fresh(now.wall_ms),
-            _ => SignatureCheck::ExpiredOrNot(now.wall_ms),
+            _ => SignatureCheck::AllowExpired(now.wall_ms),
         }
     }
 }
@@ -330,8 +332,9 @@ impl Evaluation<'_> {
             return Err(RecordError::Lifted);
         }
         let is_full = || {
-            freezes.lasting().count() >= MAX_STANDING
-                || document.guardian(by).is_some() && freezes.lasting_of(by) >= MAX_OF_GUARDIAN
+            freezes.unlifted().count() >= MAX_UNLIFTED_FREEZES
+                || document.guardian(by).is_some()
+                    && freezes.count_unlifted_by(by) >= MAX_FREEZES_PER_GUARDIAN
         };
         if self.basis.attested().is_none() && is_full() {
             return Err(RecordError::Full);
@@ -346,7 +349,7 @@ impl Evaluation<'_> {
         signed: &SignedStatement,
         suspend: &Suspend,
     ) -> Result<Effect, RecordError> {
-        check_stopper(document, signed, self.when)?;
+        check_freeze_group_member(document, signed, self.when)?;
         let key = self.target(document, suspend)?;
         // Earlier releases let a machine suspend others, and records that they attested stay valid.
         if self.basis.attested().is_some() {
@@ -357,7 +360,7 @@ impl Evaluation<'_> {
             let name = name.to_owned();
             return Err(FreezeError::NotEntitled { name }.into());
         }
-        let most = if self.is_first_hand() { 1 } else { MAX_OF_KEY };
+        let most = if self.is_first_hand() { 1 } else { MAX_SUSPENSIONS_PER_KEY };
         let same = self.book.suspended(&self.now).filter(|one| one.key == key);
         if same.count() >= most {
             return Err(RecordError::Suspended {
@@ -388,7 +391,8 @@ impl Evaluation<'_> {
             }
             Phase::Frozen { since_ms } => Some(since_ms),
         };
-        let signed_ms = resuming_quorum(document, self.record.statements(), since_ms, self.when)?;
+        let signed_ms =
+            check_unfreeze_quorum(document, self.record.statements(), since_ms, self.when)?;
         let delay_ms = document.authority().unfreeze.delay.as_ms();
         Ok(Effect::Unfreeze {
             before_ms: signed_ms.min(self.at.wall_ms),

@@ -1,18 +1,19 @@
 //! Opens records that earlier releases stored without an [`Acceptance`].
 //!
-//! Those releases evaluated all records again at every start, sorted by time. This file repeats that
-//! evaluation, so that their stores open with the state that they had. Do not correct its rules: a
-//! change could revive a record that the release had dropped, or drop one that it followed.
+//! Those releases evaluated all records again at every start, sorted by time. This file repeats
+//! that evaluation, so that their stores open with the state that they had. Do not correct its
+//! rules: a change could revive a record that the release had dropped, or drop one that it
+//! followed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Book;
-use super::evaluate::{MAX_STANDING, suspended_key, version_effect};
+use super::evaluate::{MAX_UNLIFTED_FREEZES, suspended_key, version_effect};
 use crate::document::Document;
 use crate::governance::{
     Installed, OrderError, SignatureCheck, SignedDocument, Succession, authorise_under,
-    check_freezer, check_stopper, install_after, resuming_quorum,
+    check_freeze_group_member, check_freezer, check_unfreeze_quorum, install_after,
 };
 use crate::records::acceptance::Effect;
 use crate::records::chain::id_of;
@@ -64,7 +65,7 @@ impl Book {
                     let (at, decided) = (*at, *at);
                     self.apply(*id, record, Acceptance { at, decided, effect })
                 });
-                let refused = |error| self.leave_out(*id, Arc::clone(record), *at, error);
+                let refused = |error| self.record_refusal(*id, Arc::clone(record), *at, error);
                 outcome.map_err(refused).is_err()
             });
             if due.is_empty() || (due.len() == before && !awaits_parent) {
@@ -100,7 +101,7 @@ impl Book {
         match first.statement() {
             Statement::Freeze(freeze) => {
                 check_freezer(document?, first, when)?;
-                if self.freezes.lasting().count() >= MAX_STANDING {
+                if self.freezes.unlifted().count() >= MAX_UNLIFTED_FREEZES {
                     return Err(RecordError::Full);
                 }
                 let dated_ms = freeze.common.issued_ms.min(at.wall_ms);
@@ -108,14 +109,14 @@ impl Book {
             }
             Statement::Suspend(suspend) => {
                 let document = document?;
-                check_stopper(document, first, when)?;
+                check_freeze_group_member(document, first, when)?;
                 suspended_key(document, suspend).map(|key| Effect::Suspension { key })
             }
             Statement::Unfreeze(_) | Statement::Lift(_) => {
                 let document = document?;
                 let delay_ms = document.authority().unfreeze.delay.as_ms();
                 Ok(Effect::Unfreeze {
-                    before_ms: resuming_quorum(document, statements, None, when)?,
+                    before_ms: check_unfreeze_quorum(document, statements, None, when)?,
                     resumes_ms: at.wall_ms.saturating_add(delay_ms),
                 })
             }

@@ -79,8 +79,8 @@ impl Book {
     /// Accepts the records that a threshold of nodes attest, and freezes and suspensions that any
     /// node attests if their signer's key counts here now.
     ///
-    /// The caller has verified the signatures of `attestations`. Several may be by one node. Nothing
-    /// that a node has applied is undone.
+    /// The caller has verified the signatures of `attestations`. Several may be by one node.
+    /// Nothing that a node has applied is undone.
     #[must_use]
     pub fn replicate<'a>(
         &self,
@@ -134,7 +134,7 @@ impl Book {
         let vetoed = recent.map(|it| id_of(&it.hash)).filter(|id| vetoed.contains(id));
         let mut ids: BTreeSet<RecordId> = self.waiting(now);
         ids.extend(vetoed.chain(self.left_out().map(|(id, _)| *id)));
-        ids.extend(self.freezes.lasting().map(|freeze| freeze.record));
+        ids.extend(self.freezes.unlifted().map(|freeze| freeze.record));
         let record = |id| Some((id, Arc::clone(&self.entries.get(&id)?.record)));
         ids.into_iter().filter_map(record).collect()
     }
@@ -279,10 +279,12 @@ impl Replicator<'_> {
     fn conclude(&mut self, candidate: &Candidate, outcome: Result<Acceptance, RecordError>) {
         let Candidate { id, record, .. } = candidate;
         let outcome = outcome.map(|mut acceptance| {
-            // This node's attestation must not turn the time of a single node into that of a threshold.
+            // This node's attestation must not turn the time of a single node into that of a
+            // threshold.
             let threshold = usize::from(self.result.book.cluster.threshold);
             if self.role == Role::Operator {
-                let same_branch = |said: &Testimony, _| deferral::lists_parent(said, candidate);
+                let same_branch =
+                    |attestation: &Testimony, _| deferral::lists_parent(attestation, candidate);
                 let attested = self.attestations.time_by(threshold, id, same_branch);
                 acceptance.at = acceptance.at.max(attested.unwrap_or(self.now));
             }

@@ -2,7 +2,8 @@
 //!
 //! The coordinator and one node are hostile, so they have no state: any record can reach any honest
 //! node at any time, at first hand, from its host, or with any attestations that exist. Results of
-//! the real code are cached per node state, and states that differ only in the order of nodes are one.
+//! the real code are cached per node state, and states that differ only in the order of nodes are
+//! one.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::rc::Rc;
@@ -44,7 +45,7 @@ pub(super) struct View {
     pub(super) accepted: Items,
     /// Freezes, suspensions and restrictions in force.
     pub(super) in_force: Items,
-    /// Records with at least one, and with only, signers whose key does not count.
+    /// Records with at least one revoked signer; below, those whose signers are all revoked.
     pub(super) some_revoked: Items,
     pub(super) all_revoked: Items,
     pub(super) attested: [Option<u64>; MAX_ITEMS],

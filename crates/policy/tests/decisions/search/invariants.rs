@@ -132,7 +132,8 @@ pub(super) fn of_acceptance(
     }
 }
 
-/// Checks a node that has taken all it will from its honest peers, of which `peers` attest `item`.
+/// Checks a node that has finished replicating from its honest peers, of which `peers` attest
+/// `item`.
 pub(super) fn of_exchange(
     node: &Node,
     view: &View,

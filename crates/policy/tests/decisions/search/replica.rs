@@ -23,7 +23,7 @@ pub(super) enum Mutation {
     WaitFromSignersDate,
     /// One attestation is enough for every record.
     OneAttestation,
-    /// A node keeps quiet about records that it refuses.
+    /// A node raises no alert about records that it refuses.
     NoAlert,
     /// A node's operator cannot override suspensions.
     NoRecovery,

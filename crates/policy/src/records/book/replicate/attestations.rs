@@ -27,20 +27,21 @@ impl<'a> Attestations<'a> {
     }
 
     /// Returns whether this party accepts the records that the attestation reports as pending.
-    pub(super) fn reports_waiting(&self, said: &Testimony) -> bool {
+    pub(super) fn reports_waiting(&self, attestation: &Testimony) -> bool {
         self.role == Role::Coordinator
-            && self.now.wall_ms <= said.said_ms.saturating_add(REPORT_LIFE_MS)
+            && self.now.wall_ms <= attestation.said_ms.saturating_add(REPORT_LIFE_MS)
     }
 
     /// The time at which each node accepted a record, ascending, by the attestations that count.
     fn times(&self, id: &RecordId, counts: impl Fn(&Testimony, u64) -> bool) -> Vec<u64> {
         let waiting = testimony::waiting(id);
         let mut by_node: BTreeMap<u16, u64> = BTreeMap::new();
-        for said in &self.all {
-            let reported = said.entries.get(&waiting).filter(|_| self.reports_waiting(said));
-            let named = said.entries.get(id).or(reported).copied();
-            if let Some(at_ms) = named.filter(|at_ms| counts(said, *at_ms)) {
-                let earliest = by_node.entry(said.node).or_insert(at_ms);
+        for attestation in &self.all {
+            let reported =
+                attestation.entries.get(&waiting).filter(|_| self.reports_waiting(attestation));
+            let named = attestation.entries.get(id).or(reported).copied();
+            if let Some(at_ms) = named.filter(|at_ms| counts(attestation, *at_ms)) {
+                let earliest = by_node.entry(attestation.node).or_insert(at_ms);
                 *earliest = at_ms.min(*earliest);
             }
         }
@@ -83,14 +84,16 @@ impl<'a> Attestations<'a> {
     /// The nodes that have certainly applied a record, if they are honest.
     pub(super) fn applied_by(&self, id: &RecordId) -> impl Iterator<Item = u16> {
         let all = self.all.iter();
-        let all = all.filter(|said| said.entries.contains_key(id) && said.is_applied_only());
-        all.map(|said| said.node)
+        let all = all.filter(|attestation| {
+            attestation.entries.contains_key(id) && attestation.is_applied_only()
+        });
+        all.map(|attestation| attestation.node)
     }
 
     /// Returns whether a threshold of nodes list a record as applied rather than pending.
     pub(super) fn is_applied(&self, id: &RecordId) -> bool {
-        let listing = self.all.iter().filter(|said| said.entries.contains_key(id));
-        let nodes: BTreeSet<u16> = listing.map(|said| said.node).collect();
+        let listing = self.all.iter().filter(|attestation| attestation.entries.contains_key(id));
+        let nodes: BTreeSet<u16> = listing.map(|attestation| attestation.node).collect();
         nodes.len() >= self.threshold
     }
 }

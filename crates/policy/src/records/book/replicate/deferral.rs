@@ -9,9 +9,9 @@ use crate::records::{Acceptance, Moment, RecordId, Testimony};
 
 /// Returns whether an attestation lists a version's parent, if it has one. A node on another branch
 /// accepted the version under a different quorum, so its time says nothing about this branch.
-pub(super) fn lists_parent(said: &Testimony, candidate: &Candidate) -> bool {
+pub(super) fn lists_parent(attestation: &Testimony, candidate: &Candidate) -> bool {
     let parent = candidate.parent();
-    parent.is_none_or(|parent| said.entries.contains_key(&parent))
+    parent.is_none_or(|parent| attestation.entries.contains_key(&parent))
 }
 
 impl Replicator<'_> {
@@ -47,7 +47,7 @@ impl Replicator<'_> {
             }
             // A threshold includes an honest node. If all of them skipped the ancestor, it may
             // never arrive.
-            let omits_it = |said: &Testimony, _| !said.entries.contains_key(&parent);
+            let omits_it = |attestation: &Testimony, _| !attestation.entries.contains_key(&parent);
             if self.attestations.time(&candidate.id, omits_it).is_some() {
                 break;
             }
@@ -72,9 +72,10 @@ impl Replicator<'_> {
         // A fork's delay starts now whatever is attested, and a coordinator's delays protect
         // nothing.
         let needs_branch = self.role != Role::Coordinator && base == candidate.parent();
-        self.attestations.time(&candidate.id, |said, from_ms| {
-            (!needs_branch || lists_parent(said, candidate))
-                && (said.is_applied_only() || self.has_survived(candidate, said, from_ms, wait_ms))
+        self.attestations.time(&candidate.id, |attestation, from_ms| {
+            (!needs_branch || lists_parent(attestation, candidate))
+                && (attestation.is_applied_only()
+                    || self.has_survived(candidate, attestation, from_ms, wait_ms))
         })
     }
 
@@ -86,12 +87,12 @@ impl Replicator<'_> {
     fn has_survived(
         &self,
         candidate: &Candidate,
-        said: &Testimony,
+        attestation: &Testimony,
         from_ms: u64,
         wait_ms: u64,
     ) -> bool {
         let number = candidate.version.map(|(number, _)| number);
-        let parent_ms = candidate.parent().and_then(|it| said.entries.get(&it));
+        let parent_ms = candidate.parent().and_then(|it| attestation.entries.get(&it));
         let since_ms = parent_ms.map_or(0, |parent_ms| from_ms.min(*parent_ms));
         let span = since_ms..from_ms.saturating_add(wait_ms);
         let is_no_rival = |(id, at_ms): (&RecordId, &u64)| {
@@ -100,9 +101,10 @@ impl Replicator<'_> {
                 || self.visible.get(id).is_some_and(|other| *other != number)
                 || wait_ms == 0 && self.was_vetoed(id, candidate, from_ms.saturating_sub(*at_ms))
         };
-        let is_over =
-            wait_ms == 0 || span.end <= said.said_ms || self.attestations.reports_waiting(said);
-        is_over && said.entries.iter().all(is_no_rival)
+        let is_over = wait_ms == 0
+            || span.end <= attestation.said_ms
+            || self.attestations.reports_waiting(attestation);
+        is_over && attestation.entries.iter().all(is_no_rival)
     }
 
     /// Returns whether `rival` is a loosening of the same parent that was still pending when

@@ -42,8 +42,8 @@ impl Disagreement {
 }
 
 impl Book {
-    /// Returns whether a disagreement has ended: this party has accepted the record, or a later record has made
-    /// it irrelevant.
+    /// Returns whether a disagreement has ended: this party has accepted the record, or a later
+    /// record has made it irrelevant.
     #[must_use]
     pub fn has_settled(&self, disagreement: &Disagreement, now: &Moment) -> bool {
         let (id, policy) = (&disagreement.record, self.in_force(now));
