@@ -34,7 +34,7 @@ pub enum SshSigError {
     #[error("it was made in another namespace; sign with `-n quorate`")]
     WrongNamespace,
     /// The signature is by a key other than the enrolled one.
-    #[error("it was made by a key other than the enrolled one")]
+    #[error("it was made by another key than the enrolled one")]
     WrongKey,
 }
 

@@ -15,7 +15,7 @@ const MAX_TEXT: usize = 16 << 10;
 /// restart or build evaluates the record again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acceptance {
-    /// The start of its wait: the party's own acceptance, or the attested time.
+    /// The start of its delay: the party's own acceptance, or the attested time.
     pub(super) at: Moment,
     /// The time of this party's decision.
     pub(super) decided: Moment,
@@ -51,7 +51,7 @@ pub(super) enum Effect {
 }
 
 impl Acceptance {
-    /// The moment from which the record's wait runs, and which the party attests.
+    /// The moment from which the record's delay runs, and which the party attests.
     #[must_use]
     pub const fn at(&self) -> Moment {
         self.at

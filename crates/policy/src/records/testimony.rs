@@ -42,7 +42,7 @@ pub(super) fn waiting(record: &RecordId) -> RecordId {
 }
 
 impl Testimony {
-    /// Returns whether the node has the record, applied or waiting.
+    /// Returns whether the node has the record, applied or pending.
     #[must_use]
     pub fn mentions(&self, record: &RecordId) -> bool {
         self.entries.contains_key(record) || self.entries.contains_key(&waiting(record))

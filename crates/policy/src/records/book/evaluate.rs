@@ -214,7 +214,7 @@ struct Evaluation<'a> {
     record: &'a Record,
     basis: Basis,
     when: SignatureCheck,
-    /// The start of the record's wait.
+    /// The start of the record's delay.
     at: Moment,
     now: Moment,
 }

@@ -66,7 +66,7 @@ impl<'a> Attestations<'a> {
         self.time_by(self.threshold, id, counts)
     }
 
-    /// As [`Self::time`], with another threshold.
+    /// Like [`Self::time`], with another threshold.
     pub(super) fn time_by(
         &self,
         threshold: usize,
