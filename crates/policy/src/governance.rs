@@ -13,7 +13,7 @@ mod classify;
 mod error;
 mod freeze;
 mod install;
-mod order;
+mod key_operation;
 mod quorum;
 
 pub(crate) use self::classify::rule_contains;
@@ -25,8 +25,8 @@ pub use self::install::{
     Installed, MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install,
 };
 pub(crate) use self::install::{Succession, check_tighteners, install_after};
-pub(crate) use self::order::authorise_under;
-pub use self::order::{
+pub(crate) use self::key_operation::authorise_under;
+pub use self::key_operation::{
     MAX_STATEMENTS, Matter, NotDue, OrderError, REFRESH_SLACK_MS, STANDING_ATTEMPTS, authorise,
     refresh_every, standing_refresh,
 };

@@ -10,24 +10,24 @@
 //! invariants, and `tests/decisions/search.rs` checks them.
 
 mod acceptance;
+mod attestation;
 mod book;
 mod chain;
 mod error;
 mod freezes;
 mod restrictions;
-mod testimony;
 
 use core::fmt;
 
 pub use self::acceptance::Acceptance;
+#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
+pub use self::attestation::moment_of;
+pub use self::attestation::{MAX_ENTRIES, Testimony};
 pub use self::book::{Book, Disagreement, Learnt, Origin, Replication, Role, Suspension};
 pub use self::chain::Version;
 pub use self::error::RecordError;
 pub use self::freezes::Standing;
 pub use self::restrictions::{ROOM, Restricted, RestrictionError, Room};
-#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
-pub use self::testimony::moment_of;
-pub use self::testimony::{MAX_ENTRIES, Testimony};
 
 use crate::digest::{self, Tag};
 use crate::document::PolicyHash;

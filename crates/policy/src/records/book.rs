@@ -21,7 +21,7 @@ use super::acceptance::Effect;
 use super::chain::{Chain, id_of};
 use super::freezes::{Freeze, Freezes, Lift, Lifted};
 use super::{
-    Acceptance, Moment, Record, RecordError, RecordId, Restricted, Standing, Version, testimony,
+    Acceptance, Moment, Record, RecordError, RecordId, Restricted, Standing, Version, attestation,
 };
 use crate::cluster::ClusterFile;
 use crate::digest::{self, Tag};
@@ -259,7 +259,7 @@ impl Book {
     #[must_use]
     pub fn attestation(&self, now: &Moment) -> BTreeMap<RecordId, u64> {
         let mut entries = self.reported(now);
-        entries.insert(testimony::marker(), 0);
+        entries.insert(attestation::marker(), 0);
         entries
     }
 
@@ -268,7 +268,7 @@ impl Book {
         let entries = self.entries.iter();
         let entries = entries.filter(|(id, entry)| entry.outcome.is_ok() && !vetoed.contains(id));
         let name = |id: &RecordId| match waiting.contains(id) {
-            true => testimony::waiting(id),
+            true => attestation::waiting(id),
             false => *id,
         };
         entries.map(|(id, entry)| (name(id), entry.at.wall_ms)).collect()

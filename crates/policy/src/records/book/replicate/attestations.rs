@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Role;
-use crate::records::{Moment, RecordId, Testimony, testimony};
+use crate::records::{Moment, RecordId, Testimony, attestation};
 
 /// The time for which a coordinator trusts a signed report of a pending record, in milliseconds.
 /// The record may have been vetoed since.
@@ -34,7 +34,7 @@ impl<'a> Attestations<'a> {
 
     /// The time at which each node accepted a record, ascending, by the attestations that count.
     fn times(&self, id: &RecordId, counts: impl Fn(&Testimony, u64) -> bool) -> Vec<u64> {
-        let waiting = testimony::waiting(id);
+        let waiting = attestation::waiting(id);
         let mut by_node: BTreeMap<u16, u64> = BTreeMap::new();
         for attestation in &self.all {
             let reported =
