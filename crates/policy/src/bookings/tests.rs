@@ -1,4 +1,4 @@
-#![expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
+#![expect(clippy::arithmetic_side_effects, reason = "test values are small")]
 
 use proptest::prelude::*;
 
@@ -31,7 +31,7 @@ fn units(amount: u64) -> Part {
 }
 
 #[test]
-fn a_signer_books_its_part_of_every_scope_also_of_those_that_no_limit_names() {
+fn a_signer_reserves_its_share_in_every_scope_even_without_a_limit() {
     let mut bookings = Bookings::default();
     let booking = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
     bookings.book([1; 32], [1; 32], booking);
@@ -47,7 +47,7 @@ fn a_signer_books_its_part_of_every_scope_also_of_those_that_no_limit_names() {
 }
 
 #[test]
-fn a_limit_with_another_window_finds_what_others_were_told() {
+fn a_limit_with_another_window_counts_explicit_shares() {
     let day = wallet(Counted::Amounts);
     let two = Meter::named(day.scope(), Period::from_ms(2 * DAY.as_ms()), Counted::Amounts);
     let two = two.unwrap();
@@ -66,7 +66,7 @@ fn a_limit_with_another_window_finds_what_others_were_told() {
 }
 
 #[test]
-fn a_named_part_takes_the_place_of_the_share_on_that_meter_alone() {
+fn an_explicit_share_replaces_the_default_only_on_its_counter() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let mut booking = Booking::of_signer(5_000, &[debit(9, 100)], 2);
@@ -83,7 +83,7 @@ fn a_named_part_takes_the_place_of_the_share_on_that_meter_alone() {
 }
 
 #[test]
-fn versions_of_which_the_chain_takes_one_count_as_the_largest_at_the_latest_time() {
+fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
@@ -106,13 +106,13 @@ fn versions_of_which_the_chain_takes_one_count_as_the_largest_at_the_latest_time
 }
 
 #[test]
-fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
+fn a_settled_request_still_counts_after_conflicting_ones_are_refunded() {
     let mut bookings = Bookings::default();
     let meter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
     bookings.book([1; 32], [9; 32], pay(5_000, 100));
     bookings.book([2; 32], [9; 32], pay(6_000, 60));
-    // The first may be signed, and the chain may take it.
+    // The first request may have been signed, and the chain may accept it.
     bookings.settle(&[1; 32]);
     bookings.book([2; 32], [9; 32], pay(7_000, 60));
     assert_eq!(bookings.used(&meter, 0), units(50));
@@ -123,7 +123,8 @@ fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
 }
 
 proptest! {
-    /// Whatever is booked, moved and given back: what counts is never less than a plain list says, and no more than a second too much.
+    /// After any sequence of reservations and refunds, usage is at least that of a naive list, and
+    /// includes at most one extra second.
     #[test]
     fn sums_agree_with_a_plain_list(
         steps in proptest::collection::vec((0_u64..9_000_000, 0_u8..6, 0_u64..100, 0_u8..4), 1..80), since in 0_u64..90_000_000,

@@ -1,7 +1,8 @@
-//! What a document changes, for the people who are to sign it.
+//! The differences between two policy versions, for the governors who sign the new one.
 //!
-//! Only [`classify`] says what tightens. It is asked about each difference by itself: made alone in the old document, and taken back alone
-//! in the new one. A loosening has at least one difference that loosens, and a tightening has none.
+//! Only [`classify`] decides what counts as a tightening. It is run on each difference in
+//! isolation, both applied to the old document and reverted in the new one. A loosening has at
+//! least one difference that loosens; a tightening has none.
 
 mod cautions;
 mod parts;
@@ -10,7 +11,7 @@ mod words;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::cautions::{Cautions, NewKey, cautions};
-use self::parts::{Part, Visitor};
+use self::parts::{Section, Visitor};
 pub use self::words::{KEYS, PARTS};
 use super::{AddressEntry, AssetEntry, Destinations, Document, Limit, Requirement};
 use crate::amount::Amount;
@@ -18,55 +19,56 @@ use crate::governance::{Change, classify};
 use crate::id::{GroupId, PersonId};
 use crate::time::Period;
 
-/// Bounds the time spent on each part of a document: the differences that are classified one by one, times the [`size`] of the
-/// document. Further differences count as what the whole change is.
-const WORK: usize = 150_000;
+/// The work budget per document section: the number of individually classified differences times
+/// the document's [`size`]. Further differences inherit the classification of the whole change.
+const WORK_BUDGET: usize = 150_000;
 
-/// What a document changes, and what it takes to put it in force.
+/// The changes that a document makes, and the requirements for activating it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Comparison {
-    /// What the whole change is.
+    /// The classification of the whole change.
     pub change: Change,
-    /// All but `version`, `prev_hash` and what has no meaning: comments, spelling and the order of entries.
+    /// All differences, except `version`, `prev_hash`, comments, formatting and the order of
+    /// entries.
     pub differences: Vec<Difference>,
-    /// Why it is a loosening, in the sentences of [`classify`].
+    /// The reasons why it is a loosening, from [`classify`].
     pub reasons: Vec<String>,
-    /// All of these must sign.
+    /// The required signers. Every entry must be satisfied.
     pub signers: Vec<Signers>,
-    /// How long it waits once it is installed. Its `not_before` may be later still.
+    /// The delay after installation. The document's `not_before` may be later still.
     pub delay: Period,
 }
 
-/// So many people of a group of the old document.
+/// The signatures required from one group of the old document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Signers {
     /// The group.
     pub group: GroupId,
-    /// How many.
+    /// The number of signatures required.
     pub min: u32,
-    /// Who is in it.
+    /// The members of the group.
     pub people: BTreeSet<PersonId>,
 }
 
-/// An entry that comes or goes, or one key of it that changes. It is displayed in English.
+/// An added or removed entry, or a change to one of its keys. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
     /// One of [`PARTS`].
     pub part: &'static str,
-    /// Which entry; empty where a document has only one.
+    /// The entry's name; empty for a section that occurs only once.
     pub name: String,
-    /// What happens to it.
+    /// The kind of edit.
     pub action: Action,
-    /// The one key that changes, or all that the entry says.
+    /// The changed key, or all keys of an added or removed entry.
     pub fields: Vec<FieldChange>,
-    /// What that counts as.
+    /// The classification of this difference.
     pub direction: Direction,
 }
 
-/// What happens to an entry.
+/// The kind of edit made to an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Only the new document has it.
@@ -77,18 +79,18 @@ pub enum Action {
     Removed,
 }
 
-/// What a difference counts as.
+/// The classification of one difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// It cannot be shown to permit nothing new.
+    /// It may permit something new.
     Loosens,
-    /// It permits the same, or other differences make up for it.
+    /// It permits the same, or other differences compensate for it.
     Neutral,
-    /// It permits nothing new, and to take it back would be a loosening.
+    /// It permits nothing new, and reverting it would be a loosening.
     Tightens,
 }
 
-/// What a key says in each document; an empty list is "none".
+/// A key's value in both documents. An empty list means "none".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FieldChange {
@@ -100,7 +102,7 @@ pub struct FieldChange {
     pub after: Vec<Value>,
 }
 
-/// One thing that a key says. It is displayed in English.
+/// One value of a key. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Value {
@@ -116,20 +118,20 @@ pub enum Value {
     Limit(Limit),
     /// A duration.
     Period(Period),
-    /// So many of a group.
+    /// A number of approvals from a group.
     Quorum(Requirement),
-    /// A name, an address, a key or an instant: the same in every language.
+    /// A name, address, key or timestamp. It is never translated.
     Text(String),
 }
 
 impl FieldChange {
-    /// What only the old document says.
+    /// Returns the values that only the old document has.
     #[must_use]
     pub fn removed(&self) -> Vec<Value> {
         without(&self.before, &self.after)
     }
 
-    /// What only the new document says.
+    /// Returns the values that only the new document has.
     #[must_use]
     pub fn added(&self) -> Vec<Value> {
         without(&self.after, &self.before)
@@ -152,18 +154,18 @@ fn without(all: &[Value], others: &[Value]) -> Vec<Value> {
     all.iter().filter(is_kept).cloned().collect()
 }
 
-/// Compares a document with the one that it follows.
+/// Compares a document with its predecessor.
 #[must_use]
 pub fn compare(old: &Document, new: &Document) -> Comparison {
     let whole = classify(old, new);
     let (old, new) = &without_common_entries(old, new);
     let size = size(old).max(size(new));
-    let mut walk = Walk {
+    let mut walk = DifferenceCollector {
         old,
         new,
         change: whole.change,
-        per_part: WORK.checked_div(size).unwrap_or(WORK).max(1),
-        judgements: 0,
+        per_part: WORK_BUDGET.checked_div(size).unwrap_or(WORK_BUDGET).max(1),
+        classifications_left: 0,
         found: Vec::new(),
     };
     parts::visit(&mut walk);
@@ -171,7 +173,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     if whole.change == Change::Loosen
         && differences.iter().all(|one| one.direction != Direction::Loosens)
     {
-        // They only do so together.
+        // The differences loosen only in combination.
         for one in &mut differences {
             one.direction = Direction::Loosens;
         }
@@ -194,18 +196,18 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     }
 }
 
-/// All that a document says, as if it were added to nothing.
+/// Lists the whole content of a document as additions.
 #[must_use]
 pub fn describe(document: &Document) -> Vec<Difference> {
     struct All<'d>(&'d Document, Vec<Difference>);
     impl Visitor for All<'_> {
-        fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
+        fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
             let entries = (part.entries)(self.0).into_iter();
             self.1.extend(entries.map(|(name, entry)| Difference {
                 part: part.name,
                 name,
                 action: Action::Added,
-                fields: said(part, None, Some(&entry)),
+                fields: changed_fields(part, None, Some(&entry)),
                 direction: Direction::Loosens,
             }));
         }
@@ -215,8 +217,8 @@ pub fn describe(document: &Document) -> Vec<Difference> {
     all.1
 }
 
-/// Copies without the allow-list entries and asset names that are equal in both. Those affect no classification, and are most of a
-/// large document.
+/// Copies without the allow-list entries and asset names that are equal in both. Those affect no
+/// classification, and are most of a large document.
 fn without_common_entries(old: &Document, new: &Document) -> (Document, Document) {
     fn only_in<T: Clone + PartialEq, K: Ord>(own: &[T], other: &[T], key: fn(&T) -> K) -> Vec<T> {
         let other: BTreeMap<K, &T> = other.iter().map(|entry| (key(entry), entry)).collect();
@@ -254,30 +256,30 @@ fn size(document: &Document) -> usize {
     rules.chain(others).sum()
 }
 
-/// The keys of an entry that say something.
-fn said<T>(part: &Part<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
+/// Returns the keys of an entry whose values differ.
+fn changed_fields<T>(part: &Section<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
     let fields = part.keys.iter().map(|key| key.compare(before, after));
     fields.filter(|field| field.before != field.after).collect()
 }
 
-struct Walk<'d> {
+struct DifferenceCollector<'d> {
     old: &'d Document,
     new: &'d Document,
     change: Change,
-    /// How many differences of each part are classified by themselves.
+    /// The number of differences per section that are classified individually.
     per_part: usize,
-    /// How many of those are left for the current part.
-    judgements: usize,
+    /// The number of classifications left for the current section.
+    classifications_left: usize,
     found: Vec<Difference>,
 }
 
-impl Visitor for Walk<'_> {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
-        self.judgements = self.per_part;
+impl Visitor for DifferenceCollector<'_> {
+    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
+        self.classifications_left = self.per_part;
         let (old, new) = ((part.entries)(self.old), (part.entries)(self.new));
         for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
-            let mut note = |action, fields, made, unmade| {
-                let direction = self.direction(part, name, made, unmade);
+            let mut note = |action, fields, applied, reverted| {
+                let direction = self.direction(part, name, applied, reverted);
                 self.found.push(Difference {
                     part: part.name,
                     name: name.clone(),
@@ -294,39 +296,45 @@ impl Visitor for Walk<'_> {
                         if field.before == field.after {
                             continue;
                         }
-                        let (mut made, mut unmade) = (before.clone(), after.clone());
-                        (key.swap)(&mut made, &mut unmade);
-                        note(Action::Changed, vec![field], Some(made), Some(unmade));
+                        let (mut applied, mut reverted) = (before.clone(), after.clone());
+                        (key.swap)(&mut applied, &mut reverted);
+                        note(Action::Changed, vec![field], Some(applied), Some(reverted));
                     }
                 }
                 (before, after) => {
                     let action = before.map_or(Action::Added, |_| Action::Removed);
-                    note(action, said(part, before, after), after.cloned(), before.cloned());
+                    note(
+                        action,
+                        changed_fields(part, before, after),
+                        after.cloned(),
+                        before.cloned(),
+                    );
                 }
             }
         }
     }
 }
 
-impl Walk<'_> {
-    /// `made` is the old entry with the difference, `unmade` the new one without it.
+impl DifferenceCollector<'_> {
+    /// Classifies one difference. `applied` is the old entry with the difference, `reverted` the
+    /// new entry without it.
     fn direction<T>(
         &mut self,
-        part: &Part<T>,
+        part: &Section<T>,
         name: &str,
-        made: Option<T>,
-        unmade: Option<T>,
+        applied: Option<T>,
+        reverted: Option<T>,
     ) -> Direction {
-        let Some(left) = self.judgements.checked_sub(1) else {
+        let Some(left) = self.classifications_left.checked_sub(1) else {
             return match self.change {
                 Change::Loosen => Direction::Loosens,
                 Change::Tighten => Direction::Tightens,
             };
         };
-        self.judgements = left;
+        self.classifications_left = left;
         let (mut first, mut all_others) = (self.old.clone(), self.new.clone());
-        (part.put)(&mut first, name, made);
-        (part.put)(&mut all_others, name, unmade);
+        (part.put)(&mut first, name, applied);
+        (part.put)(&mut all_others, name, reverted);
         let loosens = |from, to| classify(from, to).change == Change::Loosen;
         let loosens_last = loosens(&all_others, self.new);
         if self.change == Change::Loosen && (loosens_last || loosens(self.old, &first)) {

@@ -1,4 +1,4 @@
-//! Amounts in the units that the policy or the chain gives.
+//! Formats amounts in the units defined by the policy or the chain.
 
 use crate::amount::Amount;
 use crate::chain::{Asset, Chain};
@@ -18,7 +18,8 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
     }
 }
 
-/// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a token without a name.
+/// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a
+/// token without a name.
 #[must_use]
 pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
     in_unit(unit(document, chain, asset), asset, amount)
@@ -31,7 +32,7 @@ pub(super) fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) ->
     }
 }
 
-/// With a comma between thousands.
+/// Formats an amount with thousands separators.
 pub(crate) fn grouped(amount: Amount, decimals: u8) -> String {
     let mut text = decimal(amount, decimals);
     let mut end = text.find('.').unwrap_or(text.len());

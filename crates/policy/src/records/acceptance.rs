@@ -4,20 +4,20 @@ use super::{Moment, RecordId};
 use crate::codec::{CodecError, Reader, Writer};
 use crate::governance::Change;
 
-/// The version byte of the encoding. It differs from that of a `FreezeState`, which earlier releases
-/// stored in the same column.
+/// The version byte of the encoding. It differs from that of a `FreezeState`, which earlier
+/// releases stored in the same column.
 const VERSION: u8 = 2;
 
-/// Bytes of a name or of the text of a key.
+/// The maximum length of a name or a key's text, in bytes.
 const MAX_TEXT: usize = 16 << 10;
 
 /// A party's decision to accept a record. It is stored with the record, so that no later record,
 /// restart or build evaluates the record again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acceptance {
-    /// The start of its wait: the party's own acceptance, or the attested time.
+    /// The start of its delay: the party's own acceptance, or the attested time.
     pub(super) at: Moment,
-    /// When this party decided.
+    /// The time of this party's decision.
     pub(super) decided: Moment,
     pub(super) effect: Effect,
 }
@@ -26,7 +26,7 @@ pub struct Acceptance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Version {
-        /// The version that it replaces. One that waited to replace the same is vetoed.
+        /// The version that it replaces. A pending successor of that version is vetoed.
         base: Option<RecordId>,
         change: Change,
         effective_ms: u64,
@@ -35,7 +35,7 @@ pub(super) enum Effect {
         guardian: Option<String>,
     },
     Freeze {
-        /// The date that an unfreeze without names is compared with.
+        /// The time compared with an unfreeze that names no freezes.
         dated_ms: u64,
     },
     Suspension {
@@ -51,7 +51,7 @@ pub(super) enum Effect {
 }
 
 impl Acceptance {
-    /// The moment from which the record's wait runs, and which the party attests.
+    /// The moment from which the record's delay runs, and which the party attests.
     #[must_use]
     pub const fn at(&self) -> Moment {
         self.at
@@ -82,8 +82,8 @@ impl Acceptance {
         .finish()
     }
 
-    /// Decodes what was stored beside a record; total on any bytes. `None` if an earlier release
-    /// stored the record: it left nothing there, or a `FreezeState`.
+    /// Decodes the bytes stored with a record. Never panics. Returns `None` for a record of an
+    /// earlier release, which stored nothing or a `FreezeState` there.
     ///
     /// # Errors
     /// [`CodecError`] for bytes that are not exactly one encoding.

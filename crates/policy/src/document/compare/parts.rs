@@ -1,4 +1,5 @@
-//! Every part of a document with every key: how it is read, and how it alone is changed. A key that is missing here is signed unseen.
+//! Every section and key of a document, with functions to read it and to change it in isolation. A
+//! key that is missing here would be signed without being shown.
 
 use core::mem::swap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +14,12 @@ use crate::id::{CredentialId, GroupId};
 use crate::time::{Period, format_utc};
 use crate::transaction::path_text;
 
-/// The entries of one sort.
-pub(super) struct Part<T: 'static> {
+/// One kind of document entry.
+pub(super) struct Section<T: 'static> {
     pub(super) name: &'static str,
-    /// By names that tell them apart.
+    /// Returns the entries by unique name.
     pub(super) entries: fn(&Document) -> BTreeMap<String, T>,
-    /// Puts an entry, or none, in the place of the one with a name.
+    /// Replaces or removes the entry with a given name.
     pub(super) put: fn(&mut Document, &str, Option<T>),
     pub(super) keys: &'static [Key<T>],
 }
@@ -26,7 +27,7 @@ pub(super) struct Part<T: 'static> {
 pub(super) struct Key<T> {
     name: &'static str,
     read: fn(&T) -> Vec<Value>,
-    /// Exchanges what two entries say under it.
+    /// Swaps this key's value between two entries.
     pub(super) swap: fn(&mut T, &mut T),
 }
 
@@ -41,10 +42,10 @@ impl<T> Key<T> {
 }
 
 pub(super) trait Visitor {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>);
+    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>);
 }
 
-/// Goes through the parts in the order of a usual text.
+/// Visits the sections in their usual document order.
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&DOCUMENT);
     visitor.part(&GOVERNANCE);
@@ -61,7 +62,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&RULE);
 }
 
-/// Keys, each with its field and what reads that.
+/// Declares keys, each with its field and the function that renders it.
 macro_rules! keys {
     ($($name:literal: $($field:ident).+ => $read:expr,)+) => {
         &[$(Key {
@@ -76,9 +77,9 @@ fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> 
     read(field)
 }
 
-/// A part that every document has once.
-const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Document> {
-    Part {
+/// A section that occurs exactly once in every document.
+const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Section<Document> {
+    Section {
         name,
         entries: |document| [(String::new(), document.clone())].into(),
         put: |document, _, changed| {
@@ -90,7 +91,7 @@ const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Docu
     }
 }
 
-const DOCUMENT: Part<Document> = single(
+const DOCUMENT: Section<Document> = single(
     "document",
     keys![
         "policy_id": policy_id => text,
@@ -101,7 +102,7 @@ const DOCUMENT: Part<Document> = single(
     ],
 );
 
-const GOVERNANCE: Part<Document> = single(
+const GOVERNANCE: Section<Document> = single(
     "governance",
     keys![
         "tighten.quorum": authority.tighten.quorum => quorum,
@@ -116,7 +117,7 @@ const GOVERNANCE: Part<Document> = single(
     ],
 );
 
-const LEDGER: Part<Document> = single(
+const LEDGER: Section<Document> = single(
     "ledger",
     keys![
         "nodes": ledger.keepers => named_or_any,
@@ -124,7 +125,7 @@ const LEDGER: Part<Document> = single(
     ],
 );
 
-const GROUP: Part<GroupOptions> = Part {
+const GROUP: Section<GroupOptions> = Section {
     name: "group",
     entries: |document| by_id(&document.groups),
     put: |document, name, entry| put_by_id(&mut document.groups, GroupId::parse(name), entry),
@@ -135,14 +136,14 @@ const GROUP: Part<GroupOptions> = Part {
     ],
 };
 
-const PERSON: Part<Person> = Part {
+const PERSON: Section<Person> = Section {
     name: "person",
     entries: |document| by_id(&document.people),
     put: |document, name, entry| put_by_id(&mut document.people, name.parse(), entry),
     keys: keys!["groups": groups => texts,],
 };
 
-const CREDENTIAL: Part<CredentialKey> = Part {
+const CREDENTIAL: Section<CredentialKey> = Section {
     name: "credential",
     entries: |document| {
         let all = document.people.values().flat_map(|person| {
@@ -161,7 +162,7 @@ const CREDENTIAL: Part<CredentialKey> = Part {
     keys: &[Key { name: "key", read: |key| texts(key.toml_pairs()), swap }],
 };
 
-const MACHINE: Part<Machine> = Part {
+const MACHINE: Section<Machine> = Section {
     name: "machine",
     entries: |document| by_id(&document.machines),
     put: |document, name, entry| put_by_id(&mut document.machines, name.parse(), entry),
@@ -172,14 +173,14 @@ const MACHINE: Part<Machine> = Part {
     ],
 };
 
-const GUARDIAN: Part<Guardian> = Part {
+const GUARDIAN: Section<Guardian> = Section {
     name: "guardian",
     entries: |document| by_id(&document.guardians),
     put: |document, name, entry| put_by_id(&mut document.guardians, name.parse(), entry),
     keys: keys!["key": key => |key| text(&hex::encode(key)),],
 };
 
-const GATE: Part<Gate> = Part {
+const GATE: Section<Gate> = Section {
     name: "gate",
     entries: |document| by_name(document.gate.as_slice(), |gate| gate.id().to_string()),
     put: |document, name, entry| {
@@ -195,7 +196,7 @@ const GATE: Part<Gate> = Part {
     ],
 };
 
-const WALLET: Part<Wallet> = Part {
+const WALLET: Section<Wallet> = Section {
     name: "wallet",
     entries: |document| by_id(&document.wallets),
     put: |document, name, entry| put_by_id(&mut document.wallets, name.parse(), entry),
@@ -210,7 +211,7 @@ const WALLET: Part<Wallet> = Part {
     ],
 };
 
-const TOKEN: Part<AssetEntry> = Part {
+const TOKEN: Section<AssetEntry> = Section {
     name: "token",
     entries: |document| by_name(&document.assets, token_name),
     put: |document, name, entry| put_by_name(&mut document.assets, token_name, name, entry),
@@ -220,7 +221,7 @@ const TOKEN: Part<AssetEntry> = Part {
     ],
 };
 
-const ADDRESS: Part<AddressEntry> = Part {
+const ADDRESS: Section<AddressEntry> = Section {
     name: "address",
     entries: |document| by_name(&document.addresses, address_name),
     put: |document, name, entry| put_by_name(&mut document.addresses, address_name, name, entry),
@@ -232,7 +233,7 @@ const ADDRESS: Part<AddressEntry> = Part {
     ],
 };
 
-const RULE: Part<Rule> = Part {
+const RULE: Section<Rule> = Section {
     name: "rule",
     entries: |document| by_name(&document.rules, rule_name),
     put: |document, name, entry| put_by_name(&mut document.rules, rule_name, name, entry),
@@ -279,7 +280,7 @@ fn token_name(entry: &AssetEntry) -> String {
     format!("{} ({})", entry.asset, entry.chain)
 }
 
-/// In quotes, so that a label cannot pass for a part of the sentence.
+/// Quotes the label, so that it cannot be mistaken for part of the surrounding sentence.
 fn address_name(entry: &AddressEntry) -> String {
     format!("{:?} ({})", entry.label, entry.chain)
 }
@@ -331,7 +332,7 @@ fn destinations(to: &Destinations) -> Vec<Value> {
     }
 }
 
-/// Escaped, because any character may stand in these texts.
+/// Escapes the values, because they may contain any character.
 fn allowed((path, allowed): (&String, &Allowed)) -> String {
     match allowed {
         Allowed::AtMost(max) => format!("{path} <= {max}"),

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Role;
-use crate::records::{Moment, RecordId, Testimony, testimony};
+use crate::records::{Moment, RecordId, Testimony, attestation};
 
-/// For how long after it was signed a coordinator trusts a report that a record waits, in
-/// milliseconds. The record may have been vetoed since.
+/// The time for which a coordinator trusts a signed report of a pending record, in milliseconds.
+/// The record may have been vetoed since.
 const REPORT_LIFE_MS: u64 = 10 * 60_000;
 
 pub(super) struct Attestations<'a> {
@@ -26,21 +26,22 @@ impl<'a> Attestations<'a> {
         Self { all: all.into_iter().collect(), threshold, role, now }
     }
 
-    /// Whether this party accepts records of which the attestation says that they wait.
-    pub(super) fn reports_waiting(&self, said: &Testimony) -> bool {
+    /// Returns whether this party accepts the records that the attestation reports as pending.
+    pub(super) fn reports_waiting(&self, attestation: &Testimony) -> bool {
         self.role == Role::Coordinator
-            && self.now.wall_ms <= said.said_ms.saturating_add(REPORT_LIFE_MS)
+            && self.now.wall_ms <= attestation.said_ms.saturating_add(REPORT_LIFE_MS)
     }
 
     /// The time at which each node accepted a record, ascending, by the attestations that count.
     fn times(&self, id: &RecordId, counts: impl Fn(&Testimony, u64) -> bool) -> Vec<u64> {
-        let waiting = testimony::waiting(id);
+        let waiting = attestation::waiting(id);
         let mut by_node: BTreeMap<u16, u64> = BTreeMap::new();
-        for said in &self.all {
-            let reported = said.entries.get(&waiting).filter(|_| self.reports_waiting(said));
-            let named = said.entries.get(id).or(reported).copied();
-            if let Some(at_ms) = named.filter(|at_ms| counts(said, *at_ms)) {
-                let earliest = by_node.entry(said.node).or_insert(at_ms);
+        for attestation in &self.all {
+            let reported =
+                attestation.entries.get(&waiting).filter(|_| self.reports_waiting(attestation));
+            let named = attestation.entries.get(id).or(reported).copied();
+            if let Some(at_ms) = named.filter(|at_ms| counts(attestation, *at_ms)) {
+                let earliest = by_node.entry(attestation.node).or_insert(at_ms);
                 *earliest = at_ms.min(*earliest);
             }
         }
@@ -54,9 +55,9 @@ impl<'a> Attestations<'a> {
         self.times(id, |_, _| true).first().copied()
     }
 
-    /// The `threshold`-th earliest attested time, and at the latest now. Fewer nodes than the
-    /// threshold lie, so an honest node had accepted the record by then. No date in a statement
-    /// moves it.
+    /// Returns the `threshold`-th earliest attested time, capped at now. Fewer than `threshold`
+    /// nodes lie, so an honest node had accepted the record by then. Dates in statements do not
+    /// affect it.
     pub(super) fn time(
         &self,
         id: &RecordId,
@@ -65,7 +66,7 @@ impl<'a> Attestations<'a> {
         self.time_by(self.threshold, id, counts)
     }
 
-    /// As [`Self::time`], with another threshold.
+    /// Like [`Self::time`], with another threshold.
     pub(super) fn time_by(
         &self,
         threshold: usize,
@@ -83,14 +84,16 @@ impl<'a> Attestations<'a> {
     /// The nodes that have certainly applied a record, if they are honest.
     pub(super) fn applied_by(&self, id: &RecordId) -> impl Iterator<Item = u16> {
         let all = self.all.iter();
-        let all = all.filter(|said| said.entries.contains_key(id) && said.is_applied_only());
-        all.map(|said| said.node)
+        let all = all.filter(|attestation| {
+            attestation.entries.contains_key(id) && attestation.is_applied_only()
+        });
+        all.map(|attestation| attestation.node)
     }
 
-    /// Whether a threshold of nodes list a record, and not as one that waits.
+    /// Returns whether a threshold of nodes list a record as applied rather than pending.
     pub(super) fn is_applied(&self, id: &RecordId) -> bool {
-        let listing = self.all.iter().filter(|said| said.entries.contains_key(id));
-        let nodes: BTreeSet<u16> = listing.map(|said| said.node).collect();
+        let listing = self.all.iter().filter(|attestation| attestation.entries.contains_key(id));
+        let nodes: BTreeSet<u16> = listing.map(|attestation| attestation.node).collect();
         nodes.len() >= self.threshold
     }
 }
