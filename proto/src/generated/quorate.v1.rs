@@ -80,7 +80,8 @@ pub mod coordinator_frame {
         Records(super::Records),
     }
 }
-/// Node to coordinator. `call_id` repeats the call it answers, or is zero for what the node says unasked.
+/// Node to coordinator. `call_id` is that of the call being answered, or zero for an unsolicited
+/// message.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeFrame {
     #[prost(uint32, tag = "1")]
@@ -151,7 +152,8 @@ pub mod node_frame {
         Records(super::Records),
     }
 }
-/// Which node this is. The certificate only admits; the proof below decides the identity.
+/// The node's claimed identity. The TLS certificate only grants access; HelloProof authenticates the
+/// node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hello {
     #[prost(string, tag = "1")]
@@ -161,7 +163,7 @@ pub struct Hello {
     pub node_id: ::prost::bytes::Bytes,
     #[prost(uint32, tag = "3")]
     pub index: u32,
-    /// 16 bytes, fresh at every start: nonce commitments of another boot are dead
+    /// 16 bytes, new at every start, which invalidates earlier nonce commitments
     #[prost(bytes = "bytes", tag = "4")]
     pub boot_id: ::prost::bytes::Bytes,
     #[prost(string, tag = "5")]
@@ -204,14 +206,15 @@ pub struct Tunnel {
     pub seq: u64,
     #[prost(bytes = "bytes", tag = "5")]
     pub data: ::prost::bytes::Bytes,
-    /// this connection is dead; start another
+    /// this connection has failed; open a new one
     #[prost(bool, tag = "6")]
     pub reset: bool,
 }
-/// A request every node stores with its own first-seen time, before anybody approves.
+/// Announces a request. Every node stores it with its own first-seen time, before any approval.
 ///
-/// With `parts` it asks a node that keeps the limits to book these parts of the request and to vouch for them. The node judges the
-/// request as a signer does. It refuses with LIMIT, and books nothing, where it has no room for all of them.
+/// With `parts`, it also asks a quota holder to reserve these quota shares and return a reservation
+/// proof. The node evaluates the request as a signer would. If its remaining quota does not cover
+/// all of them, it reserves nothing and fails with LIMIT.
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Announce {
@@ -233,7 +236,8 @@ pub struct Announce {
     #[prost(bytes = "bytes", tag = "7")]
     pub replaced: ::prost::bytes::Bytes,
 }
-/// The node's signed first-seen time for an intent, and what it vouches for, if it was asked.
+/// The node's first-seen acknowledgement for an intent, and its reservation proof if one was
+/// requested.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Receipt {
     #[prost(bytes = "bytes", tag = "1")]
@@ -241,7 +245,7 @@ pub struct Receipt {
     #[prost(bytes = "bytes", tag = "2")]
     pub voucher: ::prost::bytes::Bytes,
 }
-/// What one windowed limit adds up.
+/// A limit counter: the quantity that one windowed limit sums.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Meter {
     /// `asset/<chain>/<asset>`, `destination/<chain>/<address>/<asset or *>`, `wallet/<name>/<asset or *>`
@@ -253,7 +257,7 @@ pub struct Meter {
     #[prost(bool, tag = "3")]
     pub requests: bool,
 }
-/// 32 bytes, most significant first, in 1/144403552893600 of a base unit or of one request.
+/// A quota share: 32 bytes, big-endian, in 1/144403552893600 of a base unit or of one request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Part {
     #[prost(message, optional, tag = "1")]
@@ -261,7 +265,8 @@ pub struct Part {
     #[prost(bytes = "bytes", tag = "2")]
     pub part: ::prost::bytes::Bytes,
 }
-/// The public side of a key, with the signatures of members (KeyState.confirmation) that say that it is what this cluster calls so.
+/// A key's public package, with the members' signatures (KeyState.confirmation) that bind it to its
+/// name.
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyRecord {
@@ -279,8 +284,9 @@ pub struct Confirmation {
     #[prost(bytes = "bytes", tag = "2")]
     pub signature: ::prost::bytes::Bytes,
 }
-/// Asks a member for its word that it has given no share for a request and never will. Answered by Waiver, or refused with CONFLICT
-/// where a share may have left. The node refuses the request from then on.
+/// Asks a member for a non-signing commitment: it has released no signature share for the request
+/// and never will. Answered by Waiver, or fails with CONFLICT if a share may have been released. The
+/// node refuses the request from then on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Waive {
     #[prost(bytes = "bytes", tag = "1")]
@@ -293,8 +299,9 @@ pub struct Waiver {
     #[prost(bytes = "bytes", tag = "1")]
     pub waiver: ::prost::bytes::Bytes,
 }
-/// Asks a node to forget what it has booked for a request that nobody can sign any more: the waivers are those of all members of the
-/// sharing that it vouched for. Answered by Kept.
+/// Asks a node to refund its reservation for a request that can no longer be signed. `waivers` are
+/// the non-signing commitments of all members of the sharing that the reservation was for. Answered
+/// by Kept.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GiveBack {
     #[prost(bytes = "bytes", tag = "1")]
@@ -302,13 +309,15 @@ pub struct GiveBack {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub waivers: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Until when, by the node's clock, something of a request stays booked for the longest window that there can be; zero for nothing.
+/// The time, by the node's clock, until which part of a request stays reserved in the longest
+/// possible window; zero if nothing does.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Kept {
     #[prost(uint64, tag = "1")]
     pub until_ms: u64,
 }
-/// Asks what a node has booked. Answered by Booked, in the same order; a meter that is malformed is refused.
+/// Queries a node's reservations. Answered by Booked, in the same order. A malformed limit counter
+/// is rejected.
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RoomQuery {
@@ -319,11 +328,11 @@ pub struct RoomQuery {
 pub struct Booked {
     #[prost(message, repeated, tag = "1")]
     pub meters: ::prost::alloc::vec::Vec<MeterBooked>,
-    /// windows that begin before are full at this node, by its clock
+    /// the node treats windows that start earlier, by its clock, as full
     #[prost(uint64, tag = "2")]
     pub since_ms: u64,
 }
-/// What counts now, by when it was booked: at most one sum for each step of the window.
+/// The current reservations by time, with at most one sum per step of the window.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MeterBooked {
     #[prost(message, repeated, tag = "1")]
@@ -383,13 +392,13 @@ pub struct Sign {
     /// the highest certified one; a node behind answers NEED_CERTIFICATE, one ahead STALE_SHARING
     #[prost(message, optional, tag = "8")]
     pub sharing: ::core::option::Option<Sharing>,
-    /// of other nodes for this request; where there are none the node books its whole share of it
+    /// other nodes' reservation proofs; without any, the node reserves its whole quota share
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub vouchers: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// the signed intent of an earlier version; approvals and receipts may be about either
+    /// the signed intent of an earlier version; approvals and acknowledgements may be for either
     #[prost(bytes = "bytes", tag = "10")]
     pub replaced: ::prost::bytes::Bytes,
-    /// grows whenever another coordinator takes the request over; a node follows no earlier one
+    /// increases when another coordinator takes the request over; a node rejects earlier turns
     #[prost(uint32, tag = "11")]
     pub turn: u32,
 }
@@ -401,8 +410,9 @@ pub struct Share {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub next_commitments: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// First online round of an ECDSA signature: asks to spend a pool entry on one of the signatures that a request needs.
-/// The node re-evaluates everything; an entry is opened once, whatever comes of it.
+/// First online round of an ECDSA signature: asks to spend a pool entry on one of the signatures
+/// that a request needs. The node re-evaluates everything. An entry is used only once, whatever the
+/// outcome.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EcdsaOpen {
     #[prost(bytes = "bytes", tag = "1")]
@@ -418,7 +428,7 @@ pub struct EcdsaOpen {
     /// which of the signatures that the request needs, from 0
     #[prost(uint32, tag = "6")]
     pub task: u32,
-    /// 32 bytes, the name of the pool entry
+    /// 32 bytes, the id of the pool entry
     #[prost(bytes = "bytes", tag = "7")]
     pub entry: ::prost::bytes::Bytes,
     /// node numbers, ascending: exactly the signers of the entry
@@ -459,8 +469,9 @@ pub struct EcdsaRound2 {
     #[prost(bytes = "bytes", tag = "2")]
     pub envelope: ::prost::bytes::Bytes,
 }
-/// After a signature that does not verify: the envelopes of both rounds of all signers, in any order. A node that answered its second
-/// round with exactly the one shown explains it, once; it refuses if the signature verifies.
+/// Sent after a signature fails to verify, with all signers' envelopes of both rounds, in any order.
+/// A node whose second-round envelope matches the one shown returns an explanation, once. It refuses
+/// if the signature verifies.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EcdsaExplain {
     #[prost(bytes = "bytes", tag = "1")]
@@ -477,15 +488,15 @@ pub struct EcdsaExplanation {
     #[prost(bytes = "bytes", tag = "2")]
     pub envelope: ::prost::bytes::Bytes,
 }
-/// Evidence of a fault, from whoever has it to whoever is to keep it. It proves itself to everybody who knows the roster; what does not
-/// is dropped.
+/// Evidence of a protocol fault, for the receiver to store. Anyone who knows the roster can verify
+/// it; invalid evidence is dropped.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Evidence {
     #[prost(bytes = "bytes", tag = "1")]
     pub evidence: ::prost::bytes::Bytes,
 }
-/// Asks for pool entries of a set of signers; the nodes of the set talk it out among themselves. Answered by PoolEntries with
-/// what is there at this moment.
+/// Asks a set of signers to precompute pool entries, which they do among themselves. Answered by
+/// PoolEntries with the entries available now.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FillPool {
     #[prost(uint32, repeated, tag = "1")]
@@ -493,21 +504,22 @@ pub struct FillPool {
     #[prost(uint32, tag = "2")]
     pub count: u32,
 }
-/// All entries of one set of signers that are alive at this node. An entry is usable while every signer of the set lists it.
+/// This node's live pool entries for one set of signers. An entry is usable while every signer of
+/// the set lists it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PoolEntries {
     /// indices, ascending
     #[prost(uint32, repeated, tag = "1")]
     pub signers: ::prost::alloc::vec::Vec<u32>,
-    /// entries of another boot are dead
+    /// entries of another boot are invalid
     #[prost(bytes = "bytes", tag = "2")]
     pub boot_id: ::prost::bytes::Bytes,
-    /// names, 32 bytes each
+    /// ids, 32 bytes each
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub entries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// A check failed between two nodes: they never use their setup again until an operator decides. Sent once by itself, then part
-/// of every status.
+/// A consistency check between two nodes failed. They do not use their pair setup again until an
+/// operator decides. Sent once on its own, then included in every status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PairAlarm {
     #[prost(uint32, tag = "1")]
@@ -522,7 +534,7 @@ pub struct PairAlarm {
     #[prost(uint64, tag = "5")]
     pub at_ms: u64,
 }
-/// Drops a cancelled, denied or expired request that no share has left for.
+/// Drops a cancelled, denied or expired request for which no signature share was released.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Withdraw {
     #[prost(bytes = "bytes", tag = "1")]
@@ -544,17 +556,17 @@ pub struct StartDkg {
     pub request_id: ::prost::bytes::Bytes,
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
-    /// how long from arrival, not a point in time
+    /// a duration from arrival, not a timestamp
     #[prost(uint64, tag = "6")]
     pub deadline_ms: u64,
     /// node numbers of the committee, ascending; the first gets key index 1. Empty: all nodes
     #[prost(uint32, repeated, tag = "7")]
     pub nodes: ::prost::alloc::vec::Vec<u32>,
-    /// the key that a dealer brings, if it is not to be a new one
+    /// set to import a dealer's key instead of generating one
     #[prost(message, optional, tag = "8")]
     pub import: ::core::option::Option<Import>,
 }
-/// What the members of an imported key have to expect.
+/// The expected dealer and public key of an import.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Import {
     /// 32 bytes, one-time identity key of the dealer
@@ -610,8 +622,8 @@ pub struct DkgCertificate {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub parts: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// One sharing of a key among a committee. Sharings are ordered by epoch, then attempt. Wherever a message of this file names a
-/// node by number it is the number in the cluster file; the index of a node inside a key's committee may be another one.
+/// One sharing of a key among a committee. Sharings are ordered by epoch, then attempt. Node numbers
+/// in this file are those of the cluster file; a node's index within a key's committee may differ.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sharing {
     #[prost(uint32, tag = "1")]
@@ -621,14 +633,15 @@ pub struct Sharing {
     #[prost(bytes = "bytes", tag = "3")]
     pub id: ::prost::bytes::Bytes,
 }
-/// Replaces the shares of a key. Every participant (dealers and members of the new committee) is told the same. It rebuilds the
-/// request from its own record of the key and its own cluster file and goes on only if its digest is that of the one here.
+/// Replaces the shares of a key. All participants (dealers and members of the new committee) get the
+/// same message. Each rebuilds the request from its own key record and cluster file, and proceeds
+/// only if the digests match.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartReshare {
     /// canonical encoding of the request
     #[prost(bytes = "bytes", tag = "1")]
     pub request: ::prost::bytes::Bytes,
-    /// people's signed orders; empty where the policy's refresh_every is the permission
+    /// the signed key operation; empty for a refresh that the policy's refresh_every permits
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub statements: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// the operator's name for the key
@@ -640,11 +653,12 @@ pub struct StartReshare {
     /// for a node that has no record of the key
     #[prost(message, optional, tag = "5")]
     pub chain: ::core::option::Option<Chain>,
-    /// how long from arrival, not a point in time
+    /// a duration from arrival, not a timestamp
     #[prost(uint64, tag = "6")]
     pub deadline_ms: u64,
 }
-/// Ends an attempt that is still running. What was prepared stays: only a certificate of a higher sharing erases a share.
+/// Aborts a running attempt. Prepared shares are kept: only the certificate of a higher sharing
+/// erases a share.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopReshare {
     #[prost(bytes = "bytes", tag = "1")]
@@ -654,8 +668,9 @@ pub struct StopReshare {
     #[prost(uint32, tag = "3")]
     pub attempt: u32,
 }
-/// An activation certificate, or the parts one can be made of: signed R3 envelopes for a node that has prepared this sharing.
-/// Answered by ReshareProgress with the sharing that is active afterwards; its arrival says that the certificate is durable.
+/// An activation certificate or, for a node that has prepared this sharing, the signed R3 envelopes
+/// to build one from. Answered by ReshareProgress with the resulting active sharing, once the
+/// certificate is stored durably.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Activate {
     #[prost(bytes = "bytes", tag = "1")]
@@ -671,7 +686,7 @@ pub struct Activate {
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub parts: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Answer to StartReshare and Activate, and said unasked at every stage.
+/// The response to StartReshare and Activate. Also sent unsolicited at every stage.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReshareProgress {
     /// of the reshare's request; empty in the answer to a certificate
@@ -727,18 +742,19 @@ pub struct Chain {
     pub name: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "6")]
     pub key_request: ::prost::bytes::Bytes,
-    /// a dealer brought the key: whoever kept a copy can sign alone
+    /// the key was imported, so anyone who kept a copy can sign alone
     #[prost(bool, tag = "7")]
     pub imported: bool,
 }
-/// Takes a key out of use for good on people's signed order; shares stay until an operator destroys the stores. Answered by
-/// KeyState.
+/// Retires a key permanently, given a signed key operation. Shares remain until an operator destroys
+/// the stores. Answered by KeyState.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retire {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub statements: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Hands this node's share to the recipient that people's signed order names, sealed for it. Answered by Exported.
+/// Exports this node's share, encrypted to the recipient that the signed key operation names.
+/// Answered by Exported.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Export {
     #[prost(bytes = "bytes", repeated, tag = "1")]
@@ -755,8 +771,9 @@ pub struct Exported {
     #[prost(bytes = "bytes", tag = "4")]
     pub sealed: ::prost::bytes::Bytes,
 }
-/// A node that comes back from a backup signs nothing before its peers have said what it must not fall behind. `about` is its nid,
-/// `challenge` the 32 bytes of its NodeStatus.catching_up. Answered by Attestation.
+/// Requests an attestation for a node restored from a backup, which signs nothing until its peers
+/// have attested the state it must reach. `about` is that node's nid, and `challenge` the 32 bytes
+/// of its NodeStatus.catching_up. Answered by Attestation.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttestQuery {
     #[prost(bytes = "bytes", tag = "1")]
@@ -769,7 +786,7 @@ pub struct Attestation {
     #[prost(bytes = "bytes", tag = "1")]
     pub signed: ::prost::bytes::Bytes,
 }
-/// All the attestations that peers gave, for the node they are about. Answered by NodeStatus.
+/// Delivers the peers' attestations to the restored node. Answered by NodeStatus.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CatchUp {
     #[prost(bytes = "bytes", repeated, tag = "1")]
@@ -795,7 +812,7 @@ pub struct PolicyState {
     #[prost(uint64, tag = "5")]
     pub pending_version: u64,
 }
-/// A signed statement of a person: freeze or unfreeze.
+/// A signed governance action: freeze or unfreeze.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Order {
     #[prost(bytes = "bytes", repeated, tag = "1")]
@@ -825,24 +842,25 @@ pub struct Standing {
     #[prost(uint64, tag = "3")]
     pub since_ms: u64,
 }
-/// What people have decided: a policy document, or one order. A party judges a record when it first sees it and then keeps it, with that
-/// time, for ever. Whoever comes later takes it on the testimony of others.
+/// A governance record: a policy document or one governance action. A party verifies a record when
+/// it first sees it, and then stores it permanently with that time. Parties that see it later accept
+/// it on the attestations of others.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {
-    /// of a policy; empty for an order
+    /// of a policy; empty for a governance action
     #[prost(bytes = "bytes", tag = "1")]
     pub document: ::prost::bytes::Bytes,
     /// consents to the document, or the statements of one freeze, unfreeze, suspension or retirement
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub statements: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Asks for the records that the asker does not have. Answered by Records.
+/// Asks for the records that the sender lacks. Answered by Records.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordsQuery {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub have: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// Records, and what nodes testify about them and others: who has found which good, and when.
+/// Governance records, and the nodes' attestations of which records they accepted and when.
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Records {
@@ -851,7 +869,7 @@ pub struct Records {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub testimonies: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// A credential whose word does not count until the policy reinstates it.
+/// A credential whose signatures are ignored until the policy reinstates it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Suspended {
     #[prost(bytes = "bytes", tag = "1")]
@@ -899,7 +917,7 @@ pub struct NodeStatus {
     /// below this the node refuses new work
     #[prost(uint64, tag = "23")]
     pub free_bytes_least: u64,
-    /// 32 bytes over the names of all its records: nodes that agree have the same
+    /// 32-byte digest of all its record ids; equal on nodes that are in sync
     #[prost(bytes = "bytes", tag = "30")]
     pub records: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "31")]
@@ -909,20 +927,20 @@ pub struct NodeStatus {
     #[prost(uint32, tag = "33")]
     pub store_layout: u32,
 }
-/// Why a node waits for its clock; empty where it does not.
+/// A node's clock fault; empty if there is none.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClockState {
-    /// what is wrong, in words
+    /// a description of the fault
     #[prost(string, tag = "1")]
     pub fault: ::prost::alloc::string::String,
     /// by the node's own clock
     #[prost(uint64, tag = "2")]
     pub since_ms: u64,
-    /// when it goes on by itself at the latest, by the same clock; zero if it does not
+    /// the latest time it clears by itself, by the same clock; zero if it will not
     #[prost(uint64, tag = "3")]
     pub until_ms: u64,
 }
-/// What the node has with one peer.
+/// The state of the pair setup with one peer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PairState {
     #[prost(uint32, tag = "1")]
@@ -938,7 +956,7 @@ pub struct PairState {
     /// of a poisoned pair
     #[prost(string, tag = "5")]
     pub why: ::prost::alloc::string::String,
-    /// where it happened
+    /// the session in which the check failed
     #[prost(bytes = "bytes", tag = "6")]
     pub session: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "7")]
@@ -979,7 +997,7 @@ pub struct KeyState {
     /// the active one
     #[prost(message, optional, tag = "10")]
     pub sharing: ::core::option::Option<Sharing>,
-    /// of this node in the key's committee; zero if it is no member
+    /// of this node in the key's committee; zero if it is not a member
     #[prost(uint32, tag = "11")]
     pub index: u32,
     /// when this node made the sharing active, by its clock
@@ -1006,7 +1024,7 @@ pub struct PreparedState {
     #[prost(bool, tag = "4")]
     pub running: bool,
 }
-/// Why something was refused: what, where and what to do next.
+/// An error, with its causes and the suggested next step.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failure {
     #[prost(enumeration = "FailureCode", tag = "1")]
@@ -1027,29 +1045,29 @@ pub struct Failure {
 #[repr(i32)]
 pub enum FailureCode {
     Unspecified = 0,
-    /// the bytes; do not send them again
+    /// invalid input; do not send it again
     Malformed = 1,
-    /// this identity may not ask that
+    /// this identity may not make the call
     NotAuthorised = 2,
-    /// policy says no
+    /// denied by the policy
     Denied = 3,
-    /// approvals or time are missing
+    /// waiting for approvals or a delay
     NotYet = 4,
     /// commitments of another boot, epoch or policy; fetch fresh ones
     Stale = 5,
     Replayed = 6,
-    /// key, request or session not here
+    /// key, request or session not found
     Unknown = 7,
     Frozen = 8,
-    /// this node's own ledger says no; another quorum may have room
+    /// this node's quota is used up; another quorum may have some left
     Limit = 9,
     /// disk, clock or overload; try again later
     Unavailable = 10,
-    /// a party broke the protocol
+    /// a party violated the protocol
     Aborted = 11,
     TimedOut = 12,
     Version = 13,
-    /// never retried by itself
+    /// never retried automatically
     SecurityAbort = 14,
     /// same idempotency key, other body
     Conflict = 15,
@@ -1060,7 +1078,7 @@ pub enum FailureCode {
     StaleSharing = 18,
     /// this node is a member of the active sharing and has no share of it
     ShareLost = 19,
-    /// this node came back from a backup and waits for its peers' attestations
+    /// this node was restored from a backup and waits for its peers' attestations
     CatchingUp = 20,
 }
 impl FailureCode {
@@ -1500,10 +1518,10 @@ pub struct RequestStatus {
     /// one per signature the transaction takes, in its order
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub signatures: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// until when it counts in some windowed limit; zero if it counts in none
+    /// counts against a windowed limit until this time; zero if against none
     #[prost(uint64, tag = "19")]
     pub booked_until_ms: u64,
-    /// the request that it takes the place of: their chain confirms at most one of them; empty for none
+    /// the request that this one replaces, or empty; the chain confirms at most one of the two
     #[prost(bytes = "bytes", tag = "20")]
     pub replaces: ::prost::bytes::Bytes,
 }
@@ -1601,7 +1619,7 @@ pub struct PolicyInfo {
     /// tighten or loosen, against the version before; empty if that is not known
     #[prost(string, tag = "8")]
     pub change: ::prost::alloc::string::String,
-    /// why it is not in force at once
+    /// the reasons that it does not take effect immediately
     #[prost(string, repeated, tag = "9")]
     pub waits: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1645,7 +1663,8 @@ pub struct ClusterInfo {
     #[prost(message, optional, tag = "24")]
     pub clock: ::core::option::Option<ClockState>,
 }
-/// Signers whose signatures did not verify: they are not asked together until an operator decides.
+/// A set of signers whose signatures failed to verify. It is not used again until an operator
+/// decides.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoppedSet {
     #[prost(uint32, repeated, tag = "1")]
@@ -1671,12 +1690,12 @@ pub struct NodeInfo {
     pub clock_offset_ms: i64,
     #[prost(bool, tag = "7")]
     pub drained: bool,
-    /// of frames that the node speaks
+    /// the node's supported frame versions
     #[prost(uint32, tag = "8")]
     pub lowest_version: u32,
     #[prost(uint32, tag = "9")]
     pub highest_version: u32,
-    /// what the node does not know yet, and the next step
+    /// the state that the node lacks, and the next step
     #[prost(string, repeated, tag = "10")]
     pub behind: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1738,7 +1757,7 @@ pub struct KeyInfo {
     pub sharing: ::core::option::Option<Sharing>,
     #[prost(message, repeated, tag = "12")]
     pub holders: ::prost::alloc::vec::Vec<KeyHolder>,
-    /// when the active sharing became so, by the coordinator's clock
+    /// the activation time of the sharing, by the coordinator's clock
     #[prost(uint64, tag = "13")]
     pub since_ms: u64,
     /// from the policy in force; zero for none
@@ -1749,19 +1768,19 @@ pub struct KeyInfo {
     pub refresh_due_ms: u64,
     #[prost(bool, tag = "16")]
     pub refresh_overdue: bool,
-    /// request id of the order that is under way for this key
+    /// request id of the key operation running on this key
     #[prost(bytes = "bytes", tag = "17")]
     pub order: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "18")]
     pub created_ms: u64,
-    /// a dealer brought it: whoever kept a copy can sign alone
+    /// the key was imported, so anyone who kept a copy can sign alone
     #[prost(bool, tag = "20")]
     pub imported: bool,
     /// the lowest attempt of the next epoch that no node is known to have signed for
     #[prost(uint32, tag = "19")]
     pub next_attempt: u32,
 }
-/// One node's part in a key, as the node says.
+/// One node's state of a key, as the node reports it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyHolder {
     #[prost(uint32, tag = "1")]
@@ -1775,7 +1794,7 @@ pub struct KeyHolder {
     #[prost(bool, tag = "5")]
     pub member: bool,
 }
-/// At most 64 statements. With dry_run nothing is kept and nothing is done.
+/// At most 64 statements. With dry_run, nothing is stored or executed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyOrderRequest {
     #[prost(bytes = "bytes", repeated, tag = "1")]
@@ -1810,13 +1829,13 @@ pub struct OrderStatus {
     /// waiting (for signatures) | running | done | failed | cancelled | expired
     #[prost(string, tag = "3")]
     pub state: ::prost::alloc::string::String,
-    /// what is ordered, in words
+    /// a description of the operation
     #[prost(string, repeated, tag = "4")]
     pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// signed so far
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub statements: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// who must sign yet
+    /// the signatures still required
     #[prost(string, repeated, tag = "6")]
     pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// all of them in the first message of a stream, then those that changed
@@ -1839,7 +1858,7 @@ pub struct OrderStatus {
     #[prost(message, repeated, tag = "15")]
     pub exported: ::prost::alloc::vec::Vec<Exported>,
 }
-/// How far an order has come with one key.
+/// The progress of a key operation on one key.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderKey {
     #[prost(bytes = "bytes", tag = "1")]
@@ -1867,7 +1886,7 @@ pub struct OrderKey {
     #[prost(uint64, tag = "10")]
     pub ended_ms: u64,
 }
-/// How far one node has come; acked: it has said that it holds the certificate durably.
+/// The progress of one node. `acked` means that it has confirmed storing the certificate durably.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderNode {
     #[prost(uint32, tag = "1")]
@@ -2108,7 +2127,7 @@ pub mod quorate_client {
                 .insert(GrpcMethod::new("quorate.v1.Quorate", "ListRequests"));
             self.inner.unary(req, path, codec).await
         }
-        /// Only the initiator may cancel, and only before a share may have left.
+        /// Only the initiator may cancel, and only before a signature share may have been released.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelRequest>,
@@ -2150,7 +2169,7 @@ pub mod quorate_client {
                 .insert(GrpcMethod::new("quorate.v1.Quorate", "Approve"));
             self.inner.unary(req, path, codec).await
         }
-        /// Says what would happen, on live state, without reserving anything.
+        /// Evaluates a request against live state as a dry run. Nothing is reserved.
         pub async fn explain(
             &mut self,
             request: impl tonic::IntoRequest<super::SubmitRequest>,
@@ -2235,7 +2254,7 @@ pub mod quorate_client {
                 .insert(GrpcMethod::new("quorate.v1.Quorate", "GetCluster"));
             self.inner.unary(req, path, codec).await
         }
-        /// A person's signed freeze; one is enough.
+        /// Freezes signing. One signed statement is enough.
         pub async fn freeze(
             &mut self,
             request: impl tonic::IntoRequest<super::OrderRequest>,
@@ -2277,7 +2296,8 @@ pub mod quorate_client {
                 .insert(GrpcMethod::new("quorate.v1.Quorate", "Unfreeze"));
             self.inner.unary(req, path, codec).await
         }
-        /// A signed suspension of one credential, by one person who may freeze: its word does not count any more, what it has said included.
+        /// Suspends a credential, on the signature of one person who may freeze. Its signatures, including
+        /// earlier ones, no longer count.
         pub async fn suspend(
             &mut self,
             request: impl tonic::IntoRequest<super::OrderRequest>,
@@ -2341,7 +2361,7 @@ pub mod quorate_server {
             &self,
             request: tonic::Request<super::ListRequestsQuery>,
         ) -> std::result::Result<tonic::Response<super::RequestList>, tonic::Status>;
-        /// Only the initiator may cancel, and only before a share may have left.
+        /// Only the initiator may cancel, and only before a signature share may have been released.
         async fn cancel(
             &self,
             request: tonic::Request<super::CancelRequest>,
@@ -2350,7 +2370,7 @@ pub mod quorate_server {
             &self,
             request: tonic::Request<super::ApproveRequest>,
         ) -> std::result::Result<tonic::Response<super::RequestStatus>, tonic::Status>;
-        /// Says what would happen, on live state, without reserving anything.
+        /// Evaluates a request against live state as a dry run. Nothing is reserved.
         async fn explain(
             &self,
             request: tonic::Request<super::SubmitRequest>,
@@ -2367,7 +2387,7 @@ pub mod quorate_server {
             &self,
             request: tonic::Request<super::ClusterQuery>,
         ) -> std::result::Result<tonic::Response<super::ClusterInfo>, tonic::Status>;
-        /// A person's signed freeze; one is enough.
+        /// Freezes signing. One signed statement is enough.
         async fn freeze(
             &self,
             request: tonic::Request<super::OrderRequest>,
@@ -2376,7 +2396,8 @@ pub mod quorate_server {
             &self,
             request: tonic::Request<super::OrderRequest>,
         ) -> std::result::Result<tonic::Response<super::FreezeState>, tonic::Status>;
-        /// A signed suspension of one credential, by one person who may freeze: its word does not count any more, what it has said included.
+        /// Suspends a credential, on the signature of one person who may freeze. Its signatures, including
+        /// earlier ones, no longer count.
         async fn suspend(
             &self,
             request: tonic::Request<super::OrderRequest>,
@@ -3167,7 +3188,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "CreateKey"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Passes a broadcast of an import's dealer on to the members. What they broadcast comes back in the stream of CreateKey.
+        /// Relays a broadcast from an import's dealer to the members. Their broadcasts arrive in the
+        /// stream of CreateKey.
         pub async fn import_message(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportMessage>,
@@ -3252,8 +3274,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "ProposePolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// Adds people's signed orders about keys (reshare, retire, export). All statements of one order are about the same matter; once
-        /// enough people have signed, it is carried out. A part of the quorum is kept until it expires.
+        /// Submits signed statements for one key operation (reshare, retire, export). It runs once it has
+        /// a quorum. An incomplete quorum is stored until it expires.
         pub async fn submit_order(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyOrderRequest>,
@@ -3275,7 +3297,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "SubmitOrder"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams the status of an order at once and again at every change, until it has ended.
+        /// Streams the status of a key operation immediately and at every change, until it ends.
         pub async fn watch_order(
             &mut self,
             request: impl tonic::IntoRequest<super::OrderQuery>,
@@ -3321,7 +3343,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "ListOrders"));
             self.inner.unary(req, path, codec).await
         }
-        /// Starts no further attempt and tells the nodes to end the running one. What is certified stays certified.
+        /// Cancels further attempts and tells the nodes to abort the running one. Certified sharings stay
+        /// in effect.
         pub async fn cancel_order(
             &mut self,
             request: impl tonic::IntoRequest<super::OrderQuery>,
@@ -3365,7 +3388,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "DrainNode"));
             self.inner.unary(req, path, codec).await
         }
-        /// All records with what nodes testify about them: to be kept beside the backups, and to be given to whoever has lost them.
+        /// Exports all governance records with their attestations. Keep them with the backups, to restore
+        /// a party that has lost them.
         pub async fn export_records(
             &mut self,
             request: impl tonic::IntoRequest<super::RecordsQuery>,
@@ -3387,7 +3411,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("quorate.v1.Operator", "ExportRecords"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives the coordinator and its nodes records with testimonies, as ExportRecords returned them.
+        /// Imports the output of ExportRecords into the coordinator and its nodes.
         pub async fn import_records(
             &mut self,
             request: impl tonic::IntoRequest<super::Records>,
@@ -3434,7 +3458,8 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::CreateKeyRequest>,
         ) -> std::result::Result<tonic::Response<Self::CreateKeyStream>, tonic::Status>;
-        /// Passes a broadcast of an import's dealer on to the members. What they broadcast comes back in the stream of CreateKey.
+        /// Relays a broadcast from an import's dealer to the members. Their broadcasts arrive in the
+        /// stream of CreateKey.
         async fn import_message(
             &self,
             request: tonic::Request<super::ImportMessage>,
@@ -3451,8 +3476,8 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::InstallPolicy>,
         ) -> std::result::Result<tonic::Response<super::PolicyInfo>, tonic::Status>;
-        /// Adds people's signed orders about keys (reshare, retire, export). All statements of one order are about the same matter; once
-        /// enough people have signed, it is carried out. A part of the quorum is kept until it expires.
+        /// Submits signed statements for one key operation (reshare, retire, export). It runs once it has
+        /// a quorum. An incomplete quorum is stored until it expires.
         async fn submit_order(
             &self,
             request: tonic::Request<super::KeyOrderRequest>,
@@ -3463,7 +3488,7 @@ pub mod operator_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the status of an order at once and again at every change, until it has ended.
+        /// Streams the status of a key operation immediately and at every change, until it ends.
         async fn watch_order(
             &self,
             request: tonic::Request<super::OrderQuery>,
@@ -3472,7 +3497,8 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::ListOrdersQuery>,
         ) -> std::result::Result<tonic::Response<super::OrderList>, tonic::Status>;
-        /// Starts no further attempt and tells the nodes to end the running one. What is certified stays certified.
+        /// Cancels further attempts and tells the nodes to abort the running one. Certified sharings stay
+        /// in effect.
         async fn cancel_order(
             &self,
             request: tonic::Request<super::OrderQuery>,
@@ -3482,12 +3508,13 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeInfo>, tonic::Status>;
-        /// All records with what nodes testify about them: to be kept beside the backups, and to be given to whoever has lost them.
+        /// Exports all governance records with their attestations. Keep them with the backups, to restore
+        /// a party that has lost them.
         async fn export_records(
             &self,
             request: tonic::Request<super::RecordsQuery>,
         ) -> std::result::Result<tonic::Response<super::Records>, tonic::Status>;
-        /// Gives the coordinator and its nodes records with testimonies, as ExportRecords returned them.
+        /// Imports the output of ExportRecords into the coordinator and its nodes.
         async fn import_records(
             &self,
             request: tonic::Request<super::Records>,
@@ -4144,7 +4171,7 @@ pub struct SignedReading {
 /// Verify them with your own cluster file, and compare them with your own decoding.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadingList {
-    /// none of a node that is silent
+    /// omits nodes that did not respond
     #[prost(message, repeated, tag = "1")]
     pub readings: ::prost::alloc::vec::Vec<SignedReading>,
     /// nodes that differ and that operators have drained
@@ -4252,7 +4279,7 @@ pub mod readings_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Asks the nodes whose reading is not known yet, and waits at most two seconds for them.
+        /// Queries the nodes whose summary is not yet known, and waits up to two seconds for them.
         pub async fn get_readings(
             &mut self,
             request: impl tonic::IntoRequest<super::RequestQuery>,
@@ -4289,7 +4316,7 @@ pub mod readings_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ReadingsServer.
     #[async_trait]
     pub trait Readings: std::marker::Send + std::marker::Sync + 'static {
-        /// Asks the nodes whose reading is not known yet, and waits at most two seconds for them.
+        /// Queries the nodes whose summary is not yet known, and waits up to two seconds for them.
         async fn get_readings(
             &self,
             request: tonic::Request<super::RequestQuery>,
@@ -4536,8 +4563,8 @@ pub mod node_reader_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// A node opens it before its link, on the same connection. It is asked only once that link is proved. Each call has
-        /// one answer, and the next call waits for it.
+        /// A node opens this stream before its link, on the same connection. The coordinator sends calls
+        /// only after the link is authenticated, and waits for each response before the next call.
         pub async fn offer(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ReadingAnswer>,
@@ -4583,8 +4610,8 @@ pub mod node_reader_server {
             >
             + std::marker::Send
             + 'static;
-        /// A node opens it before its link, on the same connection. It is asked only once that link is proved. Each call has
-        /// one answer, and the next call waits for it.
+        /// A node opens this stream before its link, on the same connection. The coordinator sends calls
+        /// only after the link is authenticated, and waits for each response before the next call.
         async fn offer(
             &self,
             request: tonic::Request<tonic::Streaming<super::ReadingAnswer>>,
@@ -4796,13 +4823,13 @@ pub struct RequestProof {
     /// the coordinator's and that of every node that has answered
     #[prost(message, repeated, tag = "1")]
     pub logs: ::prost::alloc::vec::Vec<LogProofs>,
-    /// the other nodes: away, late, of an older build, or without a log
+    /// the other nodes: offline, too slow, of an older version, or without a log
     #[prost(uint32, repeated, tag = "2")]
     pub silent: ::prost::alloc::vec::Vec<u32>,
     /// signed: approvals and a late blockhash. None once the request is archived.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub statements: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// signed intent of the request that this one takes the place of
+    /// signed intent of the request that this one replaces
     #[prost(bytes = "bytes", tag = "4")]
     pub replaced_intent: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", repeated, tag = "5")]
@@ -4816,11 +4843,11 @@ pub struct LogProofs {
     /// oldest first; each has its entry, a cosigned checkpoint, and the keys with their endorsements
     #[prost(string, repeated, tag = "2")]
     pub proofs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// entries that had no room; shares and signatures are the last to be left out
+    /// entries that did not fit; shares and signatures are the last to be left out
     #[prost(uint32, tag = "3")]
     pub left_out: u32,
 }
-/// A node works on the parts in this order. Each list has 64 items at most.
+/// A node processes the fields in order. Each list has at most 64 items.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WitnessCall {
     /// put all entries under a checkpoint now
@@ -4838,7 +4865,7 @@ pub struct WitnessCall {
     /// to prove the entries of; empty for none
     #[prost(bytes = "bytes", tag = "5")]
     pub request_id: ::prost::bytes::Bytes,
-    /// room for the proofs
+    /// the size limit of the proofs
     #[prost(uint32, tag = "6")]
     pub proof_bytes: u32,
 }
@@ -4872,10 +4899,10 @@ pub enum WitnessRefusal {
     /// none
     Unspecified = 0,
     Stale = 1,
-    /// the log does not continue what the witness has cosigned
+    /// the log is inconsistent with the checkpoint that the witness cosigned
     Fork = 2,
     Shrunk = 3,
-    /// the witness's own log says why
+    /// see the witness's own log
     Other = 4,
 }
 impl WitnessRefusal {
@@ -5005,7 +5032,8 @@ pub mod audit_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Audit", "ListLogs"));
             self.inner.unary(req, path, codec).await
         }
-        /// Has all logs cosigned as they are now, waits at most ten seconds for that, and proves what they say about the request.
+        /// Requests cosignatures for the current state of all logs, waits up to ten seconds for them, and
+        /// returns proofs of the entries about the request.
         pub async fn prove_request(
             &mut self,
             request: impl tonic::IntoRequest<super::RequestQuery>,
@@ -5046,7 +5074,8 @@ pub mod audit_server {
             &self,
             request: tonic::Request<super::LogsQuery>,
         ) -> std::result::Result<tonic::Response<super::LogList>, tonic::Status>;
-        /// Has all logs cosigned as they are now, waits at most ten seconds for that, and proves what they say about the request.
+        /// Requests cosignatures for the current state of all logs, waits up to ten seconds for them, and
+        /// returns proofs of the entries about the request.
         async fn prove_request(
             &self,
             request: tonic::Request<super::RequestQuery>,
@@ -5336,8 +5365,8 @@ pub mod node_witness_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// A node opens it beside its link, on the same connection. It is asked only once that link is proved. Each call has one answer, and the
-        /// next call waits for it.
+        /// A node opens this stream next to its link, on the same connection. The coordinator sends calls
+        /// only after the link is authenticated, and waits for each response before the next call.
         pub async fn offer(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::WitnessAnswer>,
@@ -5383,8 +5412,8 @@ pub mod node_witness_server {
             >
             + std::marker::Send
             + 'static;
-        /// A node opens it beside its link, on the same connection. It is asked only once that link is proved. Each call has one answer, and the
-        /// next call waits for it.
+        /// A node opens this stream next to its link, on the same connection. The coordinator sends calls
+        /// only after the link is authenticated, and waits for each response before the next call.
         async fn offer(
             &self,
             request: tonic::Request<tonic::Streaming<super::WitnessAnswer>>,
@@ -5560,7 +5589,7 @@ pub struct RestrictionAdded {
     /// the tagged hash of the text, which a policy names under `lift`
     #[prost(bytes = "bytes", tag = "1")]
     pub record: ::prost::bytes::Bytes,
-    /// what each connected node has answered
+    /// each connected node's response
     #[prost(message, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<NodePolicy>,
 }
@@ -5569,7 +5598,7 @@ pub struct RestrictionInfo {
     /// the text, exactly as it was signed
     #[prost(bytes = "bytes", tag = "1")]
     pub document: ::prost::bytes::Bytes,
-    /// empty where people have signed it
+    /// empty if approvers signed it
     #[prost(string, tag = "2")]
     pub guardian: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -5591,7 +5620,7 @@ pub mod restrictions_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Admits clients and operators: what counts is who has signed the restriction.
+    /// Admits clients and operators. Authorisation comes from the restriction's signatures.
     #[derive(Debug, Clone)]
     pub struct RestrictionsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5661,7 +5690,8 @@ pub mod restrictions_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Stores a restriction and hands it to every connected node. One that is in force already is handed on again.
+        /// Stores a restriction and sends it to every connected node. One that is already active is sent
+        /// again.
         pub async fn add_restriction(
             &mut self,
             request: impl tonic::IntoRequest<super::InstallPolicy>,
@@ -5686,7 +5716,8 @@ pub mod restrictions_client {
                 .insert(GrpcMethod::new("quorate.v1.Restrictions", "AddRestriction"));
             self.inner.unary(req, path, codec).await
         }
-        /// Those in force that the caller does not have, as many as fit. Ask again until none comes.
+        /// Returns as many active restrictions that the caller lacks as fit. Repeat until the list is
+        /// empty.
         pub async fn list_restrictions(
             &mut self,
             request: impl tonic::IntoRequest<super::RecordsQuery>,
@@ -5726,7 +5757,8 @@ pub mod restrictions_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RestrictionsServer.
     #[async_trait]
     pub trait Restrictions: std::marker::Send + std::marker::Sync + 'static {
-        /// Stores a restriction and hands it to every connected node. One that is in force already is handed on again.
+        /// Stores a restriction and sends it to every connected node. One that is already active is sent
+        /// again.
         async fn add_restriction(
             &self,
             request: tonic::Request<super::InstallPolicy>,
@@ -5734,13 +5766,14 @@ pub mod restrictions_server {
             tonic::Response<super::RestrictionAdded>,
             tonic::Status,
         >;
-        /// Those in force that the caller does not have, as many as fit. Ask again until none comes.
+        /// Returns as many active restrictions that the caller lacks as fit. Repeat until the list is
+        /// empty.
         async fn list_restrictions(
             &self,
             request: tonic::Request<super::RecordsQuery>,
         ) -> std::result::Result<tonic::Response<super::RestrictionList>, tonic::Status>;
     }
-    /// Admits clients and operators: what counts is who has signed the restriction.
+    /// Admits clients and operators. Authorisation comes from the restriction's signatures.
     #[derive(Debug)]
     pub struct RestrictionsServer<T> {
         inner: Arc<T>,
