@@ -49,7 +49,7 @@ mod sign_ecdsa;
 mod sign_frost;
 mod store;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand_core::{CryptoRng, Rng as _};
@@ -86,8 +86,8 @@ pub struct Party<S, T> {
     link: Link<T>,
     poison: PoisonList,
     timeout_ms: u64,
-    /// The largest accepted gap between this node's next reshare attempt and a peer's.
-    attempt_margin: u32,
+    /// The raised limits on the gap between this node's next reshare attempt and a peer's, by key.
+    attempt_margins: BTreeMap<String, u32>,
     /// Whether the last operation may have left writes undone.
     needs_recovery: bool,
 }
@@ -107,7 +107,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             records,
             link: Link::new(transport),
             timeout_ms: DEFAULT_TIMEOUT_MS,
-            attempt_margin: resharing::ATTEMPT_MARGIN,
+            attempt_margins: BTreeMap::new(),
             needs_recovery: true,
         };
         party.recover().await?;

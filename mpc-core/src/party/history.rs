@@ -13,7 +13,7 @@ use crate::Transport;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::dkg::DkgCertificate;
 use crate::envelope::MAX_BODY;
-use crate::id::NodeId;
+use crate::id::{Epoch, NodeId};
 use crate::keys::PublicKeyPackage;
 use crate::lineage::{Lineage, Refusal, Sharing};
 use crate::reshare::{Certificate, MAX_CERTIFICATE};
@@ -31,14 +31,13 @@ struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    /// Encodes as much as fits in a frame of what a peer at `theirs` may lack. The peer's next
-    /// hello asks for the rest.
-    fn encode(key: &KeyRecord, theirs: Option<Sharing>) -> Vec<u8> {
+    /// Encodes enough of the history to advance a peer at `theirs`, one body for each frame. The
+    /// peer's next hello asks for the rest.
+    fn encode(key: &KeyRecord, theirs: Option<Sharing>) -> Vec<Vec<u8>> {
         let mut out = Writer::default();
         key.first_roster.write(&mut out);
         out.var(&key.first_certificate);
         out.var(&key.lineage.base().encode());
-        let mut bytes = out.finish();
         let chain = key.lineage.chain().iter();
         let lowest = theirs.map_or(0, |theirs| {
             // A peer on another branch also needs the certificates since the fork.
@@ -47,16 +46,13 @@ impl<'a> History<'a> {
                 false => theirs.epoch.0.saturating_sub(MAX_FORK_DEPTH),
             }
         });
-        for certificate in chain.filter(|link| link.sharing().epoch.0 >= lowest) {
+        let items = chain.filter(|link| link.sharing().epoch.0 >= lowest).map(|certificate| {
             let mut item = Writer::default();
             item.var(&certificate.encode());
-            let item = item.finish();
-            if bytes.len().saturating_add(item.len()) > MAX_BODY {
-                break;
-            }
-            bytes.extend(item);
-        }
-        bytes
+            (certificate.sharing().epoch, item.finish())
+        });
+        let next_epoch = theirs.map_or(0, |theirs| theirs.epoch.0.saturating_add(1));
+        pack(&out.finish(), items, Epoch(next_epoch), MAX_BODY)
     }
 
     fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
@@ -92,6 +88,29 @@ impl<'a> History<'a> {
     }
 }
 
+/// Packs certificates into bodies of at most `limit` bytes that each start with `header`. Stops at
+/// the first full body once all certificates up to `needed` are packed: a peer on another branch
+/// repeats the same hello until it has those.
+fn pack(
+    header: &[u8],
+    certificates: impl Iterator<Item = (Epoch, Vec<u8>)>,
+    needed: Epoch,
+    limit: usize,
+) -> Vec<Vec<u8>> {
+    let (mut bodies, mut body) = (Vec::new(), header.to_vec());
+    for (epoch, certificate) in certificates {
+        if body.len().saturating_add(certificate.len()) > limit {
+            if epoch > needed {
+                break;
+            }
+            bodies.push(core::mem::replace(&mut body, header.to_vec()));
+        }
+        body.extend(certificate);
+    }
+    bodies.push(body);
+    bodies
+}
+
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Sends the history of a key to every peer whose hello names another sharing. It contains the
     /// chain code, so only past and present members get it, and those of the current reshare.
@@ -114,8 +133,9 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             let was_member = key.first_roster.get(&peer).is_some()
                 || chain.any(|link| link.request().is_member(&peer));
             if is_joining || was_member {
-                let frame = Frame::History(hello.name, History::encode(&key, hello.sharing));
-                self.link.send(peer, &frame).await?;
+                for body in History::encode(&key, hello.sharing) {
+                    self.link.send(peer, &Frame::History(hello.name.clone(), body)).await?;
+                }
             }
         }
         Ok(())
@@ -196,5 +216,20 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     pub(super) async fn save_key(&mut self, name: &str, key: &KeyRecord) -> Result<(), PartyError> {
         self.link.reset_answers();
         self.records.save_key(name, key).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_history_is_split_until_it_reaches_the_peer() {
+        let certificates = || (1..=9_u8).map(|epoch| (Epoch(epoch.into()), vec![epoch]));
+        let bodies = |needed| pack(&[0], certificates(), Epoch(needed), 4);
+        assert_eq!(bodies(0), [[0, 1, 2, 3]]);
+        assert_eq!(bodies(3), [[0, 1, 2, 3]]);
+        assert_eq!(bodies(4), [[0, 1, 2, 3], [0, 4, 5, 6]]);
+        assert_eq!(bodies(20), [[0, 1, 2, 3], [0, 4, 5, 6], [0, 7, 8, 9]]);
     }
 }

@@ -205,12 +205,26 @@ impl<S: RecordStore> Records<S> {
         let is_first = key.lineage.chain().is_empty();
         let pending = pending_prefix(name);
         for record in stored {
-            let is_kept = held.contains(record) || (is_first && record.starts_with(&pending));
+            let is_kept = held.contains(record)
+                || record.starts_with(&pending)
+                    && (is_first || self.is_of_other_committee(record, key).await?);
             if !is_kept {
                 self.store.erase(record).await?;
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a key generation's share belongs to another committee than `key`'s first.
+    /// That committee may have certified its own key under the same name, and may need the share.
+    async fn is_of_other_committee(
+        &mut self,
+        record: &str,
+        key: &KeyRecord,
+    ) -> Result<bool, PartyError> {
+        let bytes = self.store.get(record).await?;
+        let pending = bytes.and_then(|bytes| Pending::dangerous_from_bytes(&bytes).ok());
+        Ok(pending.is_some_and(|pending| *pending.roster() != key.first_roster))
     }
 
     /// Stores a share write of a session that makes a sharing of `epoch`.

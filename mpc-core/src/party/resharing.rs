@@ -18,7 +18,7 @@ use crate::session::{Ready, Write, WriteKind};
 use crate::{Error, Misuse, Transport};
 
 /// Attempts are finite and each can be signed once, so a peer must not skip to the last one.
-pub(super) const ATTEMPT_MARGIN: u32 = 1024;
+const ATTEMPT_MARGIN: u32 = 1024;
 
 /// The parameters of a reshare, the same at every participant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -213,14 +213,15 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let Some(agreement) = self.agree(&operation, key).await? else {
             return Ok(());
         };
-        let limit = attempt.0.saturating_add(self.attempt_margin);
+        // The margin resets on success. If it only grew, a peer could reach the last attempt in
+        // few retries.
+        let margin = self.attempt_margins.remove(name).unwrap_or(ATTEMPT_MARGIN);
+        let limit = attempt.0.saturating_add(margin);
         let mut hellos = agreement.hellos.iter();
         if let Some((peer, _)) = hellos.find(|(_, hello)| hello.attempt.0 > limit) {
-            self.attempt_margin = self.attempt_margin.saturating_add(ATTEMPT_MARGIN);
+            self.attempt_margins.insert(name.to_owned(), margin.saturating_add(ATTEMPT_MARGIN));
             return Err(PartyError::AttemptTooHigh(*peer));
         }
-        // A margin that only grew would let a peer reach the last attempt in few retries.
-        self.attempt_margin = ATTEMPT_MARGIN;
         let key = known(name, key.as_mut())?;
         if key.lineage.sharing().epoch.0.checked_add(1) != Some(spec.epoch.0) {
             return Err(spec.epoch_mismatch(key));

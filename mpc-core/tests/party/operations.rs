@@ -228,6 +228,42 @@ fn a_peer_cannot_use_up_the_attempts_of_an_epoch() {
 }
 
 #[test]
+fn refreshing_another_key_keeps_a_raised_attempt_margin() {
+    let (cluster, _) = Cluster::with_key(3, Purpose::Ed25519);
+    let roster = cluster.roster(ALL);
+    cluster.agree(ALL, async |party| party.generate("other", Purpose::Ed25519, &roster, 2).await);
+    // Hellos for the first key ask for an attempt between one and two margins ahead.
+    cluster.network.borrow_mut().tamper = Some(Box::new(|_, frame| {
+        if frame[1] == 1 && frame.windows(KEY.len()).any(|name| name == KEY.as_bytes()) {
+            let end = frame.len() - 41;
+            frame[end - 4..end].copy_from_slice(&1500_u32.to_be_bytes());
+        }
+    }));
+    cluster.agree(ALL, async |party| {
+        let refused = party.refresh(KEY, Epoch(1)).await;
+        assert!(matches!(refused, Err(PartyError::AttemptTooHigh(_))));
+        party.refresh("other", Epoch(1)).await?;
+        party.refresh(KEY, Epoch(1)).await
+    });
+}
+
+#[test]
+fn joining_a_key_keeps_the_pending_share_of_another_key_with_its_name() {
+    let (cluster, first) = Cluster::with_key(5, Purpose::Ed25519);
+    let roster = cluster.roster(&[3, 4]);
+    cluster.agree(&[3, 4], async |party| party.generate(KEY, Purpose::Ed25519, &roster, 2).await);
+    // Node 3 has voted for that key but, as after a crash, has not stored its certificate.
+    now(cluster.load(3).1.erase("key.wallet")).unwrap();
+    let pending = cluster.records(3, "share.wallet.0.");
+    assert_eq!(pending.len(), 1);
+
+    let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 1, 3]));
+    cluster.agree(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await);
+    assert_eq!(cluster.records(3, "share.wallet.0."), pending);
+    assert!(cluster.records(0, "share.wallet.0.").is_empty());
+}
+
+#[test]
 fn truncated_frames_fail_an_operation_without_harm() {
     let (cluster, first) = Cluster::with_key(3, Purpose::Ed25519);
     let (sender, signers) = (cluster.id(0), cluster.ids(&[0, 1]));
