@@ -1,8 +1,10 @@
-# A cluster to practise on: source this in bash from the repository. It makes everything in a new temporary directory and goes there.
+# Creates a practice cluster in a new temporary directory and changes to it. Source it in bash from the repository root.
 #
-#   start 1|2|…|coordinator    starts a service           stop 1|2|…|coordinator    kills it
-#   connected N                waits until N nodes are    pay LAMPORTS              has a payment signed
-#   finish                     stops everything
+#   start 1|2|…|coordinator    starts a service
+#   stop 1|2|…|coordinator     kills a service
+#   connected N                waits until N nodes are connected
+#   pay LAMPORTS               submits a payment and waits for its signature
+#   finish                     stops all services
 
 practice=$(mktemp -d)
 cd "$practice" || return 1
