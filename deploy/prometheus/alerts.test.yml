@@ -1,5 +1,5 @@
 # promtool test rules deploy/prometheus/alerts.test.yml
-# In each test the series are healthy at first, mostly just so, and then they are not: the alert is silent, and then it fires.
+# Each test starts with healthy series, mostly just inside the threshold, which then cross it: the alert is silent, then fires.
 rule_files: [alerts.yml]
 evaluation_interval: 5m
 tests:

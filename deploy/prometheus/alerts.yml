@@ -1,33 +1,33 @@
-# Alerts for Quorate. One Prometheus job for each cluster, whose name begins with "quorate"; see docs/guides/monitoring.md.
-# severity: critical wakes somebody, warning waits for the morning.
+# Alerts for Quorate. Use one Prometheus job per cluster, with a name that begins with "quorate"; see
+# docs/guides/monitoring.md. Critical alerts should page someone; warnings can wait for working hours.
 groups:
   - name: quorate-attack-or-fault
     rules:
-      # Refusals for want of time, room or fresh nonces happen in a healthy cluster and are left out.
+      # Refusals caused by delays, insufficient quota or stale nonces occur in a healthy cluster and are excluded.
       - alert: QuorateNodeRefused
         expr: sum by (job, instance, result) (increase(quorate_sign_calls_total{result=~"denied|unapproved|conflict|malformed|replayed|security_abort"}[15m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refused ({{ $labels.result }}) what a coordinator had allowed"
+          summary: "{{ $labels.instance }} refused a request that a coordinator had allowed ({{ $labels.result }})"
           runbook: docs/runbooks/alerts.md#quoratenoderefused
       - alert: QuorateNodeKeepsRefusing
         expr: sum by (job, instance, result) (increase(quorate_sign_calls_total{result=~"not_yet|limit|unavailable|internal"}[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps answering {{ $labels.result }}"
+          summary: "{{ $labels.instance }} keeps refusing calls with {{ $labels.result }}"
           runbook: docs/runbooks/alerts.md#quoratenodekeepsrefusing
       - alert: QuorateNodeConvicted
         expr: max by (job, node) (quorate_node_convicted) == 1
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.node }} was caught breaking the protocol"
+          summary: "Node {{ $labels.node }} was blamed for a protocol violation"
           runbook: docs/runbooks/alerts.md#quoratenodeconvicted
       - alert: QuorateShareRetained
         expr: quorate_shares_retained > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} keeps a share that the active sharing does not descend from"
+          summary: "{{ $labels.instance }} retains a share that the active sharing does not descend from"
           runbook: docs/runbooks/alerts.md#quorateshareretained
       - alert: QuorateKeyFork
         expr: increase(quorate_reshare_certificates_refused_total[15m]) > 0 or quorate_key_shares{state="conflict"} > 0
@@ -39,13 +39,13 @@ groups:
         expr: max by (job, node, peer) (quorate_pair_disputed) == 1
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.node }} signs nothing with node {{ $labels.peer }}"
+          summary: "ECDSA signing between node {{ $labels.node }} and node {{ $labels.peer }} is disabled after a failed check"
           runbook: docs/runbooks/alerts.md#quoratepairdisputed
       - alert: QuorateSignersStopped
         expr: max by (job) (quorate_signer_sets_stopped) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The signatures of a set of nodes do not verify"
+          summary: "An ECDSA signer set is disabled after invalid signatures"
           runbook: docs/runbooks/alerts.md#quoratesignersstopped
       - alert: QuorateFrozen
         expr: max by (job) (quorate_frozen) == 1
@@ -57,7 +57,7 @@ groups:
         expr: max by (job) (quorate_policy_pending_version) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Policy version {{ $value }} waits for its time"
+          summary: "Policy version {{ $value }} is waiting for its delay"
           runbook: docs/runbooks/alerts.md#quoratepolicywaits
       - alert: QuorateCredentialSuspended
         expr: max by (job) (quorate_credentials_suspended) > 0
@@ -69,67 +69,67 @@ groups:
         expr: max by (job) (quorate_restrictions) > max by (job) (quorate_restrictions offset 15m)
         labels: {severity: warning}
         annotations:
-          summary: "A guardian or a person has restricted the policy"
+          summary: "A guardian or a person has added a restriction"
           runbook: docs/runbooks/alerts.md#quoraterestricted
   - name: quorate-signing
     rules:
-      # With several coordinators the one that reaches the most nodes counts.
+      # With several coordinators, the one connected to the most nodes counts.
       - alert: QuorateCannotSign
         expr: max by (job) (quorate_spare_nodes) < 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Too few nodes can sign with some key"
+          summary: "A key has fewer available signers than its threshold"
           runbook: docs/runbooks/alerts.md#quoratecannotsign
-      # The other reasons have alerts of their own.
+      # The other reasons have separate alerts.
       - alert: QuoratePaymentsBlocked
         expr: quorate_payments_blocked{reason=~"no_policy|no_wallet|no_quorum|request_limit"} == 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} can get no payment signed: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} cannot get any payment signed: {{ $labels.reason }}"
           runbook: docs/runbooks/alerts.md#quoratepaymentsblocked
       - alert: QuorateNoNodeToSpare
         expr: max by (job) (quorate_spare_nodes) == 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "One more failure stops signing"
+          summary: "One more node failure will stop signing"
           runbook: docs/runbooks/alerts.md#quoratenonodetospare
       - alert: QuorateHostDown
         expr: up{job=~"quorate.*"} == 0
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
           runbook: docs/runbooks/alerts.md#quoratehostdown
       - alert: QuorateNoCoordinator
         expr: max by (job) (quorate_coordinators_connected) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node reaches a coordinator"
+          summary: "No node is connected to a coordinator"
           runbook: docs/runbooks/alerts.md#quoratenocoordinator
       - alert: QuorateNoFigures
         expr: absent(quorate_build_info)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "No service gives any figures"
+          summary: "No metrics from any service"
           runbook: docs/runbooks/alerts.md#quoratenofigures
       - alert: QuorateNodeAway
         expr: quorate_node_connected == 0 unless quorate_node_drained == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} has no link to {{ $labels.instance }}"
+          summary: "Node {{ $labels.node }} is not connected to {{ $labels.instance }}"
           runbook: docs/runbooks/alerts.md#quoratenodeaway
       - alert: QuorateNodeBehind
         expr: max by (job, node) (quorate_node_behind) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} follows another policy or freeze than the coordinator"
+          summary: "The policy or freeze state of node {{ $labels.node }} differs from the coordinator's"
           runbook: docs/runbooks/alerts.md#quoratenodebehind
       - alert: QuorateGovernanceDisagreement
         expr: quorate_governance_disagreements > 0
@@ -143,22 +143,22 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "An allowed request has had no signature for {{ $value | humanizeDuration }}"
+          summary: "An approved request has been unsigned for {{ $value | humanizeDuration }}"
           runbook: docs/runbooks/alerts.md#quoratesignaturelate
       - alert: QuorateRequestsFail
         expr: sum by (job) (increase(quorate_requests_ended_total{state="failed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Requests ended without a signature after they were allowed"
+          summary: "Approved requests ended without a signature"
           runbook: docs/runbooks/alerts.md#quoraterequestsfail
       - alert: QuorateRequestsPileUp
         expr: sum by (job, instance) (quorate_requests_live) > 0.8 * max by (job, instance) (quorate_requests_live_limit)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon take no more requests"
+          summary: "{{ $labels.instance }} is close to its limit of open requests"
           runbook: docs/runbooks/alerts.md#quoraterequestspileup
-      # Every node keeps an equal part of a limit, so their mean is the whole.
+      # Every node has an equal quota of a limit, so the mean of their usage is the usage of the whole limit.
       - alert: QuorateLimitNearlySpent
         expr: avg by (job, scope, window, counted) (quorate_limit_used_ratio) > 0.9
         labels: {severity: warning}
@@ -169,7 +169,7 @@ groups:
         expr: increase(quorate_gate_answers_total{answer="none"}[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The risk gate gave {{ $labels.instance }} no valid answer"
+          summary: "{{ $labels.instance }} received no valid answer from the risk gate"
           runbook: docs/runbooks/alerts.md#quorategatesilent
   - name: quorate-keys-and-certificates
     rules:
@@ -192,14 +192,14 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
           runbook: docs/runbooks/alerts.md#quoratebackupold
-      # Thirty days before the end, or in the last third of a shorter life.
+      # Thirty days before expiry, or in the last third of a shorter lifetime.
       - alert: QuorateCertificateEndsSoon
         expr: |-
           quorate_certificate_end_timestamp_seconds - time()
             < clamp_max((quorate_certificate_end_timestamp_seconds - quorate_certificate_start_timestamp_seconds) / 3, 30 * 86400)
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.file }} file of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The {{ $labels.file }} file of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook: docs/runbooks/alerts.md#quoratecertificateendssoon
       - alert: QuorateCertificateEnds
         expr: |-
@@ -208,21 +208,21 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The {{ $labels.file }} file of {{ $labels.instance }} is about to end, has ended or cannot be read"
+          summary: "The {{ $labels.file }} file of {{ $labels.instance }} is about to expire, has expired or is unreadable"
           runbook: docs/runbooks/alerts.md#quoratecertificateends
       - alert: QuorateSealAway
         expr: quorate_seal_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Seal {{ $labels.seal }} does not open the store of {{ $labels.instance }}"
+          summary: "Seal {{ $labels.seal }} cannot unlock the store of {{ $labels.instance }}"
           runbook: docs/runbooks/alerts.md#quoratesealaway
       - alert: QuorateNoSeal
         expr: max by (job, instance) (quorate_seal_up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No seal that {{ $labels.instance }} has tried opens its store"
+          summary: "No tested seal can unlock the store of {{ $labels.instance }}"
           runbook: docs/runbooks/alerts.md#quoratenoseal
   - name: quorate-hosts
     rules:
@@ -231,21 +231,21 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} waits because its clock has jumped"
+          summary: "{{ $labels.instance }} has paused because it does not trust its clock"
           runbook: docs/runbooks/alerts.md#quorateclocknotbelieved
       - alert: QuorateClockOff
         expr: abs(quorate_clock_timestamp_seconds - timestamp(quorate_clock_timestamp_seconds)) > 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from that of Prometheus"
+          summary: "The clock of {{ $labels.instance }} differs from Prometheus's by {{ $value | humanizeDuration }}"
           runbook: docs/runbooks/alerts.md#quorateclockoff
       - alert: QuorateNodeClockOff
         expr: abs(quorate_node_clock_offset_seconds) > 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of node {{ $labels.node }} is {{ $value | humanizeDuration }} from that of {{ $labels.instance }}"
+          summary: "The clock of node {{ $labels.node }} differs from that of {{ $labels.instance }} by {{ $value | humanizeDuration }}"
           runbook: docs/runbooks/alerts.md#quoratenodeclockoff
       # A write that hangs is not counted as a failure.
       - alert: QuorateStoreNotWritable
@@ -254,7 +254,7 @@ groups:
             or on (job, instance) min_over_time(quorate_payments_blocked{reason="store"}[1m]) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The store of {{ $labels.instance }} does not complete writes"
+          summary: "Writes to the store of {{ $labels.instance }} fail or hang"
           runbook: docs/runbooks/alerts.md#quoratestorenotwritable
       - alert: QuorateDiskFull
         expr: quorate_disk_free_bytes < 2 * quorate_disk_reserve_bytes or quorate_disk_free_bytes < 256 * 2^20
@@ -263,7 +263,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its disk"
           runbook: docs/runbooks/alerts.md#quoratediskfull
-      # Not before there are six hours to go by.
+      # Requires six hours of data.
       - alert: QuorateDiskFilling
         expr: predict_linear(quorate_disk_free_bytes[6h], 4 * 86400) < 0 and quorate_disk_free_bytes offset 6h
         for: 1h
@@ -284,34 +284,34 @@ groups:
         expr: max by (job, party) (quorate_audit_rewritten) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The log of {{ $labels.party }} has contradicted what was cosigned"
+          summary: "The audit log of {{ $labels.party }} contradicts a cosigned checkpoint"
           runbook: docs/runbooks/alerts.md#quoratelogrewritten
       - alert: QuorateLogReplaced
         expr: increase(quorate_audit_new_logs_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has seen a known party come with a new log"
+          summary: "{{ $labels.instance }} has seen a known service start a new audit log"
           runbook: docs/runbooks/alerts.md#quoratelogreplaced
       - alert: QuorateLogNotWritable
         expr: quorate_audit_writable == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write its log"
+          summary: "{{ $labels.instance }} cannot write its audit log"
           runbook: docs/runbooks/alerts.md#quoratelognotwritable
       - alert: QuorateLogLostEntries
         expr: increase(quorate_audit_lost_entries_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The log of {{ $labels.instance }} lacks entries"
+          summary: "The audit log of {{ $labels.instance }} has lost entries"
           runbook: docs/runbooks/alerts.md#quorateloglostentries
       - alert: QuorateLogOff
         expr: quorate_audit_enabled == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps no log"
+          summary: "The audit log of {{ $labels.instance }} is disabled"
           runbook: docs/runbooks/alerts.md#quoratelogoff
-      # A log that does not grow gets no new cosignatures, so their age says nothing.
+      # A log that does not grow gets no new cosignatures, so their age is not a useful signal.
       - alert: QuorateLogNotCosigned
         expr: |-
           max by (job, instance) (quorate_audit_cosigned_entries)
@@ -327,10 +327,10 @@ groups:
           unless on (job, node) quorate_node_connected == 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} does not cosign the logs of others"
+          summary: "Node {{ $labels.node }} is not cosigning other services' audit logs"
           runbook: docs/runbooks/alerts.md#quoratewitnessbehind
-      # The two above believe the keeper of a log. These three ask its witnesses.
-      # The offset: a witness that is scraped after the keeper is ahead of it.
+      # The two alerts above trust the log's owner. The next three use its witnesses' metrics. The offset is needed
+      # because a witness that is scraped after the owner can be ahead of it.
       - alert: QuorateLogCut
         expr: |-
           max by (job, party, log) (quorate_audit_held_entries offset 2m)
@@ -338,9 +338,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The log of {{ $labels.party }} has fewer entries than a witness has cosigned"
+          summary: "The audit log of {{ $labels.party }} has fewer entries than a witness has cosigned"
           runbook: docs/runbooks/alerts.md#quoratelogcut
-      # A witness that is behind, or no witness at all.
+      # Fires if a witness is behind, or if there is no witness.
       - alert: QuorateLogNotShown
         expr: |-
           max by (job, party, log) (quorate_audit_own_log
@@ -352,7 +352,8 @@ groups:
         annotations:
           summary: "A witness has not been shown what {{ $labels.party }} recorded ten minutes ago"
           runbook: docs/runbooks/alerts.md#quoratelognotshown
-      # Needs no figure of the keeper. Two witnesses, because one log can grow alone, by refusals or sign-ins.
+      # Uses no metric from the log's owner. Requires two witnesses, because refusals or sign-ins can make one log grow
+      # alone.
       - alert: QuorateLogStandsStill
         expr: |-
           count by (job, party) (
@@ -361,9 +362,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The log of {{ $labels.party }} has not grown for an hour while those of its witnesses have"
+          summary: "The audit log of {{ $labels.party }} has not grown for an hour, while its witnesses' logs have"
           runbook: docs/runbooks/alerts.md#quoratelogstandsstill
-      # More entries wait than were written in the last ten minutes.
+      # More entries are queued than were written in the last ten minutes.
       - alert: QuorateSinkBehind
         expr: |-
           quorate_audit_sink_lag_entries
@@ -376,5 +377,5 @@ groups:
         expr: quorate_audit_sink_paused == 1
         labels: {severity: critical}
         annotations:
-          summary: "Sink {{ $labels.sink }} of {{ $labels.instance }} has given up"
+          summary: "Sink {{ $labels.sink }} of {{ $labels.instance }} is paused and will not retry"
           runbook: docs/runbooks/alerts.md#quoratesinkpaused

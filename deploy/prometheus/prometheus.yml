@@ -1,4 +1,4 @@
-# A Prometheus for one cluster. The name of its job must begin with "quorate".
+# Prometheus configuration for one cluster. The job name must begin with "quorate".
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
