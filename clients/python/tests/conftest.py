@@ -6,7 +6,7 @@ from threading import Thread
 
 import pytest
 
-# Status, headers and body; nothing cuts the connection.
+# Status, headers and body; `None` closes the connection.
 Reply = tuple[int, dict[str, str], bytes] | None
 
 
@@ -17,7 +17,7 @@ class Servers(ExitStack):
         tls: ssl.SSLContext | None = None,
         keep_alive: bool = False,
     ) -> str:
-        """Serves on loopback until the test ends, and gives the URL."""
+        """Serves on loopback until the test ends, and returns the URL."""
 
         class Handler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1" if keep_alive else "HTTP/1.0"

@@ -1,4 +1,4 @@
-"""Against the running demo whose connection file QUORATE_DEMO names, through a proxy that loses and changes answers."""
+"""Tests against the demo whose connection file is QUORATE_DEMO, through a proxy that drops and alters responses."""
 
 import asyncio
 import os
@@ -38,7 +38,7 @@ connect = partial(Client, cluster_id=DEMO["cluster_id"], initiator=DEMO["initiat
 
 
 def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | int | None]) -> Client:
-    """Every call reaches the cluster. From answer, body and target, `meddle` makes an answer, a status or nothing."""
+    """Every call reaches the cluster. `meddle` maps response, body and target to a response, status or nothing."""
 
     def forward(call: BaseHTTPRequestHandler) -> Reply:
         body = call.rfile.read(int(call.headers.get("content-length", 0)))
@@ -59,13 +59,13 @@ def order_of(wallet: str, raw_tx: bytes) -> Order:
 
 
 def payment(wei: int = 10**14, to: str = DEMO["ethereum_to"], nonce: int | None = None, gwei: int = 1) -> Order:
-    """Above 1 ETH it waits for people."""
+    """Above 1 ETH the payment needs approvals."""
     nonce = secrets.randbits(32) if nonce is None else nonce
     fields = [31337, nonce, 10**9, gwei * 10**9, 21_000, bytes.fromhex(to[2:]), wei, b"", []]
     return order_of(DEMO["ethereum_wallet"], b"\x02" + rlp.encode(fields))
 
 
-async def test_lost_answers_lead_to_the_same_bytes_again(servers: Servers) -> None:
+async def test_lost_responses_cause_the_same_bytes_to_be_resent(servers: Servers) -> None:
     sent = []
 
     def lose_two(answer: bytes, body: bytes, _: str) -> bytes | None:
@@ -79,7 +79,7 @@ async def test_lost_answers_lead_to_the_same_bytes_again(servers: Servers) -> No
     assert Account.recover_transaction(released.signed_tx) == released.wallet.address
 
 
-async def test_a_caller_that_never_heard_an_answer_and_starts_again_gets_the_one_payment(servers: Servers) -> None:
+async def test_a_caller_that_restarts_without_a_response_gets_the_same_payment(servers: Servers) -> None:
     order = payment()
     async with through(servers, lambda answer, body, _: None if body else answer) as deaf:
         prepared = await deaf.prepare(order)
@@ -94,7 +94,7 @@ async def test_a_caller_that_never_heard_an_answer_and_starts_again_gets_the_one
             await client.sign(replace(order, raw_tx=payment().raw_tx))
 
 
-async def test_a_refusal_after_a_lost_answer_does_not_pass_for_the_end_of_the_payment(servers: Servers) -> None:
+async def test_a_refusal_after_a_lost_response_leaves_the_outcome_unknown(servers: Servers) -> None:
     fates = cycle([None, 401])
     async with through(servers, lambda answer, body, _: next(fates) if body else answer) as client:
         prepared = await client.prepare(payment())
@@ -106,7 +106,7 @@ async def test_a_refusal_after_a_lost_answer_does_not_pass_for_the_end_of_the_pa
 
 
 @pytest.mark.parametrize("refused", ["/requests/", "/wallets/"])
-async def test_a_refusal_in_a_wait_does_not_pass_for_the_end_of_the_payment(servers: Servers, refused: str) -> None:
+async def test_a_refusal_while_waiting_leaves_the_outcome_unknown(servers: Servers, refused: str) -> None:
     async with connect(URL) as client:
         request = (await client.sign(payment())).status.id
     async with through(servers, lambda answer, _, target: 404 if refused in target else answer) as hindered:
@@ -115,7 +115,7 @@ async def test_a_refusal_in_a_wait_does_not_pass_for_the_end_of_the_payment(serv
 
 
 @pytest.mark.parametrize(("status", "kind"), [(404, FixError), (503, RetryError)])
-async def test_a_taken_key_warns_of_its_request(servers: Servers, status: int, kind: type[Exception]) -> None:
+async def test_a_used_key_warns_about_its_request(servers: Servers, status: int, kind: type[Exception]) -> None:
     order = payment()
     async with connect(URL) as client:
         request = (await client.sign(order)).status.id
@@ -126,7 +126,7 @@ async def test_a_taken_key_warns_of_its_request(servers: Servers, status: int, k
             await hindered.sign(replace(order, note="again"))
 
 
-async def test_only_a_whole_pin_vouches_for_the_addresses_below_a_wallet() -> None:
+async def test_only_a_full_pin_covers_child_addresses() -> None:
     async with connect(URL) as client:
         wallet = await client.wallet(DEMO["bitcoin_wallet"])
 
@@ -142,7 +142,7 @@ async def test_only_a_whole_pin_vouches_for_the_addresses_below_a_wallet() -> No
             await vouches(replace(whole, **other))
 
 
-async def test_a_wait_outlasts_a_lost_answer_and_so_does_a_cancellation(servers: Servers) -> None:
+async def test_waiting_and_cancelling_survive_a_lost_response(servers: Servers) -> None:
     to_lose = {"/cancel", "wait_ms=25000&revision="}
 
     def lose_once(answer: bytes, _: bytes, target: str) -> bytes | None:
@@ -164,7 +164,7 @@ async def test_a_wait_outlasts_a_lost_answer_and_so_does_a_cancellation(servers:
     assert not to_lose
 
 
-async def test_a_blockhash_is_put_in_last_though_its_source_fails_once() -> None:
+async def test_a_late_blockhash_is_supplied_even_if_its_source_fails_once() -> None:
     blockhash, failures = Hash(secrets.token_bytes(32)), [OSError("away")]
 
     async def recent() -> str:
@@ -181,7 +181,7 @@ async def test_a_blockhash_is_put_in_last_though_its_source_fails_once() -> None
     assert (signed.message.recent_blockhash, signed.verify_with_results()) == (blockhash, [True])
 
 
-async def test_a_psbt_is_signed_under_a_pinned_key_and_under_no_other() -> None:
+async def test_a_psbt_is_signed_only_under_the_pinned_key() -> None:
     async with connect(URL) as client:
         wallet = await client.wallet(DEMO["bitcoin_wallet"])
     paid = TransactionOutput(10_000, address_to_scriptpubkey(DEMO["bitcoin_to"]))
@@ -203,7 +203,7 @@ async def test_a_changed_transaction_does_not_reach_the_caller(servers: Servers)
             await client.sign(payment())
 
 
-async def test_refusals_say_what_to_do_and_an_explanation_leaves_nothing_behind() -> None:
+async def test_refusals_say_what_to_do_and_explain_has_no_side_effects() -> None:
     async with connect(URL) as client, connect(URL, key=LocalKey(secrets.token_bytes(32))) as stranger:
         explained = await client.explain(await client.prepare(payment()))
         for code, call in [
@@ -226,7 +226,7 @@ async def test_a_list_is_read_page_by_page_without_signatures() -> None:
     assert not any(status.signatures or status.signed_tx for status in found)
 
 
-async def test_a_fee_bump_is_signed_only_if_it_replaces_and_a_denied_one_names_the_signed_version() -> None:
+async def test_a_fee_bump_must_be_a_replacement_and_a_denied_one_names_the_signed_version() -> None:
     nonce = secrets.randbits(32)
     async with connect(URL) as client:
         first = (await client.sign(payment(nonce=nonce))).status.id

@@ -1,4 +1,4 @@
-"""Against servers that no coordinator would be."""
+"""Tests against misbehaving servers."""
 
 import asyncio
 import gc
@@ -37,7 +37,7 @@ connect = partial(Client, cluster_id="c-01", initiator="svc", key=LocalKey(ID))
         ((409, {}, NEWER), 1, AskError, r"^a\ufffd\ufffd\[2J$"),
     ],
 )
-async def test_a_strange_answer(
+async def test_an_unexpected_response(
     servers: Servers, reply: Reply, attempts: int, kind: type[Exception], message: str
 ) -> None:
     calls = []
@@ -52,7 +52,7 @@ async def test_a_strange_answer(
     assert len(calls) == attempts
 
 
-async def test_an_answer_that_never_ends_is_given_up(servers: Servers) -> None:
+async def test_an_endless_response_is_aborted(servers: Servers) -> None:
     def drip(call: BaseHTTPRequestHandler) -> Reply:
         call.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
         while True:
@@ -64,7 +64,7 @@ async def test_an_answer_that_never_ends_is_given_up(servers: Servers) -> None:
             await client.wait(ID, patience=0)
 
 
-async def test_a_list_that_does_not_go_on_is_not_followed_for_ever(servers: Servers) -> None:
+async def test_pagination_stops_when_it_makes_no_progress(servers: Servers) -> None:
     async with connect(servers.start(lambda _: (200, {}, b'{"items":[],"next_cursor":"00"}'))) as client:
         with pytest.raises(StopError, match="next page"):
             await anext(client.requests())
@@ -131,9 +131,7 @@ def pem(tmp_path: Path) -> Path:
     return tmp_path / "tls.pem"
 
 
-async def test_a_certificate_takes_the_place_of_the_token_and_the_servers_is_checked(
-    servers: Servers, pem: Path
-) -> None:
+async def test_a_client_certificate_replaces_the_token_and_the_server_is_verified(servers: Servers, pem: Path) -> None:
     ours, theirs = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     for side in (ours, theirs):
         side.load_cert_chain(pem)

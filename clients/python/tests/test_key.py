@@ -7,7 +7,7 @@ from quorate_client._key import Identity
 SEED = "ab" * 32
 
 
-def test_a_key_file_is_read_as_editors_save_it_and_the_key_does_not_get_out() -> None:
+def test_a_key_file_may_have_whitespace_and_the_key_never_leaks() -> None:
     key = LocalKey(f"\ufeff{SEED.upper()}\r\n")
     assert key.public_key == LocalKey(bytes.fromhex(SEED)).public_key
     with pytest.raises(FixError, check=lambda error: "abab" not in repr(error)):
@@ -25,7 +25,7 @@ def test_a_key_file_is_read_as_editors_save_it_and_the_key_does_not_get_out() ->
         (None, FixError, "malformed"),
     ],
 )
-async def test_a_key_service_that_is_away_refuses_or_holds_another_key(
+async def test_a_kms_that_is_unavailable_refuses_or_holds_another_key(
     failure: Exception | None, kind: type[Exception], code: str
 ) -> None:
     class Service:
@@ -38,5 +38,5 @@ async def test_a_key_service_that_is_away_refuses_or_holds_another_key(
 
     with pytest.raises(kind) as raised:
         await Identity("c-01", "svc", Service()).sign(bytes(32))
-    # Task queues hand errors on in this way.
+    # Task queues pass errors between processes in this way.
     assert pickle.loads(pickle.dumps(raised.value)).code == code

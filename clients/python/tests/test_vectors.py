@@ -1,4 +1,4 @@
-"""The vectors that the Rust client has made."""
+"""Tests against the vectors that the Rust client generated."""
 
 import json
 import subprocess

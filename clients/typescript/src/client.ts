@@ -1,4 +1,4 @@
-// Submit, wait, list, cancel.
+// The client, which submits, awaits, lists and cancels requests.
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { identifier, matches, requestId } from "./codec.js";
@@ -23,31 +23,31 @@ import { type Released, verify } from "./verify.js";
 import { type Pin, readWallet, type Wallet, type WalletAnswer } from "./wallet.js";
 
 const DEFAULT_PATIENCE_MS = 120_000;
-/** The longest that the service holds a question back. */
+/** The service's maximum long-poll duration. */
 const MAX_POLL_MS = 25_000;
-/** What makes two intents the same payment, whenever they were signed. */
+/** The fields that identify a payment, regardless of when its intent was signed. */
 const PAYMENT = [...ACCOUNT, "raw_tx", "initiator", "idempotency_key"] as const;
 
 export interface Options extends Connection, Speaker {
-  /** The address of each wallet, by its id. With pins, no other wallet and no other key is taken from the service. */
+  /** The address of each wallet, by its id. With pins, any other wallet or key is refused. */
   pins?: Record<string, string | Pin>;
 }
 
 export interface Waiting {
-  /** How long to wait for people and delays; two minutes by default. Giving up leaves the request as it is. */
+  /** Timeout for approvals and delays; two minutes by default. A timeout does not cancel the request. */
   patienceMs?: number;
-  /** Gives up at once, with the signal's reason. */
+  /** Aborts the wait immediately, with the signal's reason. */
   signal?: AbortSignal;
-  /** Hears of each change. */
+  /** Called on each status change. */
   onStatus?: (status: Status) => void;
-  /** For a Solana message whose blockhash is all zeros: gives one in base58 when nothing else is missing. */
+  /** For a Solana message whose blockhash is all zeros: returns one in base58 once all other conditions are met. */
   recentBlockhash?: () => Promise<string>;
 }
 
 /** `limit` is the size of a page. */
 export type Filter = Omit<NonNullable<paths["/v1/requests"]["get"]["parameters"]["query"]>, "cursor">;
 
-/** One initiator at one cluster. */
+/** A client for one initiator and one cluster. */
 export class Client {
   readonly #options: Options;
   readonly #http: Http;
@@ -62,7 +62,7 @@ export class Client {
     this.#http = new Http(this.#options);
   }
 
-  /** A wallet. This client keeps the key that it has seen first. */
+  /** Returns a wallet. The client keeps the first key that it sees for each wallet. */
   async wallet(id: string, signal?: AbortSignal): Promise<Wallet> {
     const known = this.#wallets.get(identifier("wallet", id));
     if (known) return known;
@@ -104,17 +104,17 @@ export class Client {
     checkReplacement(id, intent, prepared.intent, await this.wallet(prepared.intent.wallet, signal));
   }
 
-  /** Makes and signs the intent of an order. */
+  /** Builds and signs the intent for a payment request. */
   async prepare(order: Order, signal?: AbortSignal): Promise<Prepared> {
     return signOrder(order, await this.wallet(order.wallet, signal), this.#options, Date.now());
   }
 
-  /** Submits, and submits exactly the same bytes again while the service does not answer. */
+  /** Submits the intent, and resends the same bytes while the service does not respond. */
   async submit(prepared: Prepared): Promise<Status> {
     return readStatus(prepared.id, await this.#submit(prepared));
   }
 
-  /** Says what would happen to these bytes now; reserves nothing. */
+  /** Evaluates the intent as a dry run; reserves nothing. */
   async explain(prepared: Prepared): Promise<Status> {
     return readStatus(prepared.id, await this.#http.call(submission("/v1/requests/explain", prepared)));
   }
@@ -123,12 +123,12 @@ export class Client {
     return this.#status(id);
   }
 
-  /** Waits until the request has ended, and gives its signatures, verified here. */
+  /** Waits until the request has ended, and returns its locally verified signatures. */
   async wait(id: string, waiting: Waiting = {}): Promise<Released> {
     return this.#follow(requestId(id), undefined, deadlineOf(waiting), waiting);
   }
 
-  /** Requests, the newest first. A page is fetched when the one before is used up. */
+  /** Lists requests, newest first. Pages are fetched on demand. */
   async *requests(filter: Filter = {}): AsyncGenerator<Status> {
     let cursor: string | undefined;
     do {
@@ -143,25 +143,25 @@ export class Client {
     } while (cursor);
   }
 
-  /** Takes a request back. Only its initiator may, and only before a node may have signed. */
+  /** Cancels a request. Only its initiator may do so, and only before a node may have signed. */
   async cancel(id: string): Promise<Status> {
     const statement = await signStatement({ kind: "cancel", request: id }, this.#options);
     try {
       return await this.#handIn(id, "cancel", statement);
     } catch (error) {
-      // An attempt whose answer was lost may have done it.
+      // An earlier attempt whose response was lost may have cancelled it.
       const status = isConflict(error) ? await this.status(id) : undefined;
       if (status?.state !== "cancelled") throw error;
       return status;
     }
   }
 
-  /** Hands in an approval or a rejection that a person has signed elsewhere. */
+  /** Submits an approval or a rejection that a person has signed elsewhere. */
   async decide(id: string, signedStatement: Uint8Array): Promise<Status> {
     return this.#handIn(id, "approve", signedStatement);
   }
 
-  /** Any other call of the API, made once; a POST if it has a body. The answer is only the coordinator's word. */
+  /** Makes any other API call, once; a POST if it has a body. The response is not verified. */
   async callUnverified(target: string, body?: object): Promise<unknown> {
     if (!matches(target, /^\/v1(\/(?!\.\.?(\/|\?|$))[\w.:-]+)+(\?[\w.:%&=+*~-]+)?$/)) {
       throw malformed("target", "must be a path below /v1, with its query percent-encoded");
@@ -186,7 +186,7 @@ export class Client {
       if (!isConflict(error) || !error.request) throw error;
       const { request } = error;
       const earlier = await this.#http.call<Answer>(get(pathOf(request)), signal).catch((lost) => {
-        // It was archived. To call it unknown would invite a second payment.
+        // The request was archived. Reporting it as unknown could lead to a second payment.
         throw lost instanceof FixError ? error : outcomeUnknown(request, lost);
       });
       const { intent } = readStatus(request, earlier);
@@ -249,7 +249,7 @@ export class Client {
         if (!(error instanceof RetryError) || leftMs() === 0) throw outcomeUnknown(id, error, last);
         trouble = error;
       }
-      // A service that fails, or answers at once with nothing new, is not asked in a tight loop.
+      // Avoid a busy loop if the service fails, or responds immediately with no change.
       const pause = trouble || idle > 0 ? pauseMs(idle, trouble) : 0;
       await sleep(Math.min(pause, leftMs()), signal);
       idle++;
@@ -263,7 +263,7 @@ export class Client {
     });
     const statement = await signStatement({ kind: "blockhash", request: id, blockhash }, this.#options);
     await this.#handIn(id, "approve", statement, signal).catch((error) => {
-      // It has one already, and takes no second.
+      // The request already has a blockhash and accepts no other.
       if (!isConflict(error)) throw error;
     });
   }

@@ -13,7 +13,7 @@ export function u64(value: number): Uint8Array {
   return numberToBytesBE(value, 8);
 }
 
-/** Each value behind four bytes of its length. */
+/** Encodes each value with a four-byte length prefix. */
 export function fields(...values: (Uint8Array | string)[]): Uint8Array {
   const encoded = values.map((value) => (typeof value === "string" ? utf8ToBytes(value) : value));
   return concatBytes(...encoded.flatMap((bytes) => [numberToBytesBE(bytes.length, 4), bytes]));
@@ -36,7 +36,7 @@ export function matches(value: unknown, pattern: RegExp): value is string {
   return typeof value === "string" && pattern.test(value);
 }
 
-/** A name of the policy, which is safe in a path, a header and a line of a statement. */
+/** Validates a policy identifier, so that it is safe in a path, a header and a statement line. */
 export function identifier(field: string, value: string): string {
   if (!matches(value, /^[a-z0-9._:-]{1,64}$/)) throw malformed(field, "must be 1 to 64 of a-z 0-9 . _ : -");
   return value;
@@ -62,7 +62,7 @@ export class Reader {
     return new Uint8Array(this.#bytes.subarray(this.offset - length, this.offset));
   }
 
-  /** A big-endian number of so many bytes. */
+  /** Reads a big-endian number of the given length in bytes. */
   number(length: number): number {
     return this.take(length).reduce((value, byte) => value * 256 + byte, 0);
   }

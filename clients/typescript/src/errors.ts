@@ -1,11 +1,11 @@
-// Errors, sorted by what the caller does next.
+// Error classes, grouped by the action that the caller should take.
 
 import type { Status } from "./status.js";
 
 const MAX_MESSAGE = 2_000;
 
 /**
- * Goes with every request that has no signature to show. Another version of the payment may be signed, and after a
+ * The warning for every request without a signature. Another version of the payment may be signed, and after a
  * database failover so may an earlier request with the same idempotency key.
  */
 export const NOT_PROOF =
@@ -20,17 +20,17 @@ export interface Details {
   cause?: unknown;
 }
 
-/** Why a call gave no result. The subclass is the decision that a backend has to take. */
+/** The error of a failed call. The subclass tells a backend how to react. */
 export abstract class QuorateError extends Error {
-  /** A stable word for programs. */
+  /** A stable, machine-readable code. */
   readonly code: string;
-  /** The field that is wrong. */
+  /** The invalid field. */
   readonly field: string | undefined;
-  /** The request that it is about; of a `conflict`, the one that has the idempotency key. */
+  /** The affected request; for a `conflict`, the one that holds the idempotency key. */
   readonly request: string | undefined;
-  /** That request as it was last seen, with its reasons and what it needs. */
+  /** The last known status of that request, with its reasons and unmet conditions. */
   readonly status: Status | undefined;
-  /** How long the service asks to be left alone. */
+  /** The retry delay that the service requested. */
   readonly afterMs: number | undefined;
 
   constructor(code: string, message: string, details: Details = {}) {
@@ -45,13 +45,13 @@ export abstract class QuorateError extends Error {
   }
 }
 
-/** Nothing is wrong: people or time are missing. Tell the approvers, and wait again. */
+/** The request is waiting for approvals or a delay. Notify the approvers, and wait again. */
 export class AskError extends QuorateError {
   override readonly name = "AskError";
 }
 
 /**
- * These bytes, this identity or these options will not work; correct them first. `status` tells how a request ended.
+ * The request, identity or options are not acceptable; correct them first. `status` tells how a request ended.
  * No error proves that the payment was never signed.
  */
 export class FixError extends QuorateError {
@@ -63,7 +63,7 @@ export class RetryError extends QuorateError {
   override readonly name = "RetryError";
 }
 
-/** No honest cluster answers like this. Do not retry; keep the logs and find out why. */
+/** No honest cluster gives this response. Do not retry; keep the logs and investigate. */
 export class StopError extends QuorateError {
   override readonly name = "StopError";
 }
@@ -76,7 +76,7 @@ export function wrongAnswer(what: string): StopError {
   return new StopError("wrong_answer", `the service's answer cannot be right: ${what}`);
 }
 
-/** A failed call about a request that the cluster may have. Its refusal must not pass for that of the payment. */
+/** Wraps a failed call about a request that may exist, so that it is not mistaken for a refused payment. */
 export function outcomeUnknown(request: string, cause: unknown, status?: Status): unknown {
   if (!(cause instanceof FixError || cause instanceof RetryError) || cause.status) return cause;
   const code = cause instanceof RetryError ? cause.code : "outcome_unknown";
@@ -90,14 +90,14 @@ export function keyTaken(request: string, cause: FixError): FixError {
   return new FixError("conflict", message, { request, cause });
 }
 
-/** An error in words, with what caused it: `fetch` says no more than that it failed. */
+/** Formats an error with its cause, because the message of `fetch` says only that it failed. */
 export function words(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const cause = error instanceof AggregateError ? error.errors[0] : error.cause;
   return [error.message.trim(), cause && words(cause)].filter(Boolean).join(": ");
 }
 
-/** Runs a decoder. Whatever it throws becomes the error that says whose bytes were wrong. */
+/** Runs a decoder, and converts anything that it throws into an error that names the source of the bytes. */
 export function decoding<T>(decode: () => T, blame: (why: string) => QuorateError): T {
   try {
     return decode();

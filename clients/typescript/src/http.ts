@@ -1,4 +1,4 @@
-// Calls of the API: authenticated, bounded in time and size, never redirected, repeated with the same bytes.
+// HTTP transport: calls are authenticated, bounded in time and size, never redirected, and retried unchanged.
 
 import { matches, REQUEST_ID, utf8 } from "./codec.js";
 import { AskError, FixError, malformed, QuorateError, RetryError, StopError, words, wrongAnswer } from "./errors.js";
@@ -6,7 +6,7 @@ import type { Identity } from "./key.js";
 import type { components } from "./schema.js";
 import { type Call, signToken } from "./statement.js";
 
-/** Longer than a coordinator holds a submission back. */
+/** Longer than a coordinator may delay its response to a submission. */
 const DEFAULT_TIMEOUT_MS = 20_000;
 const MAX_TIMEOUT_MS = 3_600_000;
 const TOKEN_LIFETIME_MS = 60_000;
@@ -14,11 +14,11 @@ const MAX_ANSWER = 32 << 20;
 const ATTEMPTS = 4;
 const FIRST_PAUSE_MS = 100;
 const MAX_PAUSE_MS = 2_000;
-/** A service that asks for a longer pause is the caller's to wait for. */
+/** If the service requests a longer retry delay, the error is returned to the caller. */
 const MAX_ASKED_PAUSE_MS = 10_000;
 const ACTIONS = new Map(Object.entries({ ask: AskError, fix: FixError, retry: RetryError, stop: StopError }));
 
-/** As much of `fetch` as is used. */
+/** The subset of `fetch` that the client uses. */
 export type Fetch = (
   url: string,
   init: {
@@ -31,13 +31,13 @@ export type Fetch = (
 ) => Promise<Response>;
 
 export interface Connection extends Identity {
-  /** Where the API is, without `/v1`. Plain `http` is taken for loopback only. */
+  /** Base URL of the API, without `/v1`. Plain `http` is accepted for loopback only. */
   url: string;
-  /** How long one attempt of a call may take; 20 seconds by default. */
+  /** Timeout of one attempt; 20 seconds by default. */
   timeoutMs?: number;
-  /** Takes the place of the global `fetch`. */
+  /** Replaces the global `fetch`. */
   fetch?: Fetch;
-  /** `false` where a certificate authenticates. Otherwise the key signs a token for each call. */
+  /** `false` if a client certificate is used. Otherwise the key signs a token for each call. */
   token?: boolean;
 }
 
@@ -56,8 +56,8 @@ export class Http {
   }
 
   /**
-   * A call that is made again while it is not answered; `onRepeat` hears of that. That the answer is a `T` is the
-   * service's word.
+   * Makes a call and retries it while there is no response, calling `onRepeat` on each retry. The response is not
+   * validated as a `T`.
    */
   async call<T>(call: Call, signal?: AbortSignal, onRepeat?: () => void): Promise<T> {
     for (let attempt = 1; ; attempt++) {
@@ -73,7 +73,7 @@ export class Http {
     }
   }
 
-  /** One attempt, which the service may hold back for `heldMs`. */
+  /** Makes one attempt, whose response the service may delay for `heldMs`. */
   async once<T>(call: Call, heldMs: number, signal?: AbortSignal): Promise<T> {
     const { fetch: send = fetch, token = true } = this.#connection;
     const headers: Record<string, string> = call.body ? { "content-type": "application/json" } : {};
@@ -122,7 +122,7 @@ export function post(target: string, body: object): Call {
   return { method: "POST", target, body: JSON.stringify(body) };
 }
 
-/** The pause after so many failures in a row. Chance keeps the backends of one cluster from coming back together. */
+/** The backoff after consecutive failures. Jitter keeps a cluster's backends from retrying simultaneously. */
 export function pauseMs(failures: number, error?: RetryError): number {
   const longest = Math.min(FIRST_PAUSE_MS * 2 ** (failures - 1), MAX_PAUSE_MS);
   return Math.max(longest * (0.5 + Math.random() / 2), error?.afterMs ?? 0);
@@ -160,7 +160,7 @@ async function read(response: Response): Promise<Uint8Array> {
       await reader?.cancel();
       throw wrongAnswer(`it has more than ${MAX_ANSWER} bytes`);
     }
-    // One buffer, because a list of parts of one byte each would take a hundred times the bound.
+    // One buffer, because a list of one-byte chunks would use a hundred times the size limit.
     if (end > bytes.length) {
       const larger = new Uint8Array(Math.min(2 * end, MAX_ANSWER));
       larger.set(bytes);
@@ -181,7 +181,7 @@ function parse(bytes: Uint8Array): object | null {
   }
 }
 
-/** By the service's problem document or, where a proxy answers in its place, by the status. */
+/** Builds the error from the service's problem document or, if a proxy responded, from the status. */
 function refusal(
   { status, headers }: Response,
   problem: { [K in keyof components["schemas"]["Problem"]]?: unknown },
@@ -203,7 +203,7 @@ function refusal(
   return malformed("url", `answers with ${message}; check it and any proxy before the API`);
 }
 
-/** Whether one side refused the other's certificate. Node says so; browsers do not. */
+/** Returns whether one side refused the other's certificate. Node reports this; browsers do not. */
 function isAboutCertificate(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   return ("code" in error && matches(error.code, /CERT|UNKNOWN_CA|LEAF_SIGNATURE/)) || isAboutCertificate(error.cause);

@@ -1,4 +1,4 @@
-// An order becomes signed bytes once; every retry sends those bytes and no others.
+// Signed intents. A payment request is signed once, and every retry sends the same bytes.
 
 import { bytesToHex, concatBytes, hexToBytes, isBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { fields, identifier, matches, Reader, taggedHash, u64, utf8 } from "./codec.js";
@@ -15,26 +15,26 @@ const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
 
 export type Intent = Readonly<components["schemas"]["Intent"]>;
 
-/** What a backend wants signed. */
+/** A payment request. */
 export interface Order {
   /** The wallet's id in the policy. */
   wallet: string;
   /** Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT. */
   rawTx: Uint8Array;
-  /** The caller's own name for the payment: one name, one payment. */
+  /** The caller's unique identifier for the payment. */
   idempotencyKey: string;
   /** One line for the approvers. */
   note?: string;
-  /** How long it may wait for them; an hour by default. */
+  /** How long the request may wait for approvals; an hour by default. */
   lifetimeMs?: number;
 }
 
-/** A signed intent, ready to be sent any number of times. Keep its `bytes` durably before the first time. */
+/** A signed intent, ready to be sent any number of times. Store its `bytes` durably before sending it. */
 export class Prepared {
-  /** The request's id, computed here. */
+  /** The request ID, computed locally. */
   readonly id: string;
   readonly intent: Intent;
-  /** The initiator's, in hexadecimal. */
+  /** The initiator's signature, in hexadecimal. */
   readonly signature: string;
   readonly bytes: Uint8Array;
 
@@ -59,7 +59,7 @@ export class Prepared {
     this.bytes = new Uint8Array(bytes);
   }
 
-  /** Reads the `bytes` of an earlier one. */
+  /** Restores a signed intent from its stored `bytes`. */
   static fromBytes(bytes: Uint8Array): Prepared {
     return decoding(
       () => new Prepared(bytes),
@@ -68,7 +68,7 @@ export class Prepared {
   }
 }
 
-/** Signs an order as made at `nowMs`, unless its answer could not be verified here. */
+/** Signs a payment request dated `nowMs`, and refuses one whose result could not be verified locally. */
 export async function signOrder(order: Order, wallet: Wallet, who: Identity, nowMs: number): Promise<Prepared> {
   const { rawTx, idempotencyKey, note = "", lifetimeMs = HOUR_MS } = order;
   if (!matches(idempotencyKey, /^[!-~]([ -~]{0,126}[!-~])?$/)) {
@@ -97,7 +97,7 @@ export async function signOrder(order: Order, wallet: Wallet, who: Identity, now
   return Prepared.fromBytes(concatBytes(encoded, signature));
 }
 
-/** Which scripts and marks a note may have is left to the cluster, whose tables of Unicode are the ones that count. */
+/** Normalises a note. Scripts and marks are left to the cluster, whose Unicode tables are authoritative. */
 function composed(note: string): Uint8Array {
   if (!matches(note, /^[^\p{Cc}\p{Cf}\p{Cs}]*$/u) || note.trim() !== note) {
     throw malformed("note", "must be one line without invisible characters or a space at either end");

@@ -1,34 +1,34 @@
-// The key of an initiator, wherever it is kept: in this process, in a key service, in a device.
+// Initiator keys, held in this process, in a KMS or in a device.
 
 import { concatBytes, hexToBytes } from "@noble/hashes/utils.js";
 import { base64urlnopad } from "@scure/base";
 import { decoding, malformed, QuorateError, RetryError, words } from "./errors.js";
 import { checkEd25519 } from "./signatures.js";
 
-/** What stands before the seed in the PKCS #8 form of an Ed25519 key (RFC 8410). */
+/** The prefix before the seed in the PKCS #8 form of an Ed25519 key (RFC 8410). */
 const PKCS8 = "302e020100300506032b657004220420";
 
-/** An Ed25519 key that signs when asked. */
+/** An Ed25519 signer. */
 export interface InitiatorKey {
-  /** The 32 bytes that the policy has. */
+  /** The 32-byte public key, as listed in the policy. */
   readonly publicKey: Uint8Array;
   /**
-   * Signs 32 bytes as a whole message by RFC 8032; they are no digest for Ed25519ph.
+   * Signs 32 bytes as an RFC 8032 message, not as an Ed25519ph digest.
    *
-   * Callers wait for as long as this takes, so give up by yourself. Throw a `FixError` where asking again is of no
-   * use; errors of other libraries become a `RetryError`.
+   * Callers wait indefinitely, so apply your own timeout. Throw a `FixError` if a retry cannot succeed; errors of other
+   * libraries become a `RetryError`.
    */
   sign(message: Uint8Array): Promise<Uint8Array>;
 }
 
-/** A key from its 32 bytes or the text of its file. Web Crypto holds it, and does not give it out again. */
+/** Creates a non-extractable Web Crypto key from a 32-byte seed or the text of a key file. */
 export async function localKey(seed: Uint8Array | string): Promise<InitiatorKey> {
   const isSeed = typeof seed === "string" ? /^\s*[0-9a-f]{64}\s*$/i.test(seed) : seed?.length === 32;
   if (!isSeed) throw malformed("key", "must be 32 bytes, or a string of 64 hexadecimal digits");
   const encoded = typeof seed === "string" ? hexToBytes(PKCS8 + seed.trim()) : concatBytes(hexToBytes(PKCS8), seed);
   const load = (extractable: boolean) => crypto.subtle.importKey("pkcs8", encoded, "Ed25519", extractable, ["sign"]);
   try {
-    // Web Crypto has no other way from a private key to its public half.
+    // This is the only way to get the public key from a private key in Web Crypto.
     const { x = "" } = await crypto.subtle.exportKey("jwk", await load(true));
     const key = await load(false);
     return {
@@ -40,16 +40,16 @@ export async function localKey(seed: Uint8Array | string): Promise<InitiatorKey>
   }
 }
 
-/** Who asks, and where. */
+/** An initiator's identity in one cluster. */
 export interface Identity {
-  /** The cluster's id. It is part of all that is signed, so it is never taken from the service. */
+  /** The cluster's id. Every signature covers it, so it is never read from the service. */
   clusterId: string;
   /** The machine's or person's name in the policy. */
   initiator: string;
   key: InitiatorKey;
 }
 
-/** A signature that verifies. A key service that is set up wrongly is found here, not as a stranger by the cluster. */
+/** Signs and verifies the result, so that a misconfigured KMS is detected before the cluster refuses it. */
 export async function signWith(key: InitiatorKey, message: Uint8Array): Promise<Uint8Array> {
   let signature: Uint8Array;
   try {

@@ -1,4 +1,4 @@
-// What only Node can do: choose certificates.
+// Node-only support for custom TLS certificates.
 
 import type { IncomingMessage } from "node:http";
 import { Agent, type AgentOptions, request } from "node:https";
@@ -7,7 +7,9 @@ import { createSecureContext } from "node:tls";
 import { decoding, malformed } from "./errors.js";
 import type { Fetch } from "./http.js";
 
-/** A `fetch` that trusts the authority `ca` and presents the certificate `cert` with its `key`, if they are given. */
+/**
+ * A `fetch` that trusts the CA certificate `ca` and presents the certificate `cert` with its `key`, if they are given.
+ */
 export function fetchWithTls(tls: AgentOptions): Fetch {
   const secureContext = decoding(
     () => createSecureContext(tls),

@@ -1,4 +1,4 @@
-// Checks that a transaction replaces an earlier one and cannot be confirmed beside it.
+// Checks that a transaction replaces an earlier one and that at most one of them can be confirmed.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { decoding, FixError, malformed } from "./errors.js";

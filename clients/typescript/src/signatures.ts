@@ -1,4 +1,4 @@
-// Signatures, verified as strictly as the chains do.
+// Signature verification, as strict as on the chains.
 
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
@@ -17,7 +17,7 @@ export function checkEd25519(key: Uint8Array, message: Uint8Array, signature: Ui
   );
 }
 
-/** `signature` is r and the lower s. A recovery id behind them must lead back to the key. */
+/** `signature` is r and low s. If a recovery id follows, it must recover the key. */
 export function checkEcdsa(key: Uint8Array, digest: Uint8Array, signature: Uint8Array): void {
   const [both, recovery] = [signature.subarray(0, 64), signature.subarray(64)];
   ensure(secp256k1.verify(both, digest, key, { prehash: false, lowS: true }), INVALID);

@@ -1,4 +1,4 @@
-// What an initiator signs besides intents: statements about its requests, and the token of a call.
+// Statements about an initiator's requests, and HTTP authentication tokens.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, concatBytes, randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
@@ -10,13 +10,13 @@ const VERSION = 1;
 const ED25519 = 1;
 /** The name of a machine's only credential. */
 const MACHINE_CREDENTIAL = "key";
-/** How long a statement may be on its way. */
+/** Validity period of a statement. */
 const LIFETIME_MS = 300_000;
 
 export type Matter = { kind: "cancel"; request: string } | { kind: "blockhash"; request: string; blockhash: string };
 
 export interface Speaker extends Identity {
-  /** Of a person, the name of the credential that `key` is. */
+  /** For a person, the credential name of `key`. */
   credential?: string;
 }
 
@@ -44,7 +44,7 @@ export async function signStatement(
   return concatBytes(Uint8Array.of(VERSION), fields(text, initiator, credential), Uint8Array.of(ED25519), signature);
 }
 
-/** A time has one spelling: a whole second has no fraction. */
+/** Formats a time canonically: a whole second has no fraction. */
 function utc(ms: number): string {
   return new Date(ms).toISOString().replace(".000Z", "Z");
 }
@@ -56,7 +56,7 @@ export interface Call {
   body?: string;
 }
 
-/** A token that is good for this call and no other. */
+/** Signs a token that is valid only for this call. */
 export async function signToken(call: Call, who: Identity, expiresMs: number): Promise<string> {
   const body = sha256(utf8ToBytes(call.body ?? ""));
   const message = taggedHash(

@@ -1,4 +1,4 @@
-// What a coordinator says about a request, held against its id and stripped of what needs proof.
+// A request's status from the coordinator, checked against its ID and without unverified signatures.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { matches } from "./codec.js";
@@ -17,9 +17,9 @@ import type { components } from "./schema.js";
 
 export type Answer = components["schemas"]["Request"];
 
-/** A request as the coordinator sees it. Signatures are not here: they come in a `Released`, verified. */
+/** A request as the coordinator sees it. Verified signatures are returned separately, in a `Released`. */
 export interface Status extends Omit<Answer, "signatures" | "signed_tx"> {
-  /** Decoded here, from the bytes that `id` is the digest of. */
+  /** Decoded locally from the bytes that hash to `id`. */
   intent: Intent;
 }
 
@@ -65,12 +65,12 @@ export function hasEnded(status: Status): boolean {
   return ENDED[status.state];
 }
 
-/** Whether nothing is missing but a recent blockhash. */
+/** Returns whether the request needs only a recent blockhash. */
 export function wantsBlockhash(status: Status): boolean {
   return status.state === "announced" && status.reasons.some(({ code }) => code === "blockhash_missing");
 }
 
-/** What a request that is not released means to somebody who wants its signature. */
+/** Returns the error for a request that has not been released. */
 export function obstacle(status: Status): QuorateError {
   const failure = [status.failure?.message, status.failure?.reasons, status.failure?.hint].flat();
   const why = [...failure, ...status.reasons.flatMap(({ message, remedy }) => [message, remedy])];

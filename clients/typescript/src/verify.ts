@@ -1,17 +1,17 @@
-// Between the coordinator's answer and the caller: no signature passes that was not verified here.
+// Verifies every signature from the coordinator before it is returned to the caller.
 
 import { equalBytes, hexToBytes } from "@noble/curves/utils.js";
 import { decoding, ensure, StopError, wrongAnswer } from "./errors.js";
 import { type Answer, obstacle, readStatus, type Status } from "./status.js";
 import { plan, type Wallet } from "./wallet.js";
 
-/** Signatures that verified on this side, and the transaction that they complete. */
+/** Locally verified signatures, and the signed transaction. */
 export interface Released {
-  /** Ready for its chain. Of a message, the signature as the chain's contracts and programs take it. */
+  /** Ready to broadcast. For a message, the signature in the format that the chain's programs accept. */
   readonly signedTx: Uint8Array;
-  /** One; on Bitcoin one for each input. 64 bytes, and behind those of ECDSA the recovery id. */
+  /** One signature, or one per input on Bitcoin. Each has 64 bytes, plus a recovery id for ECDSA. */
   readonly signatures: Uint8Array[];
-  /** Under whose key they verified. */
+  /** The wallet under whose key they were verified. */
   readonly wallet: Wallet;
   readonly status: Status;
 }

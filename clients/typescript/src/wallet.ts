@@ -1,4 +1,4 @@
-// A wallet's key as the service names it, and the address that follows from it here.
+// Wallet keys as reported by the service, and their locally derived addresses.
 
 import { abytes, bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { bitcoin } from "./chains/bitcoin.js";
@@ -14,7 +14,8 @@ const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana }));
 export type WalletAnswer = components["schemas"]["Wallet"];
 
 /**
- * Vouches for the addresses below a wallet too. Its own address covers neither the chain code nor, with taproot, the
+ * A pin that also covers a wallet's child addresses. The wallet's address covers neither the chain code nor, with
+ * taproot, the
  * sign of the key. Both are in lower-case hexadecimal.
  */
 export interface Pin {
@@ -27,11 +28,11 @@ export interface Pin {
 export interface Wallet extends WalletKey {
   readonly id: string;
   readonly keyId: string;
-  /** Computed here from the public key. */
+  /** Derived locally from the public key. */
   readonly address: string;
-  /** Whether the caller's pin vouches for the address. If not, the key is the coordinator's word. */
+  /** Whether the address matches the caller's pin. If not, the coordinator's key is unverified. */
   readonly pinned: boolean;
-  /** Whether a `Pin` vouches for what is derived from `publicKey` and `chainCode`. */
+  /** Whether a `Pin` covers the keys derived from `publicKey` and `chainCode`. */
   readonly childrenPinned: boolean;
 }
 
@@ -58,7 +59,7 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
     },
     (why) => wrongAnswer(`wallet ${id}: ${why}`),
   );
-  // Ethereum's addresses are often kept without the capitals of their checksum.
+  // Ethereum addresses are often stored without their checksum capitalisation.
   const spellings = address.startsWith("0x") ? [address, address.toLowerCase()] : [address];
   if (pin === undefined) return { ...wallet, pinned: false, childrenPinned: false };
   const childrenPinned = typeof pin !== "string";
@@ -86,7 +87,7 @@ export function conflictKeys(wallet: Wallet, raw: Uint8Array): string[] {
   return chainOf(wallet.chain).conflictKeys(raw);
 }
 
-/** The `rawTx` by which a wallet signs a text: BIP 322, EIP-191 or Solana's off-chain message. */
+/** Returns the `rawTx` for signing a text: BIP 322, EIP-191 or Solana's off-chain message. */
 export function textMessage(wallet: Wallet, text: string): Uint8Array {
   return decoding(
     () => chainOf(wallet.chain).message(utf8ToBytes(text)),

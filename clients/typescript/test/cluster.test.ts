@@ -1,4 +1,4 @@
-// Against the running demo whose connection file QUORATE_DEMO names, through a proxy that loses and changes answers.
+// Tests against the demo whose connection file is QUORATE_DEMO, through a proxy that drops and alters responses.
 
 import assert from "node:assert/strict";
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
@@ -32,7 +32,7 @@ async function connect(options: Partial<Options> = {}): Promise<Client> {
   });
 }
 
-/** Every call reaches the cluster. `meddle` gives the answer to pass on, a bare status, or nothing to hang up. */
+/** Every call reaches the cluster. `meddle` returns the response, a bare status, or nothing to disconnect. */
 async function through(
   t: TestContext,
   meddle: (answer: string, body: string, target: string) => string | number | undefined,
@@ -58,7 +58,7 @@ function orderOf(wallet: string, rawTx: Uint8Array): Order {
   return { wallet, rawTx, idempotencyKey: `a "b" & ${randomUUID()}`, note: "Pru\u0308fung 房租" };
 }
 
-/** Above 1 ETH it waits for people. */
+/** Above 1 ETH the payment needs approvals. */
 function payment(ether = "0.0001", to = demo("ethereum_to"), nonce = BigInt(randomInt(2 ** 32)), gwei = 2n): Order {
   const [value, maxFeePerGas] = [weieth.decode(ether), gwei * 10n ** 9n];
   const tx = Transaction.prepare({ chainId: 31337n, nonce, to, value, maxFeePerGas }, false);
@@ -66,7 +66,7 @@ function payment(ether = "0.0001", to = demo("ethereum_to"), nonce = BigInt(rand
 }
 
 describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
-  test("lost answers lead to the same bytes again", async (t) => {
+  test("lost responses cause the same bytes to be resent", async (t) => {
     const sent: string[] = [];
     const client = await through(t, (answer, body) => (body && sent.push(body) < 3 ? undefined : answer));
     const { signedTx, wallet } = await client.sign(payment());
@@ -74,7 +74,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     assert.equal(Transaction.fromBytes(signedTx).sender, wallet.address);
   });
 
-  test("a caller that never heard an answer and starts again gets the one payment", async (t) => {
+  test("a caller that restarts without a response gets the same payment", async (t) => {
     const [deaf, order] = [await through(t, (answer, body) => (body ? undefined : answer)), payment()];
     const prepared = await deaf.prepare(order);
     await assert.rejects(deaf.submit(prepared), { name: "RetryError", request: prepared.id });
@@ -87,7 +87,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     await assert.rejects(client.sign({ ...order, rawTx: payment().rawTx }), { code: "conflict", request: id });
   });
 
-  test("a refusal after a lost answer does not pass for the end of the payment", async (t) => {
+  test("a refusal after a lost response leaves the outcome unknown", async (t) => {
     let sent = 0;
     const client = await through(t, (answer, body) => (body ? [undefined, 401][sent++ % 2] : answer));
     const prepared = await client.prepare(payment());
@@ -96,7 +96,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     await assert.rejects(client.sign(payment()), UNKNOWN);
   });
 
-  test("nor does a refusal of a poll, or of the wallet of a released payment", async (t) => {
+  test("a refused poll or wallet lookup leaves the outcome unknown", async (t) => {
     const client = await connect();
     const request = (await client.sign(payment())).status.id;
     for (const refused of ["/requests/", "/wallets/"]) {
@@ -105,7 +105,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     }
   });
 
-  test("a taken key warns of its request, whether or not that can be read", async (t) => {
+  test("a used idempotency key warns about its request, even if that is unreadable", async (t) => {
     const [client, order] = [await connect(), payment()];
     const request = (await client.sign(order)).status.id;
     const taken = { code: "conflict", request, message: /may have been paid, whatever its state$/ };
@@ -119,7 +119,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     }
   });
 
-  test("only a whole pin vouches for the addresses below a wallet", async () => {
+  test("only a full pin covers child addresses", async () => {
     const { id, address, publicKey, chainCode } = await (await connect()).wallet(demo("bitcoin_wallet"));
     const whole = { address, publicKey: bytesToHex(publicKey), chainCode: bytesToHex(chainCode) };
     const vouches = async (pin: string | Pin) =>
@@ -131,7 +131,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     }
   });
 
-  test("a wait outlasts a lost answer, and so does a cancellation", async (t) => {
+  test("waiting and cancelling survive a lost response", async (t) => {
     const polls: string[] = [];
     let cancellations = 0;
     const client = await through(t, (answer, _, target) => {
@@ -150,7 +150,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     assert.match(`${polls[0]}`, /revision=/);
   });
 
-  test("a blockhash is put in last, though its source fails once", async () => {
+  test("a late blockhash is supplied even if its source fails once", async () => {
     const client = await connect();
     const wallet = await client.wallet(demo("solana_wallet"));
     const accounts = [wallet.publicKey, base58.decode(demo("solana_to")), new Uint8Array(32)];
@@ -163,7 +163,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     assert.deepEqual([signedTx.subarray(65), asked], [message(blockhash), 2]);
   });
 
-  test("a PSBT is signed under a pinned key, and under no other", async () => {
+  test("a PSBT is signed only under the pinned key", async () => {
     const { id, address, publicKey } = await (await connect()).wallet(demo("bitcoin_wallet"));
     const tx = new btc.Transaction();
     const witnessUtxo = { script: btc.p2tr(publicKey.subarray(1)).script, amount: 11_000n };
@@ -180,7 +180,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     await assert.rejects(client.sign(payment()), { name: "StopError", code: "bad_signature" });
   });
 
-  test("refusals say what to do, and an explanation leaves nothing behind", async () => {
+  test("refusals say what to do and explain has no side effects", async () => {
     const client = await connect();
     await assert.rejects(client.sign(payment("0.1", `0x${"19".repeat(20)}`)), { name: "FixError", code: "denied" });
     await assert.rejects(client.sign({ ...payment(), note: "\u05d0" }), { code: "malformed", field: /note/ });
@@ -190,7 +190,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     await assert.rejects(stranger.status(id), { name: "FixError", code: "not_authorised" });
   });
 
-  test("a fee bump is signed only if it replaces, and a denied one names the signed version", async () => {
+  test("a fee bump must be a replacement and a denied one names the signed version", async () => {
     const [client, nonce] = [await connect(), BigInt(randomInt(2 ** 32))];
     const version = (gwei: bigint, at = nonce): Order => payment("0.0001", demo("ethereum_to"), at, gwei);
     const first = (await client.sign(version(2n))).status.id;

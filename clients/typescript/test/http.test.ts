@@ -1,4 +1,4 @@
-// Against servers that no coordinator would be.
+// Tests against misbehaving servers.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -45,7 +45,7 @@ for (const [name, status, headers, body, attempts, error] of [
   });
 }
 
-test("an answer that never ends is given up, by time or by a signal", async (t) => {
+test("an endless response is aborted by a timeout or a signal", async (t) => {
   const slow = await answering(t, (response) => response.write("{"), { timeoutMs: 50 });
   await assert.rejects(slow.client.wait(ID, { patienceMs: 0 }), { name: "RetryError", code: "unreachable" });
   const stop = new AbortController();
@@ -53,7 +53,7 @@ test("an answer that never ends is given up, by time or by a signal", async (t) 
   await assert.rejects(client.wait(ID, { signal: stop.signal }), { name: "AbortError" });
 });
 
-test("a list that does not go on is not followed for ever", async (t) => {
+test("pagination stops when it makes no progress", async (t) => {
   const { client } = await answering(t, (response) => response.end('{"items":[],"next_cursor":"00"}'));
   await assert.rejects(client.requests().next(), { name: "StopError" });
 });
@@ -73,7 +73,7 @@ test("bad input is named, and nothing is sent", async (t) => {
   assert.deepEqual(calls, []);
 });
 
-test("a certificate takes the place of the token, and the server's is checked", async (t) => {
+test("a client certificate replaces the token and the server is verified", async (t) => {
   const make = "req -x509 -newkey ed25519 -noenc -keyout - -subj /CN=test -addext subjectAltName=IP:127.0.0.1";
   const pem = execFileSync("openssl", make.split(" "), { stdio: "pipe" });
   const tls = { ca: pem, cert: pem, key: pem };

@@ -10,13 +10,13 @@ import { checkEd25519 } from "../src/signatures.js";
 const SEED = "ab".repeat(32);
 const MESSAGE = new Uint8Array(32);
 
-test("a key file is read as editors save it, and a wrong one is not quoted", async () => {
+test("a key file may have whitespace, and an invalid one is not quoted", async () => {
   const key = await localKey(`\ufeff${SEED.toUpperCase()}\r\n`);
   assert.deepEqual(key.publicKey, ed25519.getPublicKey(hexToBytes(SEED)));
   await assert.rejects(localKey(`${SEED}0`), (error) => error instanceof FixError && !error.message.includes("abab"));
 });
 
-test("a key service that is away, refuses or holds another key", async () => {
+test("a KMS that is unavailable, refuses or holds another key", async () => {
   const [{ publicKey }, other] = [await localKey(SEED), await localKey(new Uint8Array(32))];
   const by = (sign: InitiatorKey["sign"]) => signWith({ publicKey, sign }, MESSAGE);
   await assert.rejects(
@@ -30,7 +30,7 @@ test("a key service that is away, refuses or holds another key", async () => {
   await assert.rejects(by(other.sign), { name: "FixError", field: "key" });
 });
 
-test("an Ed25519 signature with a point of small order is refused, though the library takes it", () => {
+test("an Ed25519 signature with a point of small order is refused, though the library accepts it", () => {
   const { scalar, pointBytes } = ed25519.utils.getExtendedPublicKey(hexToBytes(SEED));
   for (const point of ED25519_TORSION_SUBGROUP.map((text) => hexToBytes(text))) {
     const challenge = bytesToNumberLE(sha512(concatBytes(point, pointBytes, MESSAGE)));

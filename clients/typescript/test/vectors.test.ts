@@ -1,4 +1,4 @@
-// The vectors that the Rust client has made.
+// Tests against the vectors that the Rust client generated.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -89,7 +89,7 @@ test("tokens", async () => {
   for (const call of cases) assert.equal(await signToken(call, who, call.expires_ms), call.token);
 });
 
-test("no value in any member of an answer brings out a foreign error or another transaction", async () => {
+test("no value in any response field causes a third-party error or a different transaction", async () => {
   const [given] = (await load<Case>("solana")).cases;
   assert.ok(given);
   for (const value of [undefined, null, 1, "", "zz", [null], [{}], { toString: 1 }]) {

@@ -1,4 +1,4 @@
-"""Have a Quorate cluster sign: submit a transaction, wait for the policy, verify what comes back."""
+"""Client for Quorate: submit a transaction, wait for the policy's verdict and verify the signature."""
 
 from ._client import Client, Filter, Waiting
 from ._errors import AskError, FixError, QuorateError, RetryError, StopError

@@ -1,4 +1,4 @@
-"""Submit, wait, list, cancel."""
+"""The client, which submits, awaits, lists and cancels requests."""
 
 import asyncio
 import math
@@ -34,23 +34,23 @@ from ._status import Status, obstacle, read_status
 from ._verify import Released, verify
 from ._wallet import Pin, Wallet, read_wallet
 
-# Longer than a coordinator holds a submission back.
+# Longer than a coordinator may delay its response to a submission.
 DEFAULT_TIMEOUT = 20
 DEFAULT_PATIENCE = 120
-# The longest that the service holds a question back.
+# The service's maximum long-poll duration.
 MAX_POLL = 25
-# What makes two intents the same payment, whenever they were signed.
+# The fields that identify a payment, regardless of when its intent was signed.
 PAYMENT = (*ACCOUNT, "raw_tx", "initiator", "idempotency_key")
 
 
 class Waiting(TypedDict, total=False):
-    """How to wait.
+    """Options for waiting on a request.
 
     Attributes:
-        patience: Seconds to wait for people and delays; 120 by default. Giving up leaves the request as it is.
+        patience: Seconds to wait for approvals and delays; 120 by default. A timeout does not cancel the request.
         on_status: Called on each change. If it raises, the wait ends with a `RetryError` caused by that exception.
-        recent_blockhash: For a Solana message whose blockhash is all zeros: gives one in base58 when nothing else is
-            missing.
+        recent_blockhash: For a Solana message whose blockhash is all zeros: returns one in base58 once all other
+            conditions are met.
     """
 
     patience: float
@@ -69,19 +69,19 @@ class Filter(TypedDict, total=False):
 
 
 class Client:
-    """One initiator at one cluster. Use it in `async with`, or call `aclose`.
+    """A client for one initiator and one cluster. Use it in `async with`, or call `aclose`.
 
     It can be shared between threads and `asyncio.run` calls: each event loop gets its own connections.
 
     Args:
-        url: Where the API is, without `/v1`. Plain `http` is taken for loopback only.
-        cluster_id: Part of all that is signed, so it is never taken from the service.
+        url: Base URL of the API, without `/v1`. Plain `http` is accepted for loopback only.
+        cluster_id: Covered by every signature, so it is never read from the service.
         initiator: The machine's or person's name in the policy.
-        credential: Of a person, the name of the credential that `key` is.
-        pins: The address of each wallet, by its id. With pins, no other wallet or key is taken from the service.
-        tls: Which authority to trust, and which certificate to present.
-        token: `False` where a certificate authenticates. Otherwise the key signs a token for each call.
-        timeout: Seconds that one attempt of a call may take.
+        credential: For a person, the credential name of `key`.
+        pins: The address of each wallet, by its id. With pins, any other wallet or key is refused.
+        tls: The CA to trust and the client certificate to present.
+        token: `False` if a client certificate is used. Otherwise the key signs a token for each call.
+        timeout: Timeout of one attempt, in seconds.
     """
 
     def __init__(
@@ -113,7 +113,7 @@ class Client:
         await self._http.aclose()
 
     async def wallet(self, name: str) -> Wallet:
-        """A wallet. This client keeps the key that it has seen first."""
+        """Returns a wallet. The client keeps the first key that it sees for each wallet."""
         if identifier("wallet", name) in self._wallets:
             return self._wallets[name]
         pin = self._pins.get(name) if self._pins else None
@@ -150,15 +150,15 @@ class Client:
         check_replacement(request, earlier, prepared.intent, await self.wallet(prepared.intent.wallet))
 
     async def prepare(self, order: Order) -> Prepared:
-        """Makes and signs the intent of an order."""
+        """Builds and signs the intent for a payment request."""
         return await sign_order(order, await self.wallet(order.wallet), self._who, now_ms())
 
     async def submit(self, prepared: Prepared) -> Status:
-        """Submits, and submits exactly the same bytes again while the service does not answer."""
+        """Submits the intent, and resends the same bytes while the service does not respond."""
         return read_status(prepared.id, await self._submit(prepared))
 
     async def explain(self, prepared: Prepared) -> Status:
-        """Says what would happen to these bytes now; reserves nothing."""
+        """Evaluates the intent as a dry run; reserves nothing."""
         answer = await self._http.call(schema.Request, _submission("/v1/requests/explain", prepared))
         return read_status(prepared.id, answer)
 
@@ -172,11 +172,11 @@ class Client:
             raise FixError("unknown", f"{error}; {NOT_PROOF}", request=request) from error
 
     async def wait(self, request: str, **waiting: Unpack[Waiting]) -> Released:
-        """Waits until the request has ended, and gives its signatures, verified here."""
+        """Waits until the request has ended, and returns its locally verified signatures."""
         return await self._follow(request_id(request), None, _deadline(waiting), waiting)
 
     async def requests(self, **query: Unpack[Filter]) -> AsyncIterator[Status]:
-        """Requests, the newest first. A page is fetched when the one before is used up."""
+        """Lists requests, newest first. Pages are fetched on demand."""
         cursor = None
         while True:
             page = await self._http.call(schema.RequestPage, get("/v1/requests", **query, cursor=cursor))
@@ -188,21 +188,21 @@ class Client:
                 return
 
     async def cancel(self, request: str) -> Status:
-        """Takes a request back. Only its initiator may, and only before a node may have signed."""
+        """Cancels a request. Only its initiator may do so, and only before a node may have signed."""
         try:
             return await self._hand_in(request, "cancel", await self._say(Matter("cancel", request)))
         except FixError as error:
-            # An attempt whose answer was lost may have done it.
+            # An earlier attempt whose response was lost may have cancelled it.
             if error.code == "conflict" and (status := await self.status(request)).state == "cancelled":
                 return status
             raise
 
     async def decide(self, request: str, signed_statement: bytes) -> Status:
-        """Hands in an approval or a rejection that a person has signed elsewhere."""
+        """Submits an approval or a rejection that a person has signed elsewhere."""
         return await self._hand_in(request, "approve", signed_statement)
 
     async def call_unverified(self, model: type[Model], target: str, body: BaseModel | None = None) -> Model:
-        """Any other call of the API, made once; a POST if it has a body. The answer is only the coordinator's word."""
+        """Makes any other API call, once; a POST if it has a body. The response is not verified."""
         if not matches(target, r"/v1(/(?!\.\.?(/|\?|$))[\w.:-]+)+(\?[\w.:%&=+*~-]+)?"):
             raise malformed("target", "must be a path below /v1, with its query percent-encoded")
         return await self._http.once(model, post(target, body) if body else get(target))
@@ -220,7 +220,7 @@ class Client:
             try:
                 answer = await self._get(error.request)
             except FixError:
-                # It was archived. To call it unknown would invite a second payment.
+                # The request was archived. Reporting it as unknown could lead to a second payment.
                 raise error from error.__cause__
             except RetryError as lost:
                 raise outcome_unknown(error.request, lost) from lost
@@ -280,7 +280,7 @@ class Client:
                     recent = None
                 if last.has_ended or not _left(deadline):
                     raise obstacle(last)
-                # A service that answers at once with nothing new is not asked in a tight loop.
+                # Avoid a busy loop if the service responds immediately with no change.
                 rest = pause(idle) if idle else 0
             except (FixError, RetryError) as error:
                 if error.status:
@@ -297,7 +297,7 @@ class Client:
         try:
             await self._hand_in(request, "approve", await self._say(Matter("blockhash", request, blockhash)))
         except FixError as error:
-            # It has one already, and takes no second.
+            # The request already has a blockhash and accepts no other.
             if error.code != "conflict":
                 raise
 

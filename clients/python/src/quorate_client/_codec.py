@@ -18,7 +18,7 @@ def now_ms() -> int:
 
 
 def fields(*values: bytes | str) -> bytes:
-    """Each value behind four bytes of its length."""
+    """Encodes each value with a four-byte length prefix."""
     encoded = (value.encode() if isinstance(value, str) else value for value in values)
     return b"".join(len(value).to_bytes(4) + value for value in encoded)
 
@@ -29,7 +29,7 @@ def tagged_hash(tag: Literal["http-token", "intent", "intent/signature", "statem
 
 
 def json_object(text: bytes | bytearray) -> dict[str, Any]:
-    """With a bound on depth: `json.loads` crashes the process where a library has raised the recursion limit."""
+    """Parses JSON with a depth limit: `json.loads` can crash the process if a library raised the recursion limit."""
     return TypeAdapter(dict[str, Any]).validate_json(text)
 
 
@@ -38,7 +38,7 @@ def matches(value: object, pattern: str) -> bool:
 
 
 def identifier(field: str, value: str) -> str:
-    """A name of the policy, which is safe in a path, a header and a line of a statement."""
+    """Validates a policy identifier, so that it is safe in a path, a header and a statement line."""
     if not matches(value, r"[a-z0-9._:-]{1,64}"):
         raise malformed(field, "must be 1 to 64 of a-z 0-9 . _ : -")
     return value
@@ -59,7 +59,7 @@ class Reader(BytesIO):
         return taken
 
     def number(self, length: int) -> int:
-        """A big-endian number of so many bytes."""
+        """Reads a big-endian number of the given length in bytes."""
         return int.from_bytes(self.take(length))
 
     def field(self) -> bytes:

@@ -1,4 +1,4 @@
-"""Errors, sorted by what the caller does next."""
+"""Error classes, grouped by the action that the caller should take."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from ._status import Status
 
 MAX_MESSAGE = 2_000
-# Goes with every request that has no signature to show. Another version of the payment may be signed, and after a
+# The warning for every request without a signature. Another version of the payment may be signed, and after a
 # database failover so may an earlier request with the same idempotency key.
 NOT_PROOF = (
     "this is no proof that the payment was never signed; "
@@ -17,14 +17,14 @@ NOT_PROOF = (
 
 
 class QuorateError(Exception):
-    """Why a call gave no result. The subclass is the decision that a backend has to take.
+    """The error of a failed call. The subclass tells a backend how to react.
 
     Attributes:
-        code: A stable word for programs.
-        field: The field that is wrong.
-        request: The request that it is about; of a `conflict`, the one that has the idempotency key.
-        status: That request as it was last seen, with its reasons and what it needs.
-        after: For how many seconds the service asks to be left alone.
+        code: A stable, machine-readable code.
+        field: The invalid field.
+        request: The affected request; for a `conflict`, the one that holds the idempotency key.
+        status: The last known status of that request, with its reasons and unmet conditions.
+        after: The retry delay that the service requested, in seconds.
     """
 
     def __init__(
@@ -51,11 +51,11 @@ class QuorateError(Exception):
 
 
 class AskError(QuorateError):
-    """Nothing is wrong: people or time are missing. Tell the approvers, and wait again."""
+    """The request is waiting for approvals or a delay. Notify the approvers, and wait again."""
 
 
 class FixError(QuorateError):
-    """These bytes, this identity or these options will not work; correct them first.
+    """The request, identity or options are not acceptable; correct them first.
 
     `status` tells how a request ended. No error proves that the payment was never signed.
     """
@@ -66,7 +66,7 @@ class RetryError(QuorateError):
 
 
 class StopError(QuorateError):
-    """No honest cluster answers like this. Do not retry; keep the logs and find out why."""
+    """No honest cluster gives this response. Do not retry; keep the logs and investigate."""
 
 
 def malformed(field: str, rule: str) -> FixError:
@@ -78,7 +78,7 @@ def wrong_answer(what: str) -> StopError:
 
 
 def outcome_unknown(request: str, cause: FixError | RetryError, status: "Status | None" = None) -> RetryError:
-    """A failed call about a request that the cluster may have. Its refusal must not pass for that of the payment."""
+    """Wraps a failed call about a request that may exist, so that it is not mistaken for a refused payment."""
     code = cause.code if isinstance(cause, RetryError) else "outcome_unknown"
     message = f"request {request} may have been paid; a call about it failed: {cause}"
     return RetryError(code, message, request=request, status=status, field=cause.field, after=cause.after)
@@ -95,7 +95,7 @@ def words(error: Exception) -> str:
 
 @contextmanager
 def decoding(blame: Callable[[str], QuorateError]) -> Iterator[None]:
-    """Whatever a decoder raises becomes the error that says whose bytes were wrong."""
+    """Converts a decoder's exception into an error that names the source of the bytes."""
     try:
         yield
     except Exception as error:
@@ -104,7 +104,7 @@ def decoding(blame: Callable[[str], QuorateError]) -> Iterator[None]:
 
 @contextmanager
 def asking(what: str) -> Iterator[None]:
-    """Around a function of the caller's: its failure may pass, unless it says otherwise by a `QuorateError`."""
+    """Wraps a caller's callback. Its failure is treated as temporary unless it raises a `QuorateError`."""
     try:
         yield
     except QuorateError:
@@ -114,6 +114,6 @@ def asking(what: str) -> Iterator[None]:
 
 
 def ensure(holds: bool, otherwise: str) -> None:
-    """A check inside `decoding`. Unlike `assert`, it is there under `python -O` too."""
+    """A check inside `decoding`. Unlike `assert`, it also runs under `python -O`."""
     if not holds:
         raise ValueError(otherwise)

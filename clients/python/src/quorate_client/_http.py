@@ -1,4 +1,4 @@
-"""Calls of the API: authenticated, bounded in time and size, never redirected, repeated with the same bytes."""
+"""HTTP transport: calls are authenticated, bounded in time and size, never redirected, and retried unchanged."""
 
 import asyncio
 import random
@@ -32,7 +32,7 @@ TOKEN_LIFETIME_MS = 60_000
 MAX_ANSWER = 32 << 20
 ATTEMPTS = 4
 PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 2.0)
-# A service that asks for a longer pause is the caller's to wait for.
+# If the service requests a longer retry delay, the error is returned to the caller.
 MAX_ASKED_PAUSE = 10
 ACTIONS = {"ask": AskError, "fix": FixError, "retry": RetryError, "stop": StopError}
 
@@ -49,14 +49,14 @@ class Http:
             raise malformed("tls", "must be an SSLContext, beside a url with https")
         self._tokens = tokens
         self._timeout = timeout
-        # What is sent in the clear stays on this machine, whatever proxy the environment names.
+        # Plain HTTP must stay on this machine, so it ignores any proxy set in the environment.
         self._pools = Pools(tls, trust_env=is_https)
 
     async def aclose(self) -> None:
         await self._pools.aclose()
 
     async def call(self, model: type[Model], call: Call, on_repeat: Callable[[], object] = lambda: None) -> Model:
-        """A call that is made again while it is not answered; `on_repeat` hears of that."""
+        """Makes a call and retries it while there is no response, calling `on_repeat` on each retry."""
         for attempt in range(1, ATTEMPTS):
             try:
                 return await self.once(model, call)
@@ -68,7 +68,7 @@ class Http:
         return await self.once(model, call)
 
     async def once(self, model: type[Model], call: Call, held: float = 0) -> Model:
-        """One attempt, which the service may hold back for `held` seconds."""
+        """Makes one attempt, whose response the service may delay for `held` seconds."""
         headers = {"content-type": "application/json"} if call.body else {}
         if self._tokens:
             headers["authorization"] = f"Quorate {await sign_token(call, self._tokens, now_ms() + TOKEN_LIFETIME_MS)}"
@@ -106,7 +106,7 @@ def post(target: str, body: BaseModel) -> Call:
 
 
 def pause(failures: int) -> float:
-    """Seconds after so many failures in a row. Chance keeps the backends of one cluster from coming back together."""
+    """The backoff in seconds after consecutive failures. Jitter keeps backends from retrying simultaneously."""
     return PAUSES[min(failures, len(PAUSES) - 1)] * random.uniform(0.5, 1)
 
 
@@ -121,7 +121,7 @@ def _base(text: str) -> str:
 
 
 def _texts(body: bytearray) -> dict[str, str]:
-    """The texts of a problem document. Not read by its model: a code of a newer service still has its action."""
+    """The texts of a problem document. Parsed without the model, so that an unknown code keeps its action."""
     try:
         return {name: value for name, value in json_object(body).items() if isinstance(value, str)}
     except ValueError:
@@ -129,7 +129,7 @@ def _texts(body: bytearray) -> dict[str, str]:
 
 
 def _refusal(response: httpx.Response, problem: dict[str, str]) -> QuorateError:
-    """By the service's problem document or, where a proxy answers in its place, by the status."""
+    """Builds the error from the service's problem document or, if a proxy responded, from the status."""
     status, asked = response.status_code, response.headers.get("retry-after", "")
     after = int(asked) if matches(asked, r"\d{1,6}") else 0
     kind = ACTIONS.get(problem.get("action", ""))
@@ -148,7 +148,7 @@ def _refusal(response: httpx.Response, problem: dict[str, str]) -> QuorateError:
 
 
 def _is_about_certificate(error: BaseException | None) -> bool:
-    """Whether one side refused the other's certificate."""
+    """Returns whether one side refused the other's certificate."""
     if isinstance(error, ssl.SSLError):
         return matches(getattr(error, "reason", None), r".*(CERT|UNKNOWN_CA).*")
     return error is not None and _is_about_certificate(error.__cause__ or error.__context__)

@@ -1,4 +1,4 @@
-"""An order becomes signed bytes once; every retry sends those bytes and no others."""
+"""Signed intents. A payment request is signed once, and every retry sends the same bytes."""
 
 import unicodedata
 from dataclasses import dataclass
@@ -19,14 +19,14 @@ MILLISECOND = timedelta(milliseconds=1)
 
 @dataclass(frozen=True)
 class Order:
-    """What a backend wants signed.
+    """A payment request.
 
     Attributes:
         wallet: The wallet's id in the policy.
         raw_tx: Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT.
-        idempotency_key: The caller's own name for the payment: one name, one payment.
+        idempotency_key: The caller's unique identifier for the payment.
         note: One line for the approvers.
-        lifetime: How long it may wait for them.
+        lifetime: How long the request may wait for approvals.
     """
 
     wallet: str
@@ -39,10 +39,10 @@ class Order:
 class Prepared:
     """A signed intent, ready to be sent any number of times.
 
-    Keep `bytes(prepared)` durably before the first time; `Prepared(kept)` reads it again.
+    Store `bytes(prepared)` durably before sending it; `Prepared(stored)` restores it.
 
     Attributes:
-        id: The request's id, computed here.
+        id: The request ID, computed locally.
     """
 
     def __init__(self, signed: bytes) -> None:
@@ -71,7 +71,7 @@ class Prepared:
 
 
 async def sign_order(order: Order, wallet: Wallet, who: Identity, now_ms: int) -> Prepared:
-    """Signs an order as made at `now_ms`, unless its answer could not be verified here."""
+    """Signs a payment request dated `now_ms`, and refuses one whose result could not be verified locally."""
     if not matches(order.idempotency_key, r"[!-~]([ -~]{0,126}[!-~])?"):
         raise malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end")
     if not isinstance(order.lifetime, timedelta) or not MILLISECOND <= order.lifetime <= MAX_LIFETIME:
@@ -93,7 +93,7 @@ async def sign_order(order: Order, wallet: Wallet, who: Identity, now_ms: int) -
 
 
 def _composed(note: str) -> bytes:
-    """Which scripts and marks a note may have is left to the cluster, whose tables of Unicode count."""
+    """Normalises a note. Scripts and marks are left to the cluster, whose Unicode tables are authoritative."""
     invisible = {"Cc", "Cf", "Cs"}
     if not isinstance(note, str) or note.strip() != note or invisible.intersection(map(unicodedata.category, note)):
         raise malformed("note", "must be one line without invisible characters or a space at either end")

@@ -1,4 +1,4 @@
-"""The key of an initiator, wherever it is kept: in this process, in a key service, in a device."""
+"""Initiator keys, held in this process, in a KMS or in a device."""
 
 from dataclasses import dataclass
 from typing import NoReturn, Protocol
@@ -13,17 +13,17 @@ MACHINE_CREDENTIAL = "key"
 
 
 class InitiatorKey(Protocol):
-    """An Ed25519 key that signs when asked."""
+    """An Ed25519 signer."""
 
     @property
     def public_key(self) -> bytes:
-        """The 32 bytes that the policy has."""
+        """The 32-byte public key, as listed in the policy."""
 
     async def sign(self, message: bytes, /) -> bytes:
-        """Signs 32 bytes as a whole message by RFC 8032; they are no digest for Ed25519ph.
+        """Signs 32 bytes as an RFC 8032 message, not as an Ed25519ph digest.
 
-        Callers wait for as long as this takes, so give up by yourself. Raise a `FixError` where asking again is of no
-        use; errors of other libraries become a `RetryError`.
+        Callers wait indefinitely, so apply your own timeout. Raise a `FixError` if a retry cannot succeed; errors of
+        other libraries become a `RetryError`.
         """
 
 
@@ -49,7 +49,7 @@ class LocalKey:
 
 @dataclass(frozen=True)
 class Identity:
-    """Who asks, and where."""
+    """An initiator's identity in one cluster."""
 
     cluster_id: str
     initiator: str
@@ -64,7 +64,7 @@ class Identity:
             raise malformed("key", "must be an InitiatorKey: `LocalKey(text)`")
 
     async def sign(self, message: bytes) -> bytes:
-        """A signature that verifies. A key service that is set up wrongly is found here, and not by the cluster."""
+        """Signs and verifies the result, so that a misconfigured KMS is detected locally."""
         with asking("the initiator's signature"):
             signature = await self.key.sign(message)
         wrong = "gave a signature that does not verify: it is by another key, or not plain Ed25519"

@@ -46,12 +46,12 @@ class Pools:
         return httpx.AsyncClient(
             verify=self._tls,
             follow_redirects=False,
-            # One deadline holds for all of an attempt. The library's are for each read, which a slow answer outlasts.
+            # One deadline covers the whole attempt. httpx's timeouts are per read, so a slow response evades them.
             timeout=None,
-            # Each request that waits holds a connection, and must not keep the next submission out.
+            # Each waiting request holds a connection, and must not block the next submission.
             limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
             trust_env=self._trust_env,
-            # A compressed answer would be inflated before it is measured.
+            # A compressed response would be decompressed before its size is checked.
             headers={"accept-encoding": "identity"},
         )
 

@@ -1,4 +1,4 @@
-"""Checks that a transaction replaces an earlier one and cannot be confirmed beside it."""
+"""Checks that a transaction replaces an earlier one and that at most one of them can be confirmed."""
 
 from ._errors import FixError, decoding, malformed
 from ._wallet import Wallet, conflict_keys

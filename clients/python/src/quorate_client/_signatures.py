@@ -1,4 +1,4 @@
-"""Signatures, verified as strictly as the chains do: by libsodium and libsecp256k1."""
+"""Signature verification, as strict as on the chains: by libsodium and libsecp256k1."""
 
 from collections.abc import Sequence
 
@@ -20,7 +20,7 @@ def check_bip340(key: bytes, digest: bytes, signature: bytes) -> None:
 
 
 def check_ecdsa(key: bytes, digest: bytes, signature: bytes) -> None:
-    """`signature` is r and the lower s. A recovery id behind them must lead back to the key."""
+    """`signature` is r and low s. If a recovery id follows, it must recover the key."""
     ensure(PublicKey(key).verify(der(signature), digest, hasher=None), INVALID)
     if len(signature) > 64:
         ensure(PublicKey.from_signature_and_message(signature, digest, hasher=None).format() == key, INVALID)

@@ -1,4 +1,4 @@
-"""What an initiator signs besides intents: statements about its requests, and the token of a call."""
+"""Statements about an initiator's requests, and HTTP authentication tokens."""
 
 import time
 from dataclasses import dataclass
@@ -11,13 +11,13 @@ from ._key import Identity
 
 VERSION = b"\x01"
 ED25519 = b"\x01"
-# How long a statement may be on its way.
+# Validity period of a statement.
 LIFETIME_MS = 300_000
 
 
 @dataclass(frozen=True)
 class Matter:
-    """What a statement says."""
+    """The content of a statement."""
 
     kind: Literal["blockhash", "cancel"]
     request: str
@@ -43,7 +43,7 @@ async def sign_statement(matter: Matter, who: Identity, now_ms: int, nonce: byte
 
 
 def _utc(ms: int) -> str:
-    """A time has one spelling: a whole second has no fraction."""
+    """Formats a time canonically: a whole second has no fraction."""
     seconds, fraction = divmod(ms, 1000)
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)) + (f".{fraction:03}Z" if fraction else "Z")
 
@@ -58,7 +58,7 @@ class Call:
 
 
 async def sign_token(call: Call, who: Identity, expires_ms: int) -> str:
-    """A token that is good for this call and no other."""
+    """Signs a token that is valid only for this call."""
     body, expires = sha256(call.body).digest(), expires_ms.to_bytes(8)
     message = tagged_hash("http-token", who.cluster_id, who.initiator, expires, call.method, call.target, body)
     return f"{who.initiator}.{expires_ms}.{body.hex()}.{(await who.sign(message)).hex()}"

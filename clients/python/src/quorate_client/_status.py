@@ -1,4 +1,4 @@
-"""What a coordinator says about a request, held against its id and stripped of what needs proof."""
+"""A request's status from the coordinator, checked against its ID and without unverified signatures."""
 
 from . import schema
 from ._errors import NOT_PROOF, AskError, FixError, QuorateError, RetryError, decoding, ensure, wrong_answer
@@ -11,10 +11,10 @@ MAX_REASONS = 1_500
 class Status(schema.Request):
     """A request as the coordinator sees it.
 
-    `signatures` and `signed_tx` are always empty here: they come in a `Released`, verified.
+    `signatures` and `signed_tx` are always empty here: a `Released` has the verified values.
 
     Attributes:
-        intent: Decoded here, from the bytes that `id` is the digest of.
+        intent: Decoded locally from the bytes that hash to `id`.
     """
 
     intent: schema.Intent
@@ -25,7 +25,7 @@ class Status(schema.Request):
 
     @property
     def wants_blockhash(self) -> bool:
-        """Whether nothing is missing but a recent blockhash."""
+        """Returns whether the request needs only a recent blockhash."""
         return self.state == "announced" and any(reason.code == "blockhash_missing" for reason in self.reasons)
 
 
@@ -40,7 +40,7 @@ def read_status(request: str, answer: schema.Request) -> Status:
 
 
 def obstacle(status: Status) -> QuorateError:
-    """What a request that is not released means to somebody who wants its signature."""
+    """Returns the error for a request that has not been released."""
     failure = status.failure
     why = [part for part in (failure.message, *failure.reasons, failure.hint) if part] if failure else []
     why += [part for reason in status.reasons for part in (reason.message, reason.remedy) if part]

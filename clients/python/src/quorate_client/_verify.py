@@ -1,4 +1,4 @@
-"""Between the coordinator's answer and the caller: no signature passes that was not verified here."""
+"""Verifies every signature from the coordinator before it is returned to the caller."""
 
 from dataclasses import dataclass
 
@@ -10,12 +10,12 @@ from ._wallet import Wallet, plan
 
 @dataclass(frozen=True)
 class Released:
-    """Signatures that verified on this side, and the transaction that they complete.
+    """Locally verified signatures, and the signed transaction.
 
     Attributes:
-        signed_tx: Ready for its chain. Of a message, the signature as the chain's contracts and programs take it.
-        signatures: One; on Bitcoin one for each input. 64 bytes, and behind those of ECDSA the recovery id.
-        wallet: Under whose key they verified.
+        signed_tx: Ready to broadcast. For a message, the signature in the format that the chain's programs accept.
+        signatures: One signature, or one per input on Bitcoin. Each has 64 bytes, plus a recovery id for ECDSA.
+        wallet: The wallet under whose key they were verified.
     """
 
     signed_tx: bytes

@@ -1,4 +1,4 @@
-"""A wallet's key as the service names it, and the address that follows from it here."""
+"""Wallet keys as reported by the service, and their locally derived addresses."""
 
 from dataclasses import dataclass
 
@@ -12,9 +12,9 @@ CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": 
 
 @dataclass(frozen=True)
 class Pin:
-    """Vouches for the addresses below a wallet too.
+    """A pin that also covers a wallet's child addresses.
 
-    Its own address covers neither the chain code nor, with taproot, the sign of the key. Both are in lower-case
+    The wallet's address covers neither the chain code nor, with taproot, the sign of the key. Both are in lower-case
     hexadecimal.
     """
 
@@ -28,9 +28,9 @@ class Wallet(WalletKey):
     """A wallet of the active policy.
 
     Attributes:
-        address: Computed here from the public key.
-        pinned: Whether the caller's pin vouches for the address. If not, the key is the coordinator's word.
-        children_pinned: Whether a `Pin` vouches for what is derived from `public_key` and `chain_code`.
+        address: Derived locally from the public key.
+        pinned: Whether the address matches the caller's pin. If not, the coordinator's key is unverified.
+        children_pinned: Whether a `Pin` covers the keys derived from `public_key` and `chain_code`.
     """
 
     id: str
@@ -40,7 +40,7 @@ class Wallet(WalletKey):
     children_pinned: bool
 
     def text_message(self, text: str) -> bytes:
-        """The `raw_tx` by which it signs a text: BIP 322, EIP-191 or Solana's off-chain message."""
+        """Returns the `raw_tx` for signing a text: BIP 322, EIP-191 or Solana's off-chain message."""
         with decoding(lambda why: malformed("text", f"fits no message: {why}")):
             return _chain_of(self).message(text.encode())
 
@@ -76,7 +76,7 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
             message = f"wallet {name} is pinned to another public key or chain code than the service shows"
             raise StopError("wrong_key", message)
         pin = pin.address
-    # Ethereum's addresses are often kept without the capitals of their checksum.
+    # Ethereum addresses are often stored without their checksum capitalisation.
     if pin not in (None, address, address.lower() if address.startswith("0x") else address):
         raise StopError("wrong_key", f"wallet {name} is pinned to {pin}, and the service shows the key of {address}")
     return wallet

@@ -22,7 +22,7 @@ const PREFIXES: Record<string, string> = {
   "bitcoin:signet": "tb",
   "bitcoin:testnet": "tb",
 };
-/** Which outputs and versions may be signed is for the nodes to judge. */
+/** The nodes decide which outputs and versions may be signed. */
 const LENIENT = { allowUnknownOutputs: true, allowUnknownVersion: true, disableScriptCheck: true };
 const PSBT = P.struct({
   magic: P.magicBytes(Uint8Array.of(...utf8ToBytes("psbt"), 0xff)),
@@ -56,7 +56,7 @@ function readPsbt(raw: Uint8Array): Transaction {
   return Transaction.fromPSBT(withoutExtendedKeys(raw), LENIENT);
 }
 
-/** They decide nothing, and the library refuses those that BDK writes for a key whose origin it does not know. */
+/** Drops global xpubs: they do not affect signing, and the library refuses BDK's for keys of unknown origin. */
 function withoutExtendedKeys(raw: Uint8Array): Uint8Array {
   const psbt = PSBT.decode(raw);
   return PSBT.encode({ ...psbt, global: psbt.global.filter(({ key }) => key[0] !== GLOBAL_XPUB) });
@@ -78,7 +78,7 @@ function spendOf(key: WalletKey, input: TxInput, said: TransactionInput, index: 
     ...(said.bip32Derivation ?? []).map(([, origin]) => origin.path),
     ...(said.tapBip32Derivation ?? []).map(([, origin]) => origin.der.path),
   ];
-  // A path begins wherever its writer's knowledge does, and ends at most two plain steps below the wallet.
+  // A path may start at any ancestor, and ends at most two unhardened steps below the wallet.
   for (const steps of [...paths.flatMap((path) => [path.slice(-2), path.slice(-1)]), []]) {
     if (steps.some((step) => step >= HARDENED_OFFSET)) continue;
     const own = new HDKey({ publicKey: key.publicKey, chainCode: key.chainCode });
@@ -90,7 +90,7 @@ function spendOf(key: WalletKey, input: TxInput, said: TransactionInput, index: 
   throw new Error(`input ${index} is not the wallet's`);
 }
 
-/** The witness of each input, if its signature verifies. */
+/** Verifies each input's signature and returns its witness. */
 function witnesses(key: WalletKey, tx: Tx, spends: Spend[], signatures: Uint8Array[]): Uint8Array[][] {
   ensure(signatures.length <= spends.length, "there are more signatures than inputs");
   const { bip143, bip341 } = digests(tx, spends);

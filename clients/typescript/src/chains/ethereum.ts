@@ -10,9 +10,9 @@ import type { Assemble, Chain, WalletKey } from "./chain.js";
 
 const MESSAGE = utf8ToBytes("\x19Ethereum Signed Message:\n");
 const TYPED_DATA = utf8ToBytes("{");
-/** How many fields a signing payload has, by its type: EIP-155 has none, then EIP-2930 and EIP-1559. */
+/** Number of fields in a signing payload, by transaction type: EIP-155 (untyped), EIP-2930 and EIP-1559. */
 const FIELDS: Record<string, number> = { "": 9, "01": 8, "02": 9 };
-/** Those of EIP-155 before the chain id and the two zeros, whose place the signature takes. */
+/** Number of EIP-155 fields before the chain id and the two zeros, which the signature replaces. */
 const LEGACY_FIELDS = 6;
 const RLP_LIST = 0xc0;
 
@@ -70,7 +70,7 @@ function transaction(key: WalletKey, raw: Uint8Array): Assemble {
 
 function typedData(key: WalletKey, raw: Uint8Array): Assemble {
   const typed = JSON.parse(utf8(raw));
-  // The library hashes only when it signs or verifies, and what it cannot hash must be known before it is submitted.
+  // The library hashes only when it signs or verifies, and unhashable data must be refused before submission.
   signTyped(typed, addr.random().privateKey);
   return (signatures) => {
     const signature = forContracts(only(signatures));
@@ -85,7 +85,7 @@ function parity(signature: Uint8Array): number {
   return id;
 }
 
-/** The signature of a message as `ecrecover` takes it. */
+/** Assembles a message signature in the format of `ecrecover`. */
 function forContracts(signature: Uint8Array): Uint8Array {
   return Uint8Array.of(...signature.subarray(0, 64), 27 + parity(signature));
 }

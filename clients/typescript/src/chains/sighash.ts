@@ -1,6 +1,6 @@
-// What the signature of a Bitcoin input is over, where it signs the whole transaction.
+// Signature hashes of Bitcoin inputs that sign the whole transaction.
 //
-// The library's own functions hash all inputs again for each of them, which holds up the event loop for many seconds
+// The library's own functions hash all inputs again for each of them, which blocks the event loop for many seconds
 // when a thousand coins are consolidated.
 
 import { schnorr } from "@noble/curves/secp256k1.js";
@@ -14,7 +14,7 @@ import { I32LE, U32LE, U64LE } from "micro-packed";
 export type Tx = ReturnType<typeof RawTx.decode>;
 export type TxInput = Tx["inputs"][number];
 
-/** An input, what it spends, and the wallet's key for that. */
+/** An input, the output that it spends, and the wallet's key for that output. */
 export interface Spend extends TxInput {
   script: Uint8Array;
   amount: bigint;

@@ -7,7 +7,7 @@ import { checkEd25519, only } from "../signatures.js";
 import type { Assemble, Chain } from "./chain.js";
 
 const MESSAGE = Uint8Array.of(0xff, ...utf8ToBytes("solana offchain"));
-/** The longest text that hardware wallets show; a longer one has a format of its own. */
+/** The longest text that hardware wallets show; longer texts use another format. */
 const SHORT_TEXT = 1_212;
 const VERSION_0 = 0x80;
 
@@ -39,8 +39,8 @@ function transaction(key: Uint8Array, raw: Uint8Array): Assemble {
   const reader = new Reader(raw);
   if (raw[0] === VERSION_0) reader.take(1);
   const required = reader.number(1);
-  reader.take(2); // How many accounts are only read.
-  // Counts from 128 on take a second byte, and so many accounts fit no packet.
+  reader.take(2); // Numbers of read-only accounts.
+  // A count of 128 or more needs a second byte, but that many accounts do not fit in a packet.
   const count = reader.number(1);
   ensure(required <= count && count < 128, "it is no serialised message, legacy or of version 0");
   const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required);

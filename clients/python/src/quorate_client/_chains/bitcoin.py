@@ -61,7 +61,7 @@ def _script(key: WalletKey, owner: PublicKey) -> Script:
 
 def _owner(key: WalletKey, said: psbt.Input, index: int) -> PublicKey:
     own = HDKey(PublicKey.parse(key.public_key), key.chain_code, version=NETWORKS["main"]["xpub"])
-    # A path begins wherever its writer's knowledge does, and ends at most two plain steps below the wallet.
+    # A path may start at any ancestor, and ends at most two unhardened steps below the wallet.
     for steps in [*(path[-below:] for path in said.paths for below in (2, 1)), []]:
         if all(step < HARDENED_INDEX for step in steps):
             owner = own.derive(steps).key

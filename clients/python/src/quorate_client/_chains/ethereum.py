@@ -13,9 +13,9 @@ from .._signatures import check_ecdsa, only
 from . import Assemble, WalletKey
 
 MESSAGE = b"\x19Ethereum Signed Message:\n"
-# How many fields a signing payload has, by its type: EIP-155 has none, then EIP-2930 and EIP-1559.
+# Number of fields in a signing payload, by transaction type: EIP-155 (untyped), EIP-2930 and EIP-1559.
 FIELDS = {b"": 9, b"\x01": 8, b"\x02": 9}
-# Those of EIP-155 before the chain id and the two zeros, whose place the signature takes.
+# Number of EIP-155 fields before the chain id and the two zeros, which the signature replaces.
 LEGACY_FIELDS = 6
 RLP_LIST = 0xC0
 
@@ -67,7 +67,7 @@ def _transaction(key: WalletKey, raw: bytes) -> Assemble:
 
 
 def _for_contracts(key: WalletKey, preimage: bytes) -> Assemble:
-    """The signature of a message as `ecrecover` takes it."""
+    """Assembles a message signature in the format of `ecrecover`."""
 
     def assemble(signatures: Sequence[bytes], _claimed: bytes) -> bytes:
         r, s, odd = _verified(key, preimage, only(signatures))
@@ -78,7 +78,7 @@ def _for_contracts(key: WalletKey, preimage: bytes) -> Assemble:
 
 def _typed_data(raw: bytes) -> bytes:
     # Slow to import, and most backends sign no typed data. It also raises the recursion limit of the caller's process
-    # beyond what the stack holds.
+    # beyond the stack's capacity.
     limit = sys.getrecursionlimit()
     from eth_account.messages import encode_typed_data
 

@@ -1,7 +1,7 @@
 """The transaction in a PSBT (BIP 174, BIP 370, BIP 371), and what its inputs spend.
 
-embit's own reader turns a sequence of 0 into the highest and ignores the lock times that inputs ask for, so it would
-arrive at another transaction than the nodes.
+embit's own reader turns a sequence of 0 into the maximum and ignores the lock times that inputs require, so it would
+build a different transaction than the nodes do.
 """
 
 from dataclasses import dataclass
@@ -47,7 +47,7 @@ class Out(IntEnum):
 
 @dataclass(frozen=True)
 class Input:
-    """What is said about an input: the output that it spends, and the paths of the keys that it names."""
+    """An input's metadata: the output that it spends, and the derivation paths of its keys."""
 
     spent: TransactionOutput
     sighash: int
@@ -103,7 +103,7 @@ def _tx_in(said: Fields) -> TransactionInput:
 
 
 def _lock_time(whole: Fields, inputs: list[Fields]) -> int:
-    """The latest of a kind that all inputs take which ask for any, heights before times."""
+    """Returns the latest lock time of a kind that all constrained inputs accept, preferring heights to times."""
     kinds = (In.REQUIRED_HEIGHT_LOCKTIME, In.REQUIRED_TIME_LOCKTIME)
     asking = [said for said in inputs if any(kind in said for kind in kinds)]
     for kind in kinds:
@@ -125,7 +125,7 @@ def _input(said: Fields, tx_in: TransactionInput) -> Input:
 
 
 def _behind_leaves(value: bytes) -> bytes:
-    """What follows the hashes of the scripts that use a key."""
+    """Returns the part of a taproot derivation field after its leaf hashes."""
     reader = Reader(value)
     reader.take(32 * compact.read_from(reader))
     return reader.read()

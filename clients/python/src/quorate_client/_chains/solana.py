@@ -8,7 +8,7 @@ from .._signatures import check_ed25519, only
 from . import Assemble, WalletKey
 
 MESSAGE = b"\xffsolana offchain"
-# The longest text that hardware wallets show; a longer one has a format of its own.
+# The longest text that hardware wallets show; longer texts use another format.
 SHORT_TEXT = 1_212
 VERSION_0 = b"\x80"
 
@@ -45,7 +45,7 @@ def _transaction(key: bytes, raw: bytes) -> Assemble:
     if raw.startswith(VERSION_0):
         reader.take(1)
     required, _readonly_signed, _readonly_unsigned, count = reader.take(4)
-    # Counts from 128 on take a second byte, and so many accounts fit no packet.
+    # A count of 128 or more needs a second byte, but that many accounts do not fit in a packet.
     ensure(required <= count < 128, "it is no serialised message, legacy or of version 0")
     signers = [reader.take(32) for _ in range(count)][:required]
     ensure(key in signers, "the wallet is not among its signers")
