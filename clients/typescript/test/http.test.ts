@@ -27,10 +27,10 @@ for (const [name, status, headers, body, attempts, error] of [
   ["a proxy's failure is tried four times", 502, {}, "<html>", 4, { name: "RetryError" }],
   ["a proxy's 404 does not say that a request is unknown", 404, {}, "<html>", 1, { field: "url" }],
   ["a long pause is left to the caller", 429, { "retry-after": "60" }, "", 1, { afterMs: 60_000 }],
-  ["a page is no answer", 200, {}, "<html>", 1, { name: "StopError" }],
-  ["too much is not read", 200, {}, " ".repeat(33 << 20), 1, { name: "StopError", message: /more than/ }],
+  ["an HTML page is refused", 200, {}, "<html>", 1, { name: "StopError" }],
+  ["a huge body is refused", 200, {}, " ".repeat(33 << 20), 1, { name: "StopError", message: /more than/ }],
   [
-    "a new code has its action, and its text is inert",
+    "an unknown code keeps its action, and its text is sanitised",
     409,
     {},
     NEWER,
