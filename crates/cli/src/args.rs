@@ -5,6 +5,7 @@ mod backup;
 pub(crate) mod bench;
 mod cert;
 pub(crate) mod defence;
+pub(crate) mod device;
 mod drill;
 mod grafts;
 pub(crate) mod incident;
@@ -18,8 +19,6 @@ mod pair;
 pub(crate) mod people;
 pub(crate) mod receipt;
 mod request;
-pub(crate) mod seal;
-pub(crate) mod share;
 pub(crate) mod sink;
 
 use std::path::PathBuf;

@@ -12,35 +12,29 @@ pub mod recovery;
 pub mod shelf;
 pub mod words;
 
-use quorate_core::{backup::BackupError, keys::PublicKeyPackage};
+use std::fmt;
 
-use crate::fail::{Exit, Fail};
+use quorate_core::{backup::BackupError, keys::PublicKeyPackage};
+use quorate_node_cli::backup::{self as shared, hint};
+
+use crate::fail::Fail;
 
 /// Why a backup was not made, not believed or not restored.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// Not the text that `backup create` writes.
-    #[error("not a backup file: {0}")]
     Malformed(String),
     /// The node's signature over the file does not hold.
-    #[error("the file was changed after node {0} signed it")]
     Changed(u16),
     /// Made in another cluster.
-    #[error("the backup is of cluster {0}")]
     ForeignCluster(String),
     /// The cluster file knows no such node.
-    #[error("node {0} of the cluster file has other keys than the node that made this backup")]
     ForeignNode(u16),
     /// What the file says in words is not what its public key package says.
-    #[error("the line {0} does not agree with the public key package in the file")]
     Contradiction(&'static str),
     /// Another key than the one it was held against.
-    #[error("the backup is of key {0}, which is not the expected one")]
     WrongKey(String),
     /// The share is of a sharing that was replaced.
-    #[error(
-        "the backup is of epoch {epoch} attempt {attempt}; the key is at epoch {known_epoch} attempt {known_attempt}"
-    )]
     Stale {
         /// Epoch of the backup.
         epoch: u32,
@@ -52,10 +46,8 @@ pub enum Problem {
         known_attempt: u32,
     },
     /// The same epoch and attempt, and another sharing.
-    #[error("the backup is of another sharing of epoch {0} than the one that is known")]
     OtherSharing(u32),
     /// It does not prove to hold the share.
-    #[error("the part for recovery key {recovery} does not prove that it holds the share: {why}")]
     Unproven {
         /// The recovery key.
         recovery: String,
@@ -63,23 +55,17 @@ pub enum Problem {
         why: BackupError,
     },
     /// Not encrypted to this recovery key.
-    #[error("the backup was not made for recovery key {0}")]
     NotFor(String),
     /// The recovery key does not open what is encrypted to it.
-    #[error("the recovery key does not open the backup: {0}")]
     Unopened(BackupError),
     /// A file that is not a recovery key.
-    #[error("not a recovery key file: {0}")]
     NoRecoveryKey(String),
     /// The passphrase of the recovery key is another one.
-    #[error("the passphrase does not open the recovery key")]
     WrongPassphrase,
     /// The recovery key is under a passphrase, and none was given.
-    #[error("the recovery key is under a passphrase")]
     PassphraseMissing,
     /// A printed part that does not read.
-    #[error("{0}")]
-    Part(#[from] words::PartProblem),
+    Part(words::PartProblem),
 }
 
 impl Problem {
@@ -90,45 +76,88 @@ impl Problem {
             Self::Malformed(_)
             | Self::Changed(_)
             | Self::Contradiction(_)
-            | Self::Unproven { .. } => {
-                "do not rely on this file: fetch it again as it was written, or make a new backup on the node"
-            }
-            Self::ForeignCluster(_) | Self::ForeignNode(_) => {
-                "give the cluster.toml of that cluster with --cluster, or the backup of this one"
-            }
-            Self::WrongKey(_) => "files were mixed up: look for the backup of the right key",
-            Self::Stale { .. } => {
-                "use a backup of the current epoch; a node without one comes back by `quorate node replace`"
-            }
-            Self::OtherSharing(_) => {
-                "stop and compare the files of all nodes: two sharings of one epoch must not exist"
-            }
-            Self::NotFor(_) | Self::Unopened(_) => {
-                "the file lists the recovery keys that open it; use one of them"
-            }
-            Self::NoRecoveryKey(_) => "give the file that `quorate backup keygen` or `join` wrote",
-            Self::WrongPassphrase => "check which passphrase this recovery key was made with",
-            Self::PassphraseMissing => "name the file that holds it with --passphrase",
-            Self::Part(_) => "compare the words with the paper, then try again",
+            | Self::Unproven { .. } => hint::DAMAGED,
+            Self::ForeignCluster(_) | Self::ForeignNode(_) => hint::OTHER_CLUSTER,
+            Self::WrongKey(_) => hint::WRONG_KEY,
+            Self::Stale { .. } => hint::STALE,
+            Self::OtherSharing(_) => hint::OTHER_SHARING,
+            Self::NotFor(_) | Self::Unopened(_) => hint::WRONG_RECOVERY_KEY,
+            Self::NoRecoveryKey(_) => hint::NO_RECOVERY_KEY,
+            Self::WrongPassphrase => hint::WRONG_PASSPHRASE,
+            Self::PassphraseMissing => hint::PASSPHRASE_MISSING,
+            Self::Part(_) => hint::PART,
         }
+    }
+
+    pub(crate) fn from_shared(problem: shared::Problem) -> Self {
+        match problem {
+            shared::Problem::Malformed(value) => Self::Malformed(value),
+            shared::Problem::Changed(value) => Self::Changed(value),
+            shared::Problem::ForeignCluster(value) => Self::ForeignCluster(value),
+            shared::Problem::ForeignNode(value) => Self::ForeignNode(value),
+            shared::Problem::Contradiction(value) => Self::Contradiction(value),
+            shared::Problem::WrongKey(value) => Self::WrongKey(value),
+            shared::Problem::Stale { epoch, attempt, known_epoch, known_attempt } => {
+                Self::Stale { epoch, attempt, known_epoch, known_attempt }
+            }
+            shared::Problem::OtherSharing(value) => Self::OtherSharing(value),
+            shared::Problem::Unproven { recovery, why } => Self::Unproven { recovery, why },
+            shared::Problem::NotFor(value) => Self::NotFor(value),
+            shared::Problem::Unopened(value) => Self::Unopened(value),
+            shared::Problem::NoRecoveryKey(value) => Self::NoRecoveryKey(value),
+            shared::Problem::WrongPassphrase => Self::WrongPassphrase,
+            shared::Problem::PassphraseMissing => Self::PassphraseMissing,
+            shared::Problem::Part(value) => Self::Part(words::PartProblem::from_shared(value)),
+        }
+    }
+
+    pub(crate) fn into_shared(self) -> shared::Problem {
+        match self {
+            Self::Malformed(value) => shared::Problem::Malformed(value),
+            Self::Changed(value) => shared::Problem::Changed(value),
+            Self::ForeignCluster(value) => shared::Problem::ForeignCluster(value),
+            Self::ForeignNode(value) => shared::Problem::ForeignNode(value),
+            Self::Contradiction(value) => shared::Problem::Contradiction(value),
+            Self::WrongKey(value) => shared::Problem::WrongKey(value),
+            Self::Stale { epoch, attempt, known_epoch, known_attempt } => {
+                shared::Problem::Stale { epoch, attempt, known_epoch, known_attempt }
+            }
+            Self::OtherSharing(value) => shared::Problem::OtherSharing(value),
+            Self::Unproven { recovery, why } => shared::Problem::Unproven { recovery, why },
+            Self::NotFor(value) => shared::Problem::NotFor(value),
+            Self::Unopened(value) => shared::Problem::Unopened(value),
+            Self::NoRecoveryKey(value) => shared::Problem::NoRecoveryKey(value),
+            Self::WrongPassphrase => shared::Problem::WrongPassphrase,
+            Self::PassphraseMissing => shared::Problem::PassphraseMissing,
+            Self::Part(value) => shared::Problem::Part(value.into_shared()),
+        }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.clone().into_shared().fmt(f)
+    }
+}
+
+impl std::error::Error for Problem {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Self::Part(problem) => Some(problem),
+            _ => None,
+        }
+    }
+}
+
+impl From<words::PartProblem> for Problem {
+    fn from(problem: words::PartProblem) -> Self {
+        Self::Part(problem)
     }
 }
 
 impl From<Problem> for Fail {
     fn from(problem: Problem) -> Self {
-        let exit = match &problem {
-            Problem::Changed(_)
-            | Problem::Contradiction(_)
-            | Problem::Unproven { .. }
-            | Problem::OtherSharing(_) => Exit::Security,
-            Problem::Stale { .. } => Exit::Conflict,
-            Problem::NotFor(_)
-            | Problem::Unopened(_)
-            | Problem::WrongPassphrase
-            | Problem::PassphraseMissing => Exit::NotAuthorised,
-            _ => Exit::Invalid,
-        };
-        Self::new(exit, &problem).hint(problem.hint())
+        Self::from_shared(problem.into_shared().into())
     }
 }
 
@@ -138,17 +167,5 @@ impl From<Problem> for Fail {
 /// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the two is out of date),
 /// [`Problem::OtherSharing`].
 pub fn compare(found: &PublicKeyPackage, known: &PublicKeyPackage) -> Result<(), Problem> {
-    if found.key_id() != known.key_id() || found.public_key() != known.public_key() {
-        return Err(Problem::WrongKey(found.key_id().to_string()));
-    }
-    let place = |package: &PublicKeyPackage| (package.epoch(), package.attempt());
-    if place(found) != place(known) {
-        return Err(Problem::Stale {
-            epoch: found.epoch().0,
-            attempt: found.attempt().0,
-            known_epoch: known.epoch().0,
-            known_attempt: known.attempt().0,
-        });
-    }
-    if found == known { Ok(()) } else { Err(Problem::OtherSharing(found.epoch().0)) }
+    shared::compare(found, known).map_err(Problem::from_shared)
 }

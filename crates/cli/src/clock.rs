@@ -1,7 +1,5 @@
 //! The time of this machine.
 
-use quorate_proto::clock::wall_ms;
-
 use crate::fail::Fail;
 
 /// Now, in Unix milliseconds.
@@ -9,5 +7,5 @@ use crate::fail::Fail;
 /// # Errors
 /// The clock stands before 1970.
 pub fn now_ms() -> Result<u64, Fail> {
-    wall_ms().map_err(|fault| Fail::failed(fault).hint("set the clock of this machine"))
+    quorate_node_cli::clock::now_ms().map_err(Fail::from_shared)
 }

@@ -6,6 +6,7 @@ use quorate_client::{
     Client, Error, Fix, Options,
     connect::{ClusterState, DEFAULT_TIMEOUT},
 };
+use quorate_node_cli::inbox::Spinner;
 use quorate_policy::cluster::ClusterFile;
 
 use crate::{
@@ -54,6 +55,12 @@ impl Context {
         let cluster = self.cluster_file()?;
         let state = offline::read_state(state, cluster.cluster_id.as_str())?;
         Ok(Client::offline(cluster, state))
+    }
+
+    /// The progress indicator for a subcommand that `quorate-node` shares.
+    pub(crate) fn spinner(&self) -> Spinner {
+        let output = self.output;
+        Box::new(move |text| Box::new(output.spinner(text)))
     }
 
     /// Reads the cluster file.

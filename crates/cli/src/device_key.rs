@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_keystore::{Cause, DeviceError, Initiator, KeyFile};
+use quorate_keystore::{Initiator, KeyFile};
 use quorate_policy::{
     initiator::{InitiatorKey, SignError},
     statement::{SignedStatement, Statement},
@@ -11,38 +11,15 @@ use quorate_proto::channel::{
     identity::Role,
     pki::{Authority, Issued, Validity},
 };
-use quorate_signer_node::harden::{Missing, harden};
 
 use crate::{
     fail::{Exit, Fail},
     people,
 };
 
-/// The exit code for a device that fails.
-pub(crate) const fn exit(cause: Cause) -> Exit {
-    match cause {
-        _ if cause.may_pass() => Exit::Unavailable,
-        Cause::Denied | Cause::Locked | Cause::WrongKey | Cause::WrongPin => Exit::NotAuthorised,
-        Cause::File | Cause::NoKey | Cause::NotAdded => Exit::Invalid,
-        _ => Exit::Failed,
-    }
-}
-
-impl From<DeviceError> for Fail {
-    fn from(error: DeviceError) -> Self {
-        Self::new(exit(error.cause), error)
-    }
-}
-
 /// Before a PIN or a key is in this process beside a vendor's module, which may crash. Few users may lock memory, so that is not asked for.
 pub(crate) fn forbid_core_files() -> Result<(), Fail> {
-    // The limit alone would not do: the kernel overlooks it where it pipes cores to a program.
-    if harden().contains(&Missing::NotDumpable) {
-        return Err(Fail::failed(Missing::NotDumpable).hint(
-            "a crash would write secrets to a core file; allow this process the system call prctl",
-        ));
-    }
-    Ok(())
+    quorate_node_cli::store::forbid_core_files().map_err(Fail::from_shared)
 }
 
 /// What a file stands for. Why a file cannot be read at all is left to whoever takes it for a seed.

@@ -16,7 +16,7 @@ use crate::{fail::Fail, interrupt};
 /// # Errors
 /// It cannot be read.
 pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
-    std::fs::read(path).map_err(|e| Fail::read(path, &e))
+    quorate_node_cli::disk::read(path).map_err(Fail::from_shared)
 }
 
 /// Writes a whole file that must not exist yet, and returns once it is on disk.
@@ -24,17 +24,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
 /// # Errors
 /// It exists, or it cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    let _whole = interrupt::defer()?;
-    File::options()
-        .write(true)
-        .create_new(true)
-        .open(path)
-        .and_then(|mut f| {
-            f.write_all(bytes)?;
-            f.sync_all()?;
-            sync_folder_of(path)
-        })
-        .map_err(|e| Fail::write(path, &e))
+    quorate_node_cli::disk::write_new(path, bytes).map_err(Fail::from_shared)
 }
 
 /// Writes a whole file, in one step and in the place of an earlier one.

@@ -3,6 +3,9 @@
 use std::{fmt, io, path::Path};
 
 use quorate_client::{Ask, Error, Fix, Retry};
+use quorate_keystore::DeviceError;
+use quorate_node_cli::fail as shared;
+use quorate_signer_node::{engine::retained::ShareError, seal::change::ChangeError};
 
 /// What the exit code of `quorate` means. `docs/reference/exit-codes.md` is the same table for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,40 +59,48 @@ impl Exit {
     /// The number that the process exits with.
     #[must_use]
     pub const fn code(self) -> u8 {
-        match self {
-            Self::Done => 0,
-            Self::Failed => 1,
-            Self::Usage => 2,
-            Self::Invalid => 3,
-            Self::Denied => 4,
-            Self::Waiting => 5,
-            Self::Unavailable => 6,
-            Self::NotAuthorised => 7,
-            Self::Conflict => 8,
-            Self::Ended => 9,
-            Self::Security => 10,
-            Self::CheckFailed => 11,
-            Self::Interrupted => 130,
-        }
+        self.shared().code()
     }
 
     /// The word for it in JSON.
     #[must_use]
     pub const fn word(self) -> &'static str {
+        self.shared().word()
+    }
+
+    pub(crate) const fn shared(self) -> shared::Exit {
         match self {
-            Self::Done => "done",
-            Self::Failed => "failed",
-            Self::Usage => "usage",
-            Self::Invalid => "invalid",
-            Self::Denied => "denied",
-            Self::Waiting => "waiting",
-            Self::Unavailable => "unavailable",
-            Self::NotAuthorised => "not-authorised",
-            Self::Conflict => "conflict",
-            Self::Ended => "ended",
-            Self::Security => "security",
-            Self::CheckFailed => "check-failed",
-            Self::Interrupted => "interrupted",
+            Self::Done => shared::Exit::Done,
+            Self::Failed => shared::Exit::Failed,
+            Self::Usage => shared::Exit::Usage,
+            Self::Invalid => shared::Exit::Invalid,
+            Self::Denied => shared::Exit::Denied,
+            Self::Waiting => shared::Exit::Waiting,
+            Self::Unavailable => shared::Exit::Unavailable,
+            Self::NotAuthorised => shared::Exit::NotAuthorised,
+            Self::Conflict => shared::Exit::Conflict,
+            Self::Ended => shared::Exit::Ended,
+            Self::Security => shared::Exit::Security,
+            Self::CheckFailed => shared::Exit::CheckFailed,
+            Self::Interrupted => shared::Exit::Interrupted,
+        }
+    }
+
+    const fn from_shared(exit: shared::Exit) -> Self {
+        match exit {
+            shared::Exit::Done => Self::Done,
+            shared::Exit::Failed => Self::Failed,
+            shared::Exit::Usage => Self::Usage,
+            shared::Exit::Invalid => Self::Invalid,
+            shared::Exit::Denied => Self::Denied,
+            shared::Exit::Waiting => Self::Waiting,
+            shared::Exit::Unavailable => Self::Unavailable,
+            shared::Exit::NotAuthorised => Self::NotAuthorised,
+            shared::Exit::Conflict => Self::Conflict,
+            shared::Exit::Ended => Self::Ended,
+            shared::Exit::Security => Self::Security,
+            shared::Exit::CheckFailed => Self::CheckFailed,
+            shared::Exit::Interrupted => Self::Interrupted,
         }
     }
 }
@@ -131,17 +142,21 @@ impl Fail {
     /// A file that could not be read.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {
-        Self::invalid(format_args!("cannot read {}: {error}", path.display()))
+        Self::from_shared(shared::Fail::read(path, error))
     }
 
     /// A file that could not be written, or is there already.
     #[must_use]
     pub fn write(path: &Path, error: &io::Error) -> Self {
-        if error.kind() == io::ErrorKind::AlreadyExists {
-            return Self::invalid(format_args!("{} exists already", path.display()))
-                .hint("nothing is ever overwritten: choose another name, or move it away");
-        }
-        Self::failed(format_args!("cannot write {}: {error}", path.display()))
+        Self::from_shared(shared::Fail::write(path, error))
+    }
+
+    pub(crate) fn from_shared(fail: shared::Fail) -> Self {
+        Self { exit: Exit::from_shared(fail.exit), message: fail.message, hint: fail.hint }
+    }
+
+    pub(crate) fn into_shared(self) -> shared::Fail {
+        shared::Fail { exit: self.exit.shared(), message: self.message, hint: self.hint }
     }
 }
 
@@ -152,6 +167,24 @@ impl fmt::Display for Fail {
 }
 
 impl std::error::Error for Fail {}
+
+impl From<ChangeError> for Fail {
+    fn from(error: ChangeError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
+
+impl From<DeviceError> for Fail {
+    fn from(error: DeviceError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
+
+impl From<ShareError> for Fail {
+    fn from(error: ShareError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
 
 impl From<Error> for Fail {
     fn from(error: Error) -> Self {
@@ -196,6 +229,13 @@ mod tests {
         for exit in Exit::ALL {
             let row = format!("| {} | `{}` |", exit.code(), exit.word());
             assert!(table.contains(&row), "{row} is missing");
+        }
+    }
+
+    #[test]
+    fn every_exit_survives_conversion_to_the_shared_type() {
+        for exit in Exit::ALL {
+            assert_eq!(Exit::from_shared(exit.shared()), exit);
         }
     }
 

@@ -6,9 +6,10 @@
 mod coordinators;
 pub(crate) mod host;
 
-use std::{fs, net::SocketAddr, path::Path};
+use std::{net::SocketAddr, path::Path};
 
 use ed25519_dalek::SigningKey;
+use quorate_node_cli::commands::init::{CreateStore, make_store};
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry, is_majority},
     credential::CredentialKey,
@@ -18,10 +19,7 @@ use quorate_proto::channel::{
     identity::Role,
     pki::{self, Authority, Issued, Validity},
 };
-use quorate_signer_node::{
-    config::Unlock,
-    init::{InitError, PublicIdentity, create_late_store, create_store},
-};
+use quorate_signer_node::init::{create_late_store, create_store};
 use serde_json::json;
 
 use crate::{
@@ -243,13 +241,7 @@ fn names(args: &ClusterInitArgs) -> Result<Vec<PersonId>, Fail> {
 /// # Errors
 /// It is in use or cannot be made.
 pub fn new_dir(dir: &Path) -> Result<(), Fail> {
-    fs::create_dir_all(dir).map_err(|e| Fail::write(dir, &e))?;
-    let mut entries = fs::read_dir(dir).map_err(|e| Fail::read(dir, &e))?;
-    if entries.next().is_some() {
-        return Err(Fail::invalid(format_args!("{} is not empty", dir.display()))
-            .hint("nothing is ever overwritten: choose another directory, or move this one away"));
-    }
-    Ok(())
+    quorate_node_cli::disk::new_dir(dir).map_err(Fail::from_shared)
 }
 
 fn fresh_cluster_id() -> Result<ClusterId, Fail> {
@@ -316,9 +308,6 @@ pub fn late_node(
     )
 }
 
-/// How a store is made.
-type CreateStore = fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>;
-
 fn make_node(
     layout: &Layout,
     cluster_id: &ClusterId,
@@ -327,7 +316,8 @@ fn make_node(
     (create_store, public): (CreateStore, PublicFiles),
 ) -> Result<NodeEntry, Fail> {
     write_node(layout, issuer, index, public)?;
-    let keys = make_store(&layout.node(index), cluster_id, create_store)?;
+    let keys =
+        make_store(&layout.node(index), cluster_id, create_store).map_err(Fail::from_shared)?;
     Ok(NodeEntry { index, identity: keys.identity, exchange: keys.exchange })
 }
 
@@ -364,18 +354,6 @@ fn write_node(
              [unlock]\nkind = \"key-file\"\npath = \"store.key\"\n\n{tls}"
         ),
     )
-}
-
-fn make_store(
-    dir: &Path,
-    cluster_id: &ClusterId,
-    create_store: CreateStore,
-) -> Result<PublicIdentity, Fail> {
-    let store_key = dir.join("store.key");
-    new_key(&store_key)?;
-    let store = dir.join("node.db");
-    create_store(&store, &Unlock::KeyFile(store_key), cluster_id)
-        .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
 }
 
 /// Where a service reads the cluster file, the authority's certificate and the revocation list.

@@ -1,12 +1,6 @@
 //! Key files, statements, and signatures by `ssh-keygen`.
 
-use std::{
-    fs::{File, OpenOptions},
-    io::Write as _,
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
-    path::Path,
-    time::Duration,
-};
+use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::statement::{Common, Signature, SignedStatement, Statement};
@@ -22,10 +16,7 @@ pub const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// # Errors
 /// The operating system has no randomness to give.
 pub fn generate_key() -> Result<SigningKey, Fail> {
-    let mut seed = Zeroizing::new([0_u8; 32]);
-    getrandom::fill(&mut seed[..])
-        .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
-    Ok(SigningKey::from_bytes(&seed))
+    quorate_node_cli::seed::generate_key().map_err(Fail::from_shared)
 }
 
 /// Writes a seed as 64 hexadecimal digits to a new file that only its owner can read.
@@ -33,10 +24,7 @@ pub fn generate_key() -> Result<SigningKey, Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
-    let seed = Zeroizing::new(key.to_bytes());
-    let mut text = Zeroizing::new(hex::encode(&seed[..]));
-    text.push('\n');
-    write_secret(path, text.as_bytes())
+    quorate_node_cli::seed::write_key(path, key).map_err(Fail::from_shared)
 }
 
 /// Writes a new file that only its owner can read, and returns once it is on disk.
@@ -44,18 +32,7 @@ pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    let _whole = interrupt::defer()?;
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-        .and_then(|mut file| {
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            quorate_proto::settings::sync_folder_of(path)
-        })
-        .map_err(|e| Fail::write(path, &e))
+    quorate_node_cli::disk::write_secret(path, bytes).map_err(Fail::from_shared)
 }
 
 /// Reads what [`write_key`] wrote; refuses a file that others can read.

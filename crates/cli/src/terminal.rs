@@ -1,55 +1,12 @@
-//! Questions to whoever sits at the terminal, wherever standard error goes.
+//! Prompts on the user's terminal; see [`quorate_node_cli::terminal`].
 
-use std::{
-    fs::File,
-    io::{self, IsTerminal as _, Write as _},
-    os::fd::AsFd as _,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+pub(crate) use quorate_node_cli::terminal::{is_attended, screen};
 
 use crate::fail::Fail;
 
-/// Whether somebody could answer a question.
-pub(crate) fn is_attended() -> bool {
-    io::stdin().is_terminal()
-}
-
-fn is_redirected() -> bool {
-    is_attended() && !io::stderr().is_terminal()
-}
-
-/// What had to be seen and went into a pipe or a file. A process has one terminal, so it has one of these.
-fn unseen() -> MutexGuard<'static, String> {
-    static UNSEEN: Mutex<String> = Mutex::new(String::new());
-    UNSEEN.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Has a line of standard error stand above the next question, if it did not reach the terminal.
-pub(crate) fn keep_for_question(line: &str) {
-    if is_redirected() {
-        unseen().extend([line, "\n"]);
-    }
-}
-
-/// The terminal that somebody sits at, or else standard error.
-pub(crate) fn screen() -> io::Result<File> {
-    if !is_redirected() {
-        return io::stderr().as_fd().try_clone_to_owned().map(File::from);
-    }
-    // Under `su -c` there is no controlling terminal.
-    let controlling = File::options().write(true).open("/dev/tty");
-    controlling.or_else(|_| io::stdin().as_fd().try_clone_to_owned().map(File::from))
-}
-
-/// The answer without blanks around it; none at the end of input.
+/// Returns the trimmed answer, or `None` at the end of input.
 pub(crate) fn ask_blocking(question: &str) -> Result<Option<String>, Fail> {
-    let unseen = std::mem::take(&mut *unseen());
-    let answer = screen()
-        .and_then(|mut screen| write!(screen, "{unseen}{question}"))
-        .and_then(|()| io::stdin().lines().next().transpose())
-        .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
-    crate::interrupt::check()?;
-    Ok(answer.map(|line| line.trim().to_owned()))
+    quorate_node_cli::terminal::ask_blocking(question).map_err(Fail::from_shared)
 }
 
 /// As [`ask_blocking`], on a thread that nobody waits for, so that Ctrl-C ends the verb at once.

@@ -23,9 +23,7 @@ pub mod policy;
 mod receipt;
 mod report;
 pub mod request;
-mod seal;
 pub mod services;
-mod share;
 mod sink;
 pub mod suspend;
 
@@ -35,7 +33,7 @@ use crate::{
     args::{Cli, Command, Line, Verb},
     bench, demo, drill,
     fail::Fail,
-    output::{Output, Reply},
+    output::{self, Output, Reply},
 };
 pub use crate::{
     clock::now_ms,
@@ -73,10 +71,12 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::OrderDespiteSuspension(args) => {
             Box::pin(async move { node::order_despite_suspension(&context, &args).await })
         }
-        Verb::NodeInit(args) => Box::pin(async move { crate::init::host::run(&context, &args) }),
+        Verb::NodeStore(command) => {
+            let running =
+                quorate_node_cli::commands::store(output.shared(), context.common.cluster, command);
+            Box::pin(async move { output::from_shared(running.await) })
+        }
         Verb::Device(verb) => Box::pin(async move { device::run(&verb) }),
-        Verb::NodeSeal(verb) => Box::pin(async move { seal::run(&context, &verb) }),
-        Verb::NodeShare(command) => Box::pin(async move { share::run(&context, &command).await }),
         Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),

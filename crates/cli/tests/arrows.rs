@@ -30,7 +30,8 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-signer-node", BTreeSet::from(base)),
         ("quorate-coordinator", BTreeSet::from(base)),
         ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
-        ("quorate", all.clone()),
+        ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
+        ("quorate", all.iter().copied().chain(["quorate-node-cli"]).collect()),
         ("benches", all),
     ])
 }

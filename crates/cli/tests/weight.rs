@@ -7,8 +7,8 @@ use std::process::Command;
 const LINKED: &str = "normal,no-proc-macro";
 const COMPILED: &str = "normal,build";
 
-/// Their names, for a package without its default features.
-fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
+/// The names of all crates in the tree of a package without its default features.
+fn tree_of(package: &str, edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["tree", "--locked", "--no-default-features", "--prefix=none"])
@@ -17,9 +17,26 @@ fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
         .expect("cargo runs");
     assert!(output.status.success(), "{output:?}");
     let tree = String::from_utf8(output.stdout).expect("text");
-    let names = tree.lines().filter_map(|line| line.split(' ').next());
-    let foreign = names.filter(|name| !name.starts_with("quorate"));
-    foreign.map(str::to_owned).collect()
+    tree.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+/// The third-party crates of that tree.
+fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
+    let mut names = tree_of(package, edges);
+    names.retain(|name| !name.starts_with("quorate"));
+    names
+}
+
+/// The process that holds key shares must not link code that it has no use for.
+#[test]
+fn the_node_binary_has_no_coordinator_or_client_code() {
+    let crates = tree_of("quorate-node-cli", COMPILED);
+    assert!(crates.contains("quorate-signer-node"), "the tree was read: {crates:?}");
+    for forbidden in
+        ["quorate", "quorate-coordinator", "quorate-client", "askama", "postgres", "tokio-postgres"]
+    {
+        assert!(!crates.contains(forbidden), "quorate-node depends on {forbidden}");
+    }
 }
 
 #[test]
@@ -28,6 +45,7 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-core", COMPILED, 50),
         ("quorate-client", LINKED, 120),
         ("quorate-client", COMPILED, 152),
+        ("quorate-node-cli", LINKED, 230),
     ] {
         let crates = brought_by(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
+use quorate_node_cli::args::StoreCommand;
 
 use super::{
     BenchArgs, Cli, ClusterCommand, Command, Common, DemoArgs, FreezeArgs, NodeEnrollArgs,
@@ -13,16 +14,15 @@ use super::{
     audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
     defence::DefenceVerbs,
+    device::{DeviceVerb, DeviceVerbs},
     incident::{IncidentCommand, IncidentVerbs, ReportCommand},
-    install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
+    install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags},
     offline::{self, ClusterVerbs, Expected, SaveStateArgs, UnfreezeFlags, given},
     people::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
     },
     receipt::{ReceiptCommand, ReceiptVerb},
-    seal::{DeviceVerb, DeviceVerbs, NodeVerbs, SealVerb},
-    share::{NodeShareCommands, ShareCommand},
     sink::{SinkVerb, SinkVerbs},
 };
 use crate::offline::Source;
@@ -43,11 +43,9 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&["cert"], CertVerbs::augment_subcommands),
     (&["cluster", "status"], StatusFlags::augment_args),
     (&["demo"], DemoFlags::augment_args),
-    (&["node"], NodeHostVerbs::augment_subcommands),
+    (&["node"], StoreCommand::augment_subcommands),
     (&["node", "enroll"], NodeEnrollFlags::augment_args),
     (&[], DeviceVerbs::augment_subcommands),
-    (&["node"], NodeVerbs::augment_subcommands),
-    (&["node"], NodeShareCommands::augment_subcommands),
     (&["node", "order"], NodeOrderFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
@@ -101,10 +99,8 @@ pub(crate) enum Verb {
     Install(InstallArgs),
     Manual(ManualArgs),
     NodeEnroll(NodeEnrollArgs, NodeEnrollFlags),
-    NodeInit(NodeInitArgs),
+    NodeStore(StoreCommand),
     Device(DeviceVerb),
-    NodeSeal(SealVerb),
-    NodeShare(ShareCommand),
     PersonCode(PersonCodeArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
@@ -146,7 +142,7 @@ impl Verb {
             | Self::Device(_)
             | Self::Install(_)
             | Self::NodeEnroll(..)
-            | Self::NodeInit(_) => true,
+            | Self::NodeStore(StoreCommand::Init(_)) => true,
             _ => false,
         }
     }
@@ -187,12 +183,8 @@ impl Line {
             ["install"] => Verb::Install(read(last)?),
             ["manual"] => Verb::Manual(read(last)?),
             ["node", "enroll"] => Verb::NodeEnroll(read(last)?, read(last)?),
-            ["node", "init"] => Verb::NodeInit(read(last)?),
-            ["device", _] => Verb::Device(DeviceVerb::of(&all)?),
-            ["node", "seal", _] => Verb::NodeSeal(SealVerb::of(&all)?),
-            ["node", "share", _] => {
-                Verb::NodeShare(read(noun.subcommand_matches("share").unwrap_or(last))?)
-            }
+            ["node", "init" | "seal" | "share", ..] => Verb::NodeStore(read(noun)?),
+            ["device", _] => Verb::Device(read(noun)?),
             ["person", "code"] => Verb::PersonCode(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),

@@ -59,22 +59,6 @@ pub(crate) struct ManualArgs {
     pub(crate) out: PathBuf,
 }
 
-/// Further verbs of `quorate node`.
-#[derive(Debug, Subcommand)]
-pub(super) enum NodeHostVerbs {
-    /// Make the store and the identity of a new node on its own host, for `node enroll --from`
-    #[command(after_help = "Examples:\n  quorate node init --dir new-node --cluster cluster.toml")]
-    Init(NodeInitArgs),
-}
-
-/// `quorate node init`.
-#[derive(Debug, Args)]
-pub(crate) struct NodeInitArgs {
-    /// The node's folder; must be new or empty
-    #[arg(long, value_name = "DIR")]
-    pub(crate) dir: PathBuf,
-}
-
 /// Further flags of `quorate node enroll`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct NodeEnrollFlags {

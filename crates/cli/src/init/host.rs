@@ -10,43 +10,10 @@ use quorate_proto::{
     convert::reshare::roster_of,
     settings::{ConfigError, Reader, read_text},
 };
-use quorate_signer_node::init::create_late_store;
-use serde_json::json;
 
-use super::{make_store, new_dir, write};
-use crate::{args::install::NodeInitArgs, context::Context, disk, fail::Fail, output::Reply};
+use crate::fail::Fail;
 
-/// `quorate node init`.
-pub(crate) fn run(context: &Context, args: &NodeInitArgs) -> Result<Reply, Fail> {
-    let path = &context.common.cluster;
-    let bytes = disk::read(path)
-        .map_err(|fail| fail.hint("name a copy of the cluster file with --cluster"))?;
-    let cluster = ClusterFile::parse(&bytes)
-        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
-    let id = &cluster.cluster_id;
-    new_dir(&args.dir)?;
-    let public = make_store(&args.dir, id, create_late_store)?;
-    let (identity, exchange) = (hex::encode(public.identity), hex::encode(public.exchange));
-    let file = args.dir.join("identity.toml");
-    write(
-        &file,
-        &format!(
-            "# The public keys of a new node, for `quorate node enroll --from`.\n\
-             cluster_id = \"{id}\"\nidentity = \"{identity}\"\nexchange = \"{exchange}\"\n"
-        ),
-    )?;
-    let human = format!(
-        "a new node of cluster {id} has its store in {dir}\nidentity {identity}\n\
-         Take {file} to where the authority's key is, and run there\n  quorate node enroll --from identity.toml\n\
-         Then copy the files that it writes into {dir}.",
-        dir = args.dir.display(),
-        file = file.display(),
-    );
-    let json = json!({"dir": args.dir, "file": file, "identity": identity});
-    Ok(Reply::new(human, json))
-}
-
-/// Reads what [`run`] wrote, as the entry with this number; refuses keys that the cluster could not start with.
+/// Reads what `quorate node init` wrote, as the entry with this number; refuses keys that the cluster could not start with.
 pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<NodeEntry, Fail> {
     let wrong = |problems| {
         Fail::invalid(ConfigError::new(path, problems))

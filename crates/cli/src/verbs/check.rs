@@ -1,106 +1,32 @@
-//! `quorate check-config`.
+//! `quorate check-config`: the checks of `quorate-node`, and those of a coordinator.
 
-pub(super) mod user;
+use std::path::Path;
 
-use std::{fmt::Display, path::Path};
-
-use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{
-    channel::{config::now, web::check_certificate},
-    settings::{ConfigError, Problem},
+use quorate_node_cli::{
+    args as shared,
+    commands::check::{self, check_log_filter, error_of, report},
+    user::User,
 };
-use quorate_signer_node::harden::Missing;
-use serde_json::json;
+use quorate_proto::channel::{config::now, web::check_certificate};
 
-use self::user::User;
 use crate::{
     args::CheckConfigArgs,
-    disk,
-    fail::{Exit, Fail},
-    output::Reply,
-    verbs::services,
+    fail::Fail,
+    output::{self, Reply},
 };
-
-/// What a file is the configuration of, told by the keys that only it has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Cluster,
-    Coordinator,
-    Node,
-    Policy,
-}
-
-impl Kind {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Cluster => "cluster",
-            Self::Coordinator => "coordinator",
-            Self::Node => "node",
-            Self::Policy => "policy",
-        }
-    }
-}
 
 /// Runs the verb.
 ///
 /// # Errors
 /// The file cannot be read or has problems; every one of them is in the message.
 pub fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
-    let path = &args.file;
-    let user = match &args.user {
-        Some(name) => User::named(name)?,
-        None => User::present(),
-    };
-    let bytes = disk::read(path)?;
-    let kind = kind(&String::from_utf8_lossy(&bytes)).ok_or_else(|| {
-        Fail::invalid(format_args!("cannot tell what {} configures", path.display()))
-            .hint("a node has `index`, a coordinator `listen`, a cluster file [genesis], a policy `policy_id`")
-    })?;
-    let mut problems = match kind {
-        Kind::Cluster => said(ClusterFile::parse(&bytes)),
-        Kind::Coordinator => coordinator(path, &user),
-        Kind::Node => node(path, &user),
-        Kind::Policy => said(Document::parse(&bytes)),
-    };
-    problems.extend(user.may(path, user::READ).err());
-    if !problems.is_empty() {
-        return Err(Fail::new(Exit::CheckFailed, problems.join("\n"))
-            .hint("every problem is listed; correct them together"));
-    }
-    let mut human = format!(
-        "{} is a good {} configuration, checked as user {user}",
-        path.display(),
-        kind.as_str()
-    );
-    if user.is_root() && matches!(kind, Kind::Coordinator | Kind::Node) {
-        human.push_str(
-            ", who may read everything\n--user NAME checks it for the user that the service runs as",
-        );
-    }
-    let mut warnings = Vec::new();
-    if kind == Kind::Node && !quorate_signer_node::harden::may_lock_all() {
-        warnings.push(format!(
-            "a node that is started with the limits of this shell cannot lock all of its memory: {}",
-            Missing::LaterMemory
-        ));
-    }
-    for warning in &warnings {
-        human.push_str("\nwarning: ");
-        human.push_str(warning);
-    }
-    let json = json!({
-        "file": path, "kind": kind.as_str(), "user": user.to_string(), "problems": [], "warnings": warnings,
-    });
-    Ok(Reply::new(human, json))
-}
-
-fn said<T, E: Display>(read: Result<T, E>) -> Vec<String> {
-    read.err().iter().map(ToString::to_string).collect()
+    let args = shared::CheckConfigArgs { file: args.file.clone(), user: args.user.clone() };
+    output::from_shared(check::run(&args, Some(coordinator)))
 }
 
 fn coordinator(path: &Path, user: &User) -> Vec<String> {
     let (config, found) = quorate_coordinator::Config::examine(path);
-    let mut problems = listed(path, found);
+    let mut problems = report(path, found);
     if let Some(config) = config {
         let tls = &config.tls;
         let http = config.http_files();
@@ -111,84 +37,15 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
         }
         let mut files = vec![&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         files.extend(http.iter().flat_map(|http| [&http.cert, &http.key]));
-        problems.extend(log(path, &config.log).err());
+        problems.extend(check_log_filter(path, &config.log).err());
         problems.extend(user.uses(&files, &config.store));
         match crate::device_key::read(&tls.key) {
             Ok(Some(key)) => {
-                problems.extend(said(key.device().check()));
+                problems.extend(error_of(key.device().check()));
                 problems.extend(user.reads(key.device().files()));
             }
-            other => problems.extend(said(other)),
+            other => problems.extend(error_of(other)),
         }
     }
     problems
-}
-
-fn node(path: &Path, user: &User) -> Vec<String> {
-    let (config, found) = quorate_signer_node::Config::examine(path);
-    let mut problems = listed(path, found);
-    if let Some(config) = config {
-        let tls = &config.tls;
-        let files = [&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
-        problems.extend(log(path, &config.log).err());
-        problems.extend(member(path, &config).err());
-        for seal in quorate_signer_node::seal::Seal::all(&config) {
-            if !config.seals.is_empty() {
-                problems.extend(said(seal.check()));
-            }
-            problems.extend(user.reads(seal.files()));
-        }
-        problems.extend(user.uses(&files, &config.store));
-    }
-    problems
-}
-
-fn listed(path: &Path, found: Vec<Problem>) -> Vec<String> {
-    if found.is_empty() { Vec::new() } else { vec![ConfigError::new(path, found).to_string()] }
-}
-
-fn log(path: &Path, filter: &str) -> Result<(), String> {
-    let read = services::log_filter(filter).map(drop);
-    read.map_err(|e| format!("{}: {e}", path.display()))
-}
-
-/// Whether the cluster has the node that this is the configuration of.
-fn member(path: &Path, config: &quorate_signer_node::Config) -> Result<(), String> {
-    let Ok(cluster) = disk::read(&config.cluster) else {
-        return Ok(()); // said already
-    };
-    let cluster =
-        ClusterFile::parse(&cluster).map_err(|e| format!("{}: {e}", config.cluster.display()))?;
-    let numbers: Vec<u16> = cluster.nodes.iter().map(|node| node.index).collect();
-    if numbers.contains(&config.index) {
-        return Ok(());
-    }
-    Err(format!(
-        "{}: index = {}: the cluster file has no such node, only {numbers:?}",
-        path.display(),
-        config.index
-    ))
-}
-
-/// Looks at the keys only, so that a file with problems still gets the report of its own kind.
-fn kind(text: &str) -> Option<Kind> {
-    let has = |key: &str| {
-        text.lines().any(|line| {
-            let line = line.trim_start();
-            line.starts_with(key)
-                && line.strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with('='))
-        })
-    };
-    if text.contains("[genesis]") {
-        Some(Kind::Cluster)
-    } else if has("policy_id") {
-        Some(Kind::Policy)
-    } else if has("index") || text.contains("[unlock]") {
-        // First, because a node listens too: for its metrics.
-        Some(Kind::Node)
-    } else if has("listen") {
-        Some(Kind::Coordinator)
-    } else {
-        None
-    }
 }

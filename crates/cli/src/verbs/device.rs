@@ -10,7 +10,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::{
-    args::seal::{Destination, DeviceVerb, Pin},
+    args::device::{Destination, DeviceVerb, Pin},
     device_key, disk,
     fail::Fail,
     output::Reply,

@@ -13,13 +13,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cli::user::User;
 use quorate_proto::settings::sync_folder_of;
 use rustix::fs::OFlags;
 use serde_json::json;
 use tempfile::TempDir;
 
 use self::{copy::Rights, plan::Plan};
-use super::check::user::User;
 use crate::{
     args::install::InstallArgs,
     fail::{Exit, Fail},
@@ -56,7 +56,8 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
     let user = user.unwrap_or_else(|| format!("quorate-{role}"));
     if !args.dry_run {
         let owner = User::named(&user).map_err(|fail| {
-            fail.hint("the package makes the users; after the tarball, run systemd-sysusers")
+            Fail::from_shared(fail)
+                .hint("the package makes the users; after the tarball, run systemd-sysusers")
         })?;
         let _held = lock(&plan.store)?;
         // The service may have run until now.

@@ -22,7 +22,6 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, shell_word},
     people::{self, Signing},
-    terminal,
 };
 
 /// Runs the verb.
@@ -200,19 +199,7 @@ fn confirm(args: &OrderArgs, word: &str) -> Result<(), Fail> {
 /// # Errors
 /// Nobody is there, or something else is typed.
 pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
-    if certain {
-        return Ok(());
-    }
-    if !terminal::is_attended() {
-        return Err(Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
-            .hint("run it on a terminal, or add --yes"));
-    }
-    let asked = format!("Type `{word}` to go on: ");
-    if terminal::ask_blocking(&asked)?.as_deref() == Some(word) {
-        Ok(())
-    } else {
-        Err(Fail::new(Exit::Interrupted, "nothing was done"))
-    }
+    quorate_node_cli::terminal::confirm(certain, word).map_err(Fail::from_shared)
 }
 
 async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Result<Reply, Fail> {

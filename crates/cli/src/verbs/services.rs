@@ -1,42 +1,31 @@
 //! Both services as subcommands.
 
-mod lasting;
+use std::{io, path::Path};
 
-use std::{io, path::Path, time::Duration};
-
-use quorate_coordinator::store::Sqlite;
+use quorate_coordinator::{
+    Config, RunError,
+    store::{Sqlite, StoreError},
+};
+use quorate_node_cli::{Outcome, args::RunArgs, commands, config::ConfigFile, service};
 use quorate_proto::settings::sync_folder_of;
-use quorate_service::systemd::{self, Supervision};
+use quorate_service::systemd::Supervision;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::{
-    filter::{LevelFilter, Targets},
-    layer::SubscriberExt as _,
-    util::SubscriberInitExt as _,
-};
+use tracing_subscriber::filter::Targets;
 
 use crate::{
     args::{CoordinatorCopyArgs, ServiceCommand, ServiceRunArgs},
     fail::Fail,
-    output::Reply,
-    service_config::ConfigFile,
+    output::{self, Reply},
 };
-
-/// How long a service may take to close its store and its connections.
-const CLOSING: Duration = Duration::from_secs(60);
 
 /// `quorate node run`.
 ///
 /// # Errors
 /// The configuration is wrong, or the service stopped for another reason than being asked to.
 pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
-    let config = ConfigFile::trusted(&args.config)?.node()?;
-    log(&config.log)?;
-    let stop = stop(args.stop_on_eof, CLOSING)?;
-    let supervision = Supervision::begin();
-    let ended = quorate_signer_node::run(config, stop).await;
-    ended.map_err(|error| stopped_by(&error, supervision.is_some() && lasting::of_node(&error)))?;
-    Ok(stopped())
+    let args = RunArgs { config: args.config.clone(), stop_on_eof: args.stop_on_eof };
+    output::from_shared(commands::run(args).await)
 }
 
 /// `quorate coordinator`.
@@ -44,25 +33,46 @@ pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
 /// # Errors
 /// The configuration is wrong, the service stopped for another reason than being asked to, or a file cannot be written.
 pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
-    let args = match command {
-        ServiceCommand::Run(args) => args,
-        ServiceCommand::Copy(args) => return copy(&args),
-    };
-    let config = ConfigFile::trusted(&args.config)?.coordinator()?;
-    log(&config.log)?;
-    let stop = stop(args.stop_on_eof, CLOSING.saturating_add(config.limits.drain))?;
+    match command {
+        ServiceCommand::Run(args) => output::from_shared(run_coordinator(&args).await),
+        ServiceCommand::Copy(args) => copy(&args),
+    }
+}
+
+async fn run_coordinator(args: &ServiceRunArgs) -> Outcome {
+    let config = ConfigFile::trusted(&args.config)?.strict(Config::examine_text)?;
+    service::start_logging(&config.log)?;
+    let timeout = service::CLOSING.saturating_add(config.limits.drain);
+    let stop = service::shutdown_signal(args.stop_on_eof, timeout)?;
     let supervision = Supervision::begin();
     let ended = quorate_coordinator::run(config, stop).await;
     ended.map_err(|error| {
-        stopped_by(&error, supervision.is_some() && lasting::of_coordinator(&error))
+        service::stopped_by(&error, supervision.is_some() && is_permanent(&error))
     })?;
-    Ok(stopped())
+    Ok(service::stopped())
+}
+
+/// Returns whether a restart would fail in the same way. Errors not listed here may be transient: an
+/// unreachable database, an address that is not configured yet, a full disk.
+fn is_permanent(error: &RunError) -> bool {
+    match error {
+        RunError::Clock(fault) => service::is_permanent_clock_fault(fault),
+        RunError::Record(error) => service::is_permanent_log_error(error),
+        RunError::Listen { source, .. } => source.kind() == io::ErrorKind::PermissionDenied,
+        RunError::Cluster { .. }
+        | RunError::Mismatch(_)
+        | RunError::Tls(_)
+        | RunError::Store(StoreError::Damaged(_) | StoreError::Newer { .. }) => true,
+        _ => false,
+    }
 }
 
 /// `quorate coordinator copy`: the whole store at one moment, or no file of this name.
 fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     // Only the place of the store matters here: whoever copies may have no access to the keys.
-    let config = ConfigFile::trusted(&args.config)?.coordinator_settings()?;
+    let config =
+        ConfigFile::trusted(&args.config).and_then(|file| file.lenient(Config::examine_text));
+    let config = config.map_err(Fail::from_shared)?;
     if !config.postgres.is_empty() {
         return Err(Fail::invalid("this coordinator keeps everything in a PostgreSQL database")
             .hint("copy that with pg_dump"));
@@ -87,55 +97,12 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     ))
 }
 
-/// The units start a service again after every exit code but those of a wrong command line and a wrong file.
-fn stopped_by(error: &dyn std::error::Error, stays_stopped: bool) -> Fail {
-    let fail = if stays_stopped { Fail::invalid(chain(error)) } else { Fail::failed(chain(error)) };
-    fail.hint("`quorate check-config FILE` looks through the configuration and the files it names")
-}
-
-fn stopped() -> Reply {
-    Reply::new("", json!({"stopped": true}))
-}
-
-/// An error with everything that caused it, on one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
-        cause = inner.source();
-    }
-    text
-}
-
 /// Reads the filter of a log.
 ///
 /// # Errors
 /// It is none, or a single word that is no level: such a filter would let nothing of the services through.
 pub fn log_filter(text: &str) -> Result<Targets, Fail> {
-    let wrong = |why: &str| {
-        Fail::invalid(format_args!(
-            "log = \"{text}\": {why}; write error, warn, info, debug or trace"
-        ))
-    };
-    let filter: Targets = text.parse().map_err(|e| wrong(&format!("{e}")))?;
-    let is_word = text.bytes().all(|byte| byte.is_ascii_alphabetic());
-    if is_word && text.parse::<LevelFilter>().is_err() && text != "coordinator" {
-        return Err(wrong("this is no level, and nothing would be logged"));
-    }
-    Ok(filter)
-}
-
-/// Structured lines on standard error.
-fn log(filter: &str) -> Result<(), Fail> {
-    let filter = log_filter(filter)?;
-    let lines = tracing_subscriber::fmt::layer().json();
-    tracing_subscriber::registry()
-        .with(filter)
-        .with(lines.with_writer(io::stderr))
-        .try_init()
-        .map_err(|e| Fail::failed(format_args!("cannot start the log: {e}")))
+    service::log_filter(text).map_err(Fail::from_shared)
 }
 
 /// Waits for SIGINT or SIGTERM and says which it was.
@@ -150,33 +117,4 @@ pub async fn stop_signal() -> Result<&'static str, Fail> {
         _ = interrupt.recv() => "SIGINT",
         _ = terminate.recv() => "SIGTERM",
     })
-}
-
-/// What ends a service: a signal or, if asked for, the end of standard input. It may then take as long as `patience`.
-fn stop(
-    stop_on_eof: bool,
-    patience: Duration,
-) -> Result<impl Future<Output = ()> + Send + 'static, Fail> {
-    let refused = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            () = end_of_input(), if stop_on_eof => {}
-        }
-        systemd::stopping(patience);
-    })
-}
-
-/// Returns when standard input has ended. Read on a thread of its own: a blocked read must not hold up the exit.
-async fn end_of_input() {
-    let (ended, end) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || {
-        let _count = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        // The receiver is gone only when the service is stopping anyway.
-        let _stopping = ended.send(());
-    });
-    let _dropped = end.await;
 }

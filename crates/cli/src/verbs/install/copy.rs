@@ -7,10 +7,11 @@ use std::{
     path::Path,
 };
 
+use quorate_node_cli::user::User;
 use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 
-use crate::{fail::Fail, verbs::check::user::User};
+use crate::fail::Fail;
 
 /// How many folders may lie in each other.
 const MAX_DEPTH: usize = 16;

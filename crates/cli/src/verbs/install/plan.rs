@@ -6,11 +6,11 @@ use std::{
 };
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::settings::read_text;
+use quorate_proto::settings::{ConfigError, read_text};
 use zeroize::Zeroizing;
 
 use super::settings;
-use crate::{fail::Fail, service_config::config_error};
+use crate::fail::Fail;
 
 /// The most files and folders at the top of a service's folder.
 const MAX_ENTRIES: usize = 256;
@@ -52,6 +52,10 @@ struct Paths {
     public: [Named; 3],
     /// A folder that the service only reads.
     read: Option<PathBuf>,
+}
+
+fn config_error(error: ConfigError) -> Fail {
+    Fail::from_shared(quorate_node_cli::config::config_error(error))
 }
 
 impl Paths {

@@ -7,6 +7,7 @@ use quorate_client::ceremony;
 use quorate_core::export::{ExportError, RefusedGift, open};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_cli::config::ConfigFile;
 use quorate_policy::governance::Matter;
 use quorate_policy::statement::{Exportation, SignedStatement};
 use quorate_proto::v1::OrderStatus;
@@ -23,7 +24,6 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     people,
-    service_config::ConfigFile,
     verbs::{backup, order},
 };
 
@@ -64,7 +64,9 @@ fn exportation(matter: Matter) -> Result<Exportation, Fail> {
 
 /// One operator's consent, for one node and one order, written into the folder where the node looks for it.
 pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> Result<Reply, Fail> {
-    let config = ConfigFile::trusted(&args.config)?.node()?;
+    let config = ConfigFile::trusted(&args.config)
+        .and_then(|file| file.node())
+        .map_err(Fail::from_shared)?;
     let cluster = read(&config.cluster)?;
     let cluster = quorate_policy::cluster::ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let node = cluster.node(config.index);

@@ -10,7 +10,7 @@ use std::{
 use crate::fail::{Exit, Fail};
 
 /// To read a file.
-pub(super) const READ: u32 = 0o4;
+pub(crate) const READ: u32 = 0o4;
 /// To find what is in a folder.
 const SEARCH: u32 = 0o1;
 /// To change a file.
@@ -20,7 +20,7 @@ const MAKE: u32 = 0o3;
 
 /// A user of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct User {
+pub struct User {
     name: String,
     id: u32,
     groups: Vec<u32>,
@@ -34,7 +34,7 @@ impl fmt::Display for User {
 
 impl User {
     /// Looks a user up. `id` knows every directory of users that the machine has.
-    pub(crate) fn named(name: &str) -> Result<Self, Fail> {
+    pub fn named(name: &str) -> Result<Self, Fail> {
         let unknown = || {
             Fail::new(Exit::Usage, format_args!("this machine has no user {name}"))
                 .hint("--user takes the `User` of the service's unit")
@@ -48,7 +48,7 @@ impl User {
     }
 
     /// Whoever runs this.
-    pub(super) fn present() -> Self {
+    pub(crate) fn present() -> Self {
         let id = rustix::process::geteuid().as_raw();
         Self {
             name: ask(&["-un"]).unwrap_or_else(|| id.to_string()),
@@ -58,16 +58,18 @@ impl User {
     }
 
     /// The numbers of the user and of the first group.
-    pub(crate) fn ids(&self) -> (u32, Option<u32>) {
+    #[must_use]
+    pub fn ids(&self) -> (u32, Option<u32>) {
         (self.id, self.groups.first().copied())
     }
 
-    pub(super) const fn is_root(&self) -> bool {
+    pub(crate) const fn is_root(&self) -> bool {
         self.id == 0
     }
 
     /// What stands in the way of a service that reads these files and keeps this store.
-    pub(super) fn uses(&self, files: &[&PathBuf], store: &Path) -> Vec<String> {
+    #[must_use]
+    pub fn uses(&self, files: &[&PathBuf], store: &Path) -> Vec<String> {
         let folder = match store.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => folder,
             _ => Path::new("."),
@@ -80,7 +82,8 @@ impl User {
     }
 
     /// What stands in the way of reading these files.
-    pub(super) fn reads(&self, files: Vec<&Path>) -> Vec<String> {
+    #[must_use]
+    pub fn reads(&self, files: Vec<&Path>) -> Vec<String> {
         let rights = files.into_iter().map(|file| self.may(file, READ));
         rights.filter_map(Result::err).collect()
     }
@@ -89,7 +92,7 @@ impl User {
     ///
     /// # Errors
     /// A sentence that says which file or folder is closed, and what opens it.
-    pub(super) fn may(&self, path: &Path, rights: u32) -> Result<(), String> {
+    pub(crate) fn may(&self, path: &Path, rights: u32) -> Result<(), String> {
         let Ok(path) = path.canonicalize() else {
             return Ok(());
         };

@@ -13,13 +13,17 @@ use quorate_proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
 
 use crate::fail::Fail;
 
+/// A service's `Config::examine_text`.
+pub type Examine<T> = fn(&Path, &str) -> (Option<T>, Vec<Problem>);
+
 /// A configuration that is not in order.
-pub(crate) fn config_error(error: impl std::fmt::Display) -> Fail {
+pub fn config_error(error: impl std::fmt::Display) -> Fail {
     Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
 }
 
 /// The text of a configuration file, and who could have chosen it.
-pub(crate) struct ConfigFile<'a> {
+#[expect(missing_debug_implementations, reason = "the text may contain a password")]
+pub struct ConfigFile<'a> {
     path: &'a Path,
     text: String,
     /// The part of the path that another user controls, if root runs this process.
@@ -28,7 +32,7 @@ pub(crate) struct ConfigFile<'a> {
 
 impl<'a> ConfigFile<'a> {
     /// Reads the file, and refuses it if root runs this process and another user controls its path.
-    pub(crate) fn trusted(path: &'a Path) -> Result<Self, Fail> {
+    pub fn trusted(path: &'a Path) -> Result<Self, Fail> {
         let file = Self::read(path)?;
         match &file.untrusted {
             Some(untrusted) => Err(refusal(untrusted)),
@@ -68,29 +72,25 @@ impl<'a> ConfigFile<'a> {
     }
 
     /// A node's configuration, with every file that it names in order.
-    pub(crate) fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
-        self.strict(quorate_signer_node::Config::examine_text(self.path, &self.text))
+    pub fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
+        self.strict(quorate_signer_node::Config::examine_text)
     }
 
     /// A node's configuration, even if files that it names are missing.
     pub(crate) fn node_settings(&self) -> Result<quorate_signer_node::Config, Fail> {
-        let (config, problems) = quorate_signer_node::Config::examine_text(self.path, &self.text);
-        config.ok_or_else(|| invalid(self.path, problems))
+        self.lenient(quorate_signer_node::Config::examine_text)
     }
 
-    /// A coordinator's configuration, with every file that it names in order.
-    pub(crate) fn coordinator(&self) -> Result<quorate_coordinator::Config, Fail> {
-        self.strict(quorate_coordinator::Config::examine_text(self.path, &self.text))
-    }
-
-    /// A coordinator's configuration, even if files that it names are missing.
-    pub(crate) fn coordinator_settings(&self) -> Result<quorate_coordinator::Config, Fail> {
-        let (config, problems) = quorate_coordinator::Config::examine_text(self.path, &self.text);
-        config.ok_or_else(|| invalid(self.path, problems))
-    }
-
-    fn strict<T>(&self, (config, problems): (Option<T>, Vec<Problem>)) -> Result<T, Fail> {
+    /// Parses the configuration and fails on any problem, including one with a file that it names.
+    pub fn strict<T>(&self, examine: Examine<T>) -> Result<T, Fail> {
+        let (config, problems) = examine(self.path, &self.text);
         let config = config.filter(|_| problems.is_empty());
+        config.ok_or_else(|| invalid(self.path, problems))
+    }
+
+    /// Parses the configuration and ignores problems with the files that it names.
+    pub fn lenient<T>(&self, examine: Examine<T>) -> Result<T, Fail> {
+        let (config, problems) = examine(self.path, &self.text);
         config.ok_or_else(|| invalid(self.path, problems))
     }
 }

@@ -1,20 +1,12 @@
-//! Arguments of `quorate node share`.
+//! Arguments of `quorate-node share`, which `quorate node share` shares.
 
 use clap::{Args, Subcommand};
 
-use super::seal::NodeConfig;
-
-/// A further subcommand of `quorate node`.
-#[derive(Debug, Subcommand)]
-pub(super) enum NodeShareCommands {
-    /// The shares in this node's store; recover from a forged reshare certificate
-    #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
-    Share(ShareCommand),
-}
+use super::NodeConfig;
 
 /// `quorate node share`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum ShareCommand {
+pub enum ShareCommand {
     /// The active sharing and the retained shares of every key; the node may be running
     #[command(after_help = "Examples:\n  quorate node share list --config node.toml")]
     List(NodeConfig),
@@ -29,7 +21,7 @@ pub(crate) enum ShareCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ShareArgs {
+pub struct ShareArgs {
     /// The id of the sharing, as `quorate node share list` shows it, or at least its first 8 digits
     pub(crate) sharing: String,
     #[command(flatten)]

@@ -9,15 +9,14 @@ use serde_json::{Value, json};
 
 use crate::{
     args::{
-        seal::NodeConfig,
+        NodeConfig,
         share::{ShareArgs, ShareCommand},
     },
-    context::Context,
-    device_key,
+    config::ConfigFile,
     fail::{Exit, Fail},
-    output::{Reply, printable},
-    service_config::ConfigFile,
-    verbs::{backup::opened, order::ask},
+    output::{Output, Reply, printable},
+    store::{forbid_core_files, open_failure},
+    terminal,
 };
 
 /// The fewest hex digits that select a sharing.
@@ -25,21 +24,21 @@ const MIN_PREFIX: usize = 8;
 
 const LIST_HINT: &str = "`quorate node share list` shows the sharings of this node";
 
-pub(super) async fn run(context: &Context, command: &ShareCommand) -> Result<Reply, Fail> {
-    device_key::forbid_core_files()?;
+pub(super) async fn run(output: Output, command: &ShareCommand) -> Result<Reply, Fail> {
+    forbid_core_files()?;
     match command {
         ShareCommand::List(node) => list(&load(node)?),
         ShareCommand::Resume(args) => {
             let config = load(&args.node)?;
             let effect = "This node will sign with this sharing and forget every certificate above it. If one of those is genuine, this undoes a reshare.";
-            let (key, id) = confirm(context, &config, args, "resume", effect)?;
+            let (key, id) = confirm(output, &config, args, "resume", effect)?;
             let change = retained::resume(&config, &id).await?;
             Ok(changed("resumed", &key, &change))
         }
         ShareCommand::Erase(args) => {
             let config = load(&args.node)?;
             let effect = "This share will be erased for good. If the active sharing is forged, the key may be lost.";
-            let (key, id) = confirm(context, &config, args, "erase", effect)?;
+            let (key, id) = confirm(output, &config, args, "erase", effect)?;
             let change = retained::erase(&config, &id).await?;
             Ok(changed("erased the share of", &key, &change))
         }
@@ -56,7 +55,7 @@ impl From<ShareError> for Fail {
             ShareError::Open(OpenError::Store(StoreError::Busy(_))) => {
                 (Exit::Conflict, "stop the node first")
             }
-            ShareError::Open(error) => return opened(error),
+            ShareError::Open(error) => return open_failure(error),
             ShareError::Refused(..) | ShareError::Superseded(..) | ShareError::ProvenConflict => {
                 (Exit::Denied, "see docs/runbooks/key-fork.md")
             }
@@ -102,7 +101,7 @@ fn sharings(keys: &[KeySharings]) -> impl Iterator<Item = (&KeySharings, &Sharin
 }
 
 fn list(config: &Config) -> Result<Reply, Fail> {
-    let keys = retained::list(config).map_err(opened)?;
+    let keys = retained::list(config).map_err(open_failure)?;
     let human: String = sharings(&keys).map(|(key, summary)| line(key, summary)).collect();
     let keys: Vec<Value> = keys.iter().map(described).collect();
     Ok(Reply::new(human, json!({"keys": keys})))
@@ -110,7 +109,7 @@ fn list(config: &Config) -> Result<Reply, Fail> {
 
 /// Finds the sharing that the arguments select and has the operator confirm it. Returns the key's name and the sharing's id.
 fn confirm(
-    context: &Context,
+    output: Output,
     config: &Config,
     args: &ShareArgs,
     word: &str,
@@ -121,16 +120,16 @@ fn confirm(
         let message = format!("a sharing id needs at least {MIN_PREFIX} digits");
         return Err(Fail::new(Exit::Usage, message).hint(LIST_HINT));
     }
-    let keys = retained::list(config).map_err(opened)?;
+    let keys = retained::list(config).map_err(open_failure)?;
     let mut matches = sharings(&keys).filter(|(_, summary)| id_of(summary).starts_with(&prefix));
     let (Some((key, summary)), None) = (matches.next(), matches.next()) else {
         let message = format!("{} does not select exactly one sharing", printable(&prefix));
         return Err(Fail::invalid(message).hint(LIST_HINT));
     };
     if !args.yes {
-        context.output.must_see(&format!("{}{effect}", line(key, summary)));
+        output.must_see(&format!("{}{effect}", line(key, summary)));
     }
-    ask(args.yes, word)?;
+    terminal::confirm(args.yes, word)?;
     Ok((key.name.clone(), *summary.sharing.id.as_bytes()))
 }
 

@@ -15,25 +15,27 @@ use rand_core::UnwrapErr;
 use serde_json::{Value, json};
 
 use crate::{
-    args::seal::{NodeConfig, SealAddArgs, SealRemoveArgs, SealTestArgs, SealVerb},
+    args::{
+        NodeConfig,
+        seal::{SealAddArgs, SealCommand, SealRemoveArgs, SealTestArgs},
+    },
     backup::{recovery, words},
-    context::Context,
-    device_key,
+    config::ConfigFile,
+    disk::{self, write_secret},
     fail::{Exit, Fail},
     interrupt,
-    output::{Reply, printable},
-    people::write_secret,
-    service_config::ConfigFile,
-    verbs::{backup::opened, order::ask},
+    output::{Output, Reply, printable},
+    store::{device_exit, forbid_core_files, open_failure},
+    terminal,
 };
 
-pub(super) fn run(context: &Context, verb: &SealVerb) -> Result<Reply, Fail> {
-    device_key::forbid_core_files()?;
-    match verb {
-        SealVerb::Add(args) => add(&load(&args.node)?, args),
-        SealVerb::Remove(args) => remove(context, &load(&args.node)?, args),
-        SealVerb::List(node) => list(&load(node)?),
-        SealVerb::Test(args) => test(&load(&args.node)?, args),
+pub(super) fn run(output: Output, command: &SealCommand) -> Result<Reply, Fail> {
+    forbid_core_files()?;
+    match command {
+        SealCommand::Add(args) => add(&load(&args.node)?, args),
+        SealCommand::Remove(args) => remove(output, &load(&args.node)?, args),
+        SealCommand::List(node) => list(&load(node)?),
+        SealCommand::Test(args) => test(&load(&args.node)?, args),
     }
 }
 
@@ -50,9 +52,9 @@ impl From<ChangeError> for Fail {
                 "stop the node while its seals are changed; the others sign meanwhile",
             ),
             ChangeError::Open(OpenError::Store(StoreError::Seal(error))) => {
-                return Self::new(device_key::exit(error.cause()), error);
+                return Self::new(device_exit(error.cause()), error);
             }
-            ChangeError::Open(error) => return opened(error),
+            ChangeError::Open(error) => return open_failure(error),
             ChangeError::Exists(_) => {
                 (Exit::Conflict, "add the new seal under another name, then remove this one")
             }
@@ -85,7 +87,7 @@ fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
     let params = Params::new(needed, parts).map_err(|e| {
         Fail::new(Exit::Usage, e).hint("--needed is between 2 and --parts, which is at most 32")
     })?;
-    crate::init::new_dir(out)?;
+    disk::new_dir(out)?;
     let files: Vec<PathBuf> = (1..=parts).map(|number| page(out, number)).collect();
     // The pages come first, and the seal is made of what they say: a seal without its pages would look like a way in.
     let done = print(config, name, params, out)
@@ -142,15 +144,15 @@ fn changed(done: &str, name: &str, change: &Changed) -> Reply {
     }
 }
 
-fn remove(context: &Context, config: &Config, args: &SealRemoveArgs) -> Result<Reply, Fail> {
+fn remove(output: Output, config: &Config, args: &SealRemoveArgs) -> Result<Reply, Fail> {
     let name = &args.name;
     if !args.yes {
-        context.output.must_see(&format!(
+        output.must_see(&format!(
             "Seal {name} is erased from the store of node {}, if another seal opens that now.",
             config.index
         ));
     }
-    ask(args.yes, "remove")?;
+    terminal::confirm(args.yes, "remove")?;
     let _whole = interrupt::defer()?;
     let done = change::remove(config, name)?;
     let mut reply = changed("removed", name, &done).field("remains", json!(done.has_remains));

@@ -1,0 +1,148 @@
+//! The command line of `quorate-node`.
+//!
+//! `quorate` mounts [`StoreCommand`] as it is. For the other subcommands it has released argument
+//! structs of its own; a test keeps their flags equal to these.
+
+pub mod backup;
+pub mod seal;
+pub mod share;
+
+use std::path::PathBuf;
+
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
+
+use self::{backup::BackupCommand, seal::SealCommand, share::ShareCommand};
+
+/// Quorate signer node: runs the service and administers its store
+#[derive(Debug, Parser)]
+#[command(
+    name = "quorate-node",
+    version,
+    after_help = "Examples:\n  quorate-node check-config node.toml\n  quorate-node run --config node.toml\nThe exit codes and JSON output are those of `quorate`: see `quorate help exit-codes`."
+)]
+pub(crate) struct CommandLine {
+    /// Print exactly one JSON object on standard output
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+    /// Suppress progress and notes on standard error
+    #[arg(long, global = true)]
+    pub(crate) quiet: bool,
+    /// The cluster file, for `init` and `backup verify`
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        env = "QUORATE_CLUSTER",
+        default_value = "cluster.toml"
+    )]
+    pub(crate) cluster: PathBuf,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Run the node until SIGINT or SIGTERM
+    #[command(after_help = "Examples:\n  quorate-node run --config node-1/node.toml")]
+    Run(RunArgs),
+    /// Check a node.toml, cluster.toml or policy and report all problems
+    #[command(
+        after_help = "Examples:\n  quorate-node check-config node-1/node.toml\n  sudo quorate-node check-config /etc/quorate/node-1/node.toml --user quorate-node"
+    )]
+    CheckConfig(CheckConfigArgs),
+    #[command(flatten)]
+    Store(StoreCommand),
+    /// Show whether the node trusts its host's clock, or confirm that the clock is correct
+    #[command(
+        after_help = "Examples:\n  quorate-node clock --config node-1/node.toml\n  quorate-node clock --config node-1/node.toml --settle"
+    )]
+    Clock(ClockArgs),
+    /// Create, verify and restore backups of the node's shares
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate-node backup create --config node-1/node.toml --recipient 8a1f… --out backups\nThis program never contacts a coordinator, so `verify` and `restore` need --package or --offline."
+    )]
+    Backup(BackupCommand),
+}
+
+/// The subcommands that `quorate node` mounts unchanged. Their examples use that spelling.
+#[derive(Debug, Subcommand)]
+pub enum StoreCommand {
+    /// Make the store and the identity of a new node on its own host, for `node enroll --from`
+    #[command(after_help = "Examples:\n  quorate node init --dir new-node --cluster cluster.toml")]
+    Init(InitArgs),
+    /// What opens this node's store: tokens, a TPM, transit engines, files, printed parts
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate node seal add hsm --config node.toml\n  quorate node seal test --config node.toml\n  quorate node seal remove unlock --config node.toml"
+    )]
+    Seal(SealCommand),
+    /// The shares in this node's store; recover from a forged reshare certificate
+    #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
+    Share(ShareCommand),
+}
+
+/// `quorate-node run`.
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// The service's configuration
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// Also stop when standard input ends, for a parent that must not leave services behind
+    #[arg(long)]
+    pub stop_on_eof: bool,
+}
+
+/// `quorate-node check-config`.
+#[derive(Debug, Args)]
+pub struct CheckConfigArgs {
+    /// A configuration; which kind is told by its content
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// The user that the service will run as: check by owners and modes that it may use every file [default: whoever runs this]
+    #[arg(long, value_name = "NAME")]
+    pub user: Option<String>,
+}
+
+/// `quorate-node init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// The node's folder; must be new or empty
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+}
+
+/// `quorate-node clock`.
+#[derive(Debug, Args)]
+pub struct ClockArgs {
+    /// The node's configuration
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// Tell the node that the clock of this host is right now, after comparing it with another source
+    #[arg(long)]
+    pub settle: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct NodeConfig {
+    /// The node's configuration
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+}
+
+/// Builds the command tree of `quorate-node`.
+#[must_use]
+pub fn command() -> clap::Command {
+    respell_examples(CommandLine::command())
+}
+
+/// Replaces `quorate node` in the examples of the shared subcommands with this program's name.
+fn respell_examples(mut command: clap::Command) -> clap::Command {
+    if let Some(examples) = command.get_after_help().map(ToString::to_string) {
+        command = command.after_help(examples.replace("  quorate node ", "  quorate-node "));
+    }
+    command.mut_subcommands(respell_examples)
+}

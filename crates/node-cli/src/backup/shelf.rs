@@ -1,0 +1,205 @@
+//! The folder that a nightly job fills: names with a date, whole files, and the newest backup of each key.
+
+use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
+    fs,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+use quorate_policy::{cluster::ClusterFile, time};
+
+use super::{Problem, file::BackupFile};
+use crate::{disk, fail::Fail};
+
+const END: &str = ".backup";
+
+/// A file name that no earlier backup has. It ends with the date, without the colons that mean another machine to `scp`.
+#[must_use]
+pub fn name(key: &str, (epoch, attempt): (u32, u32), node: u16, made_ms: u64) -> String {
+    let mut date = time::format_utc(made_ms);
+    date.retain(|c| c != '-' && c != ':');
+    format!("{key}-e{epoch}.{attempt}-node{node}-{date}{END}")
+}
+
+/// Writes a whole file or none, and nothing over another one.
+///
+/// # Errors
+/// The name is taken, or the folder cannot be written.
+pub fn put(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Fail> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let path = folder.join(name);
+    let write = || {
+        let mut file = tempfile::Builder::new()
+            .permissions(fs::Permissions::from_mode(0o666))
+            .tempfile_in(folder)?;
+        file.write_all(text.as_bytes())?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(&path).map_err(|error| error.error)?;
+        quorate_proto::settings::sync_folder_of(&path)
+    };
+    write().map_err(|e| Fail::write(&path, &e))?;
+    Ok(path)
+}
+
+/// Backups that were named, and what has to be said about the choice.
+#[derive(Debug, Default)]
+pub struct Taken {
+    /// The files.
+    pub files: Vec<(PathBuf, BackupFile)>,
+    /// Which were taken out of folders, and which do not read.
+    pub notes: Vec<String>,
+}
+
+/// Reads the backups that are meant. A folder stands for the newest good one of each key and node in it, a name without its date for the
+/// newest with that name; with `node`, only its own are looked for in folders.
+///
+/// # Errors
+/// A file cannot be read or is no backup, or a folder has none.
+pub fn take(paths: &[PathBuf], node: Option<u16>, cluster: &ClusterFile) -> Result<Taken, Fail> {
+    let mut taken = Taken::default();
+    for path in paths {
+        if path.is_dir() {
+            let files = fs::read_dir(path).map_err(|e| Fail::read(path, &e))?;
+            let files = files.filter_map(|entry| Some(entry.ok()?.path()));
+            let files = files.filter(|file| is_backup(file)).collect();
+            taken.newest(path, files, node, cluster)?;
+        } else if path.exists() {
+            let file = BackupFile::parse(&disk::read(path)?).map_err(|p| named(path, p))?;
+            taken.files.push((path.clone(), file));
+        } else {
+            taken.newest(path, dated(path), None, cluster)?;
+        }
+    }
+    Ok(taken)
+}
+
+impl Taken {
+    /// Adds the newest of these for each key and node.
+    fn newest(
+        &mut self,
+        of: &Path,
+        files: Vec<PathBuf>,
+        node: Option<u16>,
+        cluster: &ClusterFile,
+    ) -> Result<(), Fail> {
+        let mut found: BTreeMap<(u16, String), Vec<(PathBuf, BackupFile)>> = BTreeMap::new();
+        for path in files {
+            let file = match BackupFile::parse(&disk::read(&path)?) {
+                Ok(file) => file,
+                Err(problem) => {
+                    self.pass_over(&path, &problem);
+                    continue;
+                }
+            };
+            if node.is_some_and(|node| node != file.node()) {
+                continue;
+            }
+            let name = (file.node(), file.key_id().to_owned());
+            found.entry(name).or_default().push((path, file));
+        }
+        if found.is_empty() {
+            let whose = node.map_or_else(String::new, |node| format!(" of node {node}"));
+            return Err(Fail::invalid(format_args!(
+                "there is no backup{whose} at {}",
+                of.display()
+            ))
+            .hint("name a file that `quorate backup create` wrote, or the folder with them"));
+        }
+        for mut backups in found.into_values() {
+            let count = backups.len();
+            backups.sort_by_key(|(_, file)| Reverse(file.age()));
+            let mut last = None;
+            for (path, file) in backups {
+                // Whoever changed a file can have it say that it is newer than all others.
+                if let Err(problem) = file.verify(cluster).map(drop) {
+                    self.pass_over(&path, &problem);
+                    last = Some(named(&path, problem));
+                    continue;
+                }
+                last = None;
+                self.notes.push(format!(
+                    "taking {}, of {count} for key {} of node {}",
+                    path.display(),
+                    file.key(),
+                    file.node()
+                ));
+                self.files.push((path, file));
+                break;
+            }
+            if let Some(none_is_good) = last {
+                return Err(none_is_good);
+            }
+        }
+        Ok(())
+    }
+
+    fn pass_over(&mut self, path: &Path, problem: &Problem) {
+        self.notes.push(format!("passed over {}: {problem}", path.display()));
+    }
+}
+
+fn is_backup(path: &Path) -> bool {
+    path.file_name().and_then(|name| name.to_str()).is_some_and(|name| name.ends_with(END))
+}
+
+/// The files whose names are this one and a date.
+fn dated(path: &Path) -> Vec<PathBuf> {
+    let name = path.file_name().and_then(|name| name.to_str());
+    let Some(stem) = name.and_then(|name| name.strip_suffix(END)) else {
+        return Vec::new();
+    };
+    let folder = match path.parent() {
+        Some(folder) if !folder.as_os_str().is_empty() => folder,
+        _ => Path::new("."),
+    };
+    let is_dated = |name: &str| {
+        let date = name
+            .strip_prefix(stem)
+            .and_then(|rest| rest.strip_prefix('-'))
+            .and_then(|rest| rest.strip_suffix(END));
+        date.is_some_and(|date| {
+            date.starts_with(|c: char| c.is_ascii_digit()) && date.ends_with('Z')
+        })
+    };
+    let files = fs::read_dir(folder).into_iter().flatten();
+    files
+        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
+        .filter(|name| is_dated(name))
+        .map(|name| folder.join(name))
+        .collect()
+}
+
+/// A problem with the file that has it.
+#[must_use]
+pub fn named(path: &Path, problem: Problem) -> Fail {
+    let mut fail = Fail::from(problem);
+    fail.message = format!("{}: {}", path.display(), fail.message);
+    fail
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_night_has_a_name_of_its_own_and_nothing_is_written_over() {
+        let at = |text| time::parse_utc(text).expect("an instant");
+        let first = name("hot", (3, 1), 2, at("2026-12-22T02:00:00Z"));
+        assert_eq!(first, "hot-e3.1-node2-20261222T020000Z.backup");
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let path = put(folder.path(), &first, "one").expect("a new file");
+        let again = put(folder.path(), &first, "two").expect_err("the name is taken");
+        assert!(again.message.contains("exists already"), "{again}");
+        assert_eq!(fs::read(&path).expect("a file"), b"one");
+        let second = name("hot", (3, 1), 2, at("2026-12-23T02:00:00.004Z"));
+        put(folder.path(), &second, "two").expect("another night");
+        let other = name("hot", (3, 1), 22, at("2026-12-23T02:00:00Z"));
+        put(folder.path(), &other, "three").expect("another node");
+        assert_eq!(fs::read_dir(folder.path()).expect("a folder").count(), 3);
+        let mut found = dated(&folder.path().join("hot-e3.1-node2.backup"));
+        found.sort();
+        assert_eq!(found, [path, folder.path().join(second)]);
+    }
+}

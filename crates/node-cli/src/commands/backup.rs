@@ -1,0 +1,301 @@
+//! `quorate-node backup`: creates, verifies and restores backups of a node's shares.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    pin::Pin,
+};
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::{cluster::ClusterFile, time};
+use quorate_signer_node::{
+    OpenError,
+    backup::{RestoreError, Secrets},
+    store::StoreError,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    args::backup::{Against, BackupCreateArgs, BackupRestoreArgs, BackupVerifyArgs},
+    backup::{
+        self, Problem,
+        file::BackupFile,
+        recovery,
+        shelf::{self, named},
+    },
+    clock::now_ms,
+    config::ConfigFile,
+    disk::{read, read_cluster},
+    fail::{Exit, Fail},
+    interrupt,
+    output::{Output, Reply},
+    store::{forbid_core_files, open_failure},
+};
+
+/// Fetches the public key packages that the cluster reports. Polled only if neither `--package` nor
+/// `--offline` is given.
+pub type ClusterKeys = Pin<Box<dyn Future<Output = Result<Vec<PublicKeyPackage>, Fail>> + Send>>;
+
+/// Backups with where they are.
+type Files = Vec<(PathBuf, BackupFile)>;
+
+/// The public recovery key that was given as digits or as a file of digits.
+///
+/// # Errors
+/// It is neither.
+pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
+    let digits = if Path::new(text).is_file() {
+        String::from_utf8_lossy(&read(Path::new(text))?).into_owned()
+    } else {
+        text.to_owned()
+    };
+    let mut bytes = [0; 32];
+    hex::decode_to_slice(digits.trim(), &mut bytes).map_err(|_| {
+        Fail::invalid(format_args!("{text} is not a public recovery key"))
+            .hint("it is 64 hexadecimal digits, printed by `quorate backup keygen`")
+    })?;
+    Ok(bytes)
+}
+
+pub(super) fn create(output: Output, args: &BackupCreateArgs) -> Result<Reply, Fail> {
+    forbid_core_files()?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
+    let mut recipients =
+        args.recipients.iter().map(|text| recipient(text)).collect::<Result<Vec<_>, _>>()?;
+    recipients.sort_unstable();
+    recipients.dedup();
+    let cluster = read_cluster(&config.cluster)?;
+    let secrets = quorate_signer_node::backup::export(&config).map_err(open_failure)?;
+    if let Some(unknown) =
+        args.keys.iter().find(|name| !secrets.keys.iter().any(|held| held.name == **name))
+    {
+        return Err(Fail::invalid(format_args!("this node has no key {unknown}"))
+            .hint("`quorate key list` shows the keys"));
+    }
+    interrupt::check()?;
+    fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
+    let made_ms = now_ms()?;
+    let (mut reply, mut saved) = (Listing::default(), Vec::new());
+    for held in &secrets.keys {
+        if !args.keys.is_empty() && !args.keys.contains(&held.name) {
+            continue;
+        }
+        let file = BackupFile::make(
+            cluster.cluster_id.as_str(),
+            config.index,
+            &secrets,
+            held,
+            &recipients,
+            time::format_utc(made_ms),
+        )?;
+        // What is written is what a peer will read: it is checked as a peer checks it.
+        let text = file.render();
+        let file = BackupFile::parse(text.as_bytes())?;
+        let package = file.verify(&cluster)?.package().clone();
+        let sharing = (package.epoch().0, package.attempt().0);
+        let name = shelf::name(&held.name, sharing, config.index, made_ms);
+        let path = shelf::put(&args.out, &name, &text)?;
+        reply.add(&path, &file, &package);
+        saved.push(package);
+    }
+    if reply.rows.is_empty() {
+        return Err(Fail::invalid("this node has no key to back up yet")
+            .hint("`quorate key create` makes one"));
+    }
+    if let Err(error) = quorate_signer_node::backup::note(&config.store, &saved, made_ms) {
+        output.must_see(&format!(
+            "warning: the node's metrics will not know of this backup: no note could be written beside {}: {error}",
+            config.store.display()
+        ));
+    }
+    Ok(reply.reply("written and checked; give a copy to a peer, who checks it with `quorate backup verify FILE`"))
+}
+
+/// Files with what they are about.
+#[derive(Default)]
+struct Listing {
+    human: String,
+    rows: Vec<Value>,
+}
+
+impl Listing {
+    fn add(&mut self, path: &Path, file: &BackupFile, package: &PublicKeyPackage) {
+        let recovery: Vec<&str> = file.recovery_keys().collect();
+        self.human.push_str(&format!(
+            "{}\n  key {} ({}), epoch {} attempt {}, node {}, made {}\n  opens with {}\n",
+            path.display(),
+            file.key(),
+            package.key_id(),
+            package.epoch().0,
+            package.attempt().0,
+            file.node(),
+            file.made(),
+            recovery.join(", "),
+        ));
+        self.rows.push(json!({
+            "file": path, "key": file.key(), "key_id": package.key_id().to_string(),
+            "public_key": hex::encode(package.public_key()), "epoch": package.epoch().0,
+            "attempt": package.attempt().0, "sharing": hex::encode(package.sharing().as_bytes()),
+            "node": file.node(), "made": file.made(), "recovery_keys": recovery,
+        }));
+    }
+
+    fn reply(mut self, end: &str) -> Reply {
+        self.human.push_str(end);
+        Reply::new(self.human, json!({"backups": self.rows}))
+    }
+}
+
+/// The packages that files are held against.
+enum Known {
+    /// Nobody was asked.
+    Nothing,
+    /// One, from a file.
+    One(Box<PublicKeyPackage>),
+    /// What the cluster reports.
+    Cluster(Vec<PublicKeyPackage>),
+}
+
+impl Known {
+    async fn get(
+        output: Output,
+        against: &Against,
+        cluster_keys: ClusterKeys,
+    ) -> Result<Self, Fail> {
+        if let Some(path) = &against.package {
+            let text = read(path)?;
+            let bytes = hex::decode(text.trim_ascii()).ok();
+            let package = bytes.and_then(|bytes| PublicKeyPackage::decode(&bytes).ok());
+            let package = package.ok_or_else(|| {
+                Fail::invalid(format_args!("{} is not a public key package", path.display()))
+                    .hint("`quorate key show KEY --package FILE` writes one")
+            })?;
+            return Ok(Self::One(Box::new(package)));
+        }
+        if against.offline {
+            output.note(
+                "note: held against nothing but the cluster file; whether the epoch is the newest is not checked",
+            );
+            return Ok(Self::Nothing);
+        }
+        Ok(Self::Cluster(cluster_keys.await?))
+    }
+
+    fn check(&self, found: &PublicKeyPackage) -> Result<(), Problem> {
+        let unknown = || Problem::WrongKey(found.key_id().to_string());
+        match self {
+            Self::Nothing => Ok(()),
+            Self::One(known) => backup::compare(found, known),
+            Self::Cluster(known) => {
+                let known = known.iter().find(|known| known.key_id() == found.key_id());
+                backup::compare(found, known.ok_or_else(unknown)?)
+            }
+        }
+    }
+}
+
+/// Reads the files that are meant, and says which those are.
+fn load(
+    output: Output,
+    paths: &[PathBuf],
+    node: Option<u16>,
+    cluster: &ClusterFile,
+) -> Result<Files, Fail> {
+    let taken = shelf::take(paths, node, cluster)?;
+    for note in &taken.notes {
+        output.note(note);
+    }
+    Ok(taken.files)
+}
+
+pub(super) async fn verify(
+    output: Output,
+    cluster: &Path,
+    args: &BackupVerifyArgs,
+    cluster_keys: ClusterKeys,
+) -> Result<Reply, Fail> {
+    let cluster = read_cluster(cluster)?;
+    let known = Known::get(output, &args.against, cluster_keys).await?;
+    let files = load(output, &args.files, None, &cluster)?;
+    let mut reply = Listing::default();
+    let mut packages: Vec<PublicKeyPackage> = Vec::new();
+    for (path, file) in &files {
+        let verified = file.verify(&cluster).map_err(|p| named(path, p))?;
+        let package = verified.package();
+        known.check(package).map_err(|p| named(path, p))?;
+        let same_key = |other: &&PublicKeyPackage| other.key_id() == package.key_id();
+        if let Some(other) = packages.iter().find(same_key) {
+            backup::compare(package, other).map_err(|p| named(path, p))?;
+        }
+        packages.push(package.clone());
+        reply.add(path, file, package);
+    }
+    Ok(reply.reply(
+        "verified: each file holds the share it says, for each recovery key it names.\n\
+         Nothing proves that somebody still has the recovery key: only a restore does.",
+    ))
+}
+
+pub(super) async fn restore(
+    output: Output,
+    args: &BackupRestoreArgs,
+    cluster_keys: ClusterKeys,
+) -> Result<Reply, Fail> {
+    forbid_core_files()?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
+    let cluster = read_cluster(&config.cluster)?;
+    let recovery = match &args.recovery_key {
+        Some(path) => recovery::read(path, args.passphrase.as_deref())?,
+        None => recovery::join(&args.parts)?,
+    };
+    let known = Known::get(output, &args.against, cluster_keys).await?;
+    let files = load(output, &args.files, Some(config.index), &cluster)?;
+    let mut reply = Listing::default();
+    let mut secrets: Option<Secrets> = None;
+    for (path, file) in &files {
+        if file.node() != config.index {
+            return Err(Fail::invalid(format_args!(
+                "{} is of node {}, and {} is the configuration of node {}",
+                path.display(),
+                file.node(),
+                args.config.display(),
+                config.index
+            ))
+            .hint("a share goes back to the node it came from"));
+        }
+        let verified = file.verify(&cluster).map_err(|p| named(path, p))?;
+        known.check(verified.package()).map_err(|p| named(path, p))?;
+        let (identity, exchange, held) = verified.open(&recovery).map_err(|p| named(path, p))?;
+        reply.add(path, file, verified.package());
+        match &mut secrets {
+            Some(secrets) => secrets.keys.push(held),
+            None => {
+                secrets = Some(Secrets { identity, exchange, keys: vec![held] });
+            }
+        }
+    }
+    let Some(secrets) = secrets else {
+        return Err(Fail::new(Exit::Usage, "no backup was given"));
+    };
+    if args.dry_run {
+        return Ok(reply.reply("opened and checked; nothing was written"));
+    }
+    let lost = args.lost.iter().copied().collect();
+    let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
+    let _whole = interrupt::defer()?;
+    quorate_signer_node::backup::restore_without(&config, &secrets, &lost, now_ms).map_err(
+        |error| match error {
+            RestoreError::Open(error) => match &error {
+                OpenError::Store(StoreError::Exists(_)) => Fail::invalid(error)
+                    .hint("a store is never overwritten: move it away if it is of no use any more"),
+                _ => open_failure(error),
+            },
+            other => Fail::invalid(other),
+        },
+    )?;
+    Ok(reply.reply(&format!(
+        "restored to {}\nStart the node: it brings policy, ledger and epoch up to date from its peers before it signs.\n\
+         Then replace the shares with `quorate key refresh`, and destroy the old backups.",
+        config.store.display()
+    )))
+}

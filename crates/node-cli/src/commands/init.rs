@@ -1,0 +1,58 @@
+//! `quorate-node init`: creates a node's store on its own host, so that only public keys leave it.
+
+use std::path::Path;
+
+use quorate_policy::{cluster::ClusterFile, id::ClusterId};
+use quorate_signer_node::{
+    config::Unlock,
+    init::{InitError, PublicIdentity, create_late_store},
+};
+use serde_json::json;
+
+use crate::{args::InitArgs, disk, fail::Fail, output::Reply, seed};
+
+/// Runs the subcommand, with the cluster file at `path`.
+pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
+    let bytes = disk::read(path)
+        .map_err(|fail| fail.hint("name a copy of the cluster file with --cluster"))?;
+    let cluster = ClusterFile::parse(&bytes)
+        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
+    let id = &cluster.cluster_id;
+    disk::new_dir(&args.dir)?;
+    let public = make_store(&args.dir, id, create_late_store)?;
+    let (identity, exchange) = (hex::encode(public.identity), hex::encode(public.exchange));
+    let file = args.dir.join("identity.toml");
+    disk::write_new(
+        &file,
+        format!(
+            "# The public keys of a new node, for `quorate node enroll --from`.\n\
+             cluster_id = \"{id}\"\nidentity = \"{identity}\"\nexchange = \"{exchange}\"\n"
+        )
+        .as_bytes(),
+    )?;
+    let human = format!(
+        "a new node of cluster {id} has its store in {dir}\nidentity {identity}\n\
+         Take {file} to where the authority's key is, and run there\n  quorate node enroll --from identity.toml\n\
+         Then copy the files that it writes into {dir}.",
+        dir = args.dir.display(),
+        file = file.display(),
+    );
+    let json = json!({"dir": args.dir, "file": file, "identity": identity});
+    Ok(Reply::new(human, json))
+}
+
+/// How a store is made.
+pub type CreateStore = fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>;
+
+/// Creates a node's store in `dir`, sealed with a new key file next to it.
+pub fn make_store(
+    dir: &Path,
+    cluster_id: &ClusterId,
+    create_store: CreateStore,
+) -> Result<PublicIdentity, Fail> {
+    let store_key = dir.join("store.key");
+    seed::write_key(&store_key, &seed::generate_key()?)?;
+    let store = dir.join("node.db");
+    create_store(&store, &Unlock::KeyFile(store_key), cluster_id)
+        .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
+}

@@ -1,0 +1,53 @@
+//! `quorate-node run`: the signer node service.
+
+use quorate_keystore::Cause;
+use quorate_service::systemd::Supervision;
+use quorate_signer_node::{OpenError, RunError, seal::SealError, store::StoreError};
+
+use crate::{Outcome, args::RunArgs, config::ConfigFile, service};
+
+pub(super) async fn run(args: &RunArgs) -> Outcome {
+    let config = ConfigFile::trusted(&args.config)?.node()?;
+    service::start_logging(&config.log)?;
+    let stop = service::shutdown_signal(args.stop_on_eof, service::CLOSING)?;
+    let supervision = Supervision::begin();
+    let ended = quorate_signer_node::run(config, stop).await;
+    ended.map_err(|error| {
+        service::stopped_by(&error, supervision.is_some() && is_permanent(&error))
+    })?;
+    Ok(service::stopped())
+}
+
+/// Returns whether a restart would fail in the same way. Errors not listed here may be transient: an
+/// unreachable device, a full disk.
+fn is_permanent(error: &RunError) -> bool {
+    match error {
+        RunError::Open(OpenError::Clock(fault)) => service::is_permanent_clock_fault(fault),
+        RunError::Open(OpenError::Cluster { .. }) | RunError::Link(_) => true,
+        RunError::Open(OpenError::Record(error)) => service::is_permanent_log_error(error),
+        RunError::Open(OpenError::Store(StoreError::Seal(error))) => is_permanent_seal_error(error),
+        RunError::Open(OpenError::Store(error)) => matches!(
+            error,
+            StoreError::Damaged { .. } | StoreError::Missing { .. } | StoreError::Newer { .. }
+        ),
+        _ => false,
+    }
+}
+
+fn is_permanent_seal_error(error: &SealError) -> bool {
+    match error {
+        // A locked server is unsealed, and an agent renews a token, without a word to the node.
+        SealError::Device(error) => matches!(
+            error.cause,
+            Cause::NoKey | Cause::NotAdded | Cause::WrongKey | Cause::WrongPin
+        ),
+        SealError::Seal(_, error) => is_permanent_seal_error(error),
+        SealError::Closed(all) => all.iter().all(is_permanent_seal_error),
+        SealError::Damaged(_)
+        | SealError::File(_)
+        | SealError::Malformed(_)
+        | SealError::Swapped { .. }
+        | SealError::WrongSecret(_) => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads whole files and writes them durably.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::Write as _,
+    os::unix::fs::OpenOptionsExt as _,
+    path::Path,
+};
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::settings::sync_folder_of;
+
+use crate::{fail::Fail, interrupt};
+
+/// Reads a whole file.
+///
+/// # Errors
+/// It cannot be read.
+pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
+    fs::read(path).map_err(|e| Fail::read(path, &e))
+}
+
+/// Reads and parses a cluster file.
+pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
+    ClusterFile::parse(&read(path)?)
+        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))
+}
+
+/// Writes a whole file that must not exist yet, and returns once it is on disk.
+///
+/// # Errors
+/// It exists, or it cannot be written.
+pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    let _whole = interrupt::defer()?;
+    File::options()
+        .write(true)
+        .create_new(true)
+        .open(path)
+        .and_then(|mut f| {
+            f.write_all(bytes)?;
+            f.sync_all()?;
+            sync_folder_of(path)
+        })
+        .map_err(|e| Fail::write(path, &e))
+}
+
+/// Writes a new file that only its owner can read, and returns once it is on disk.
+///
+/// # Errors
+/// The file exists or cannot be written.
+pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    let _whole = interrupt::defer()?;
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .and_then(|mut file| {
+            file.write_all(bytes)?;
+            file.sync_all()?;
+            sync_folder_of(path)
+        })
+        .map_err(|e| Fail::write(path, &e))
+}
+
+/// Makes a directory, or takes one that is empty.
+///
+/// # Errors
+/// It is in use or cannot be made.
+pub fn new_dir(dir: &Path) -> Result<(), Fail> {
+    fs::create_dir_all(dir).map_err(|e| Fail::write(dir, &e))?;
+    let mut entries = fs::read_dir(dir).map_err(|e| Fail::read(dir, &e))?;
+    if entries.next().is_some() {
+        return Err(Fail::invalid(format_args!("{} is not empty", dir.display()))
+            .hint("nothing is ever overwritten: choose another directory, or move this one away"));
+    }
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! Submits a file to the node on this host, without a coordinator.
+
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use quorate_signer_node::host::{self, Submission};
+
+use crate::{
+    config::ConfigFile,
+    fail::{Exit, Fail},
+    interrupt,
+};
+
+/// How long to wait for the node, which looks at every heartbeat.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Starts a progress indicator with this message; dropping the result ends it.
+///
+/// The caller supplies it so that `quorate-node` need not link a terminal library.
+pub type Spinner = Box<dyn FnOnce(&str) -> Box<dyn Send> + Send>;
+
+/// Submits a file to the node with this configuration, and returns its answer.
+pub async fn deliver(
+    spinner: Spinner,
+    config: &Path,
+    ending: &str,
+    bytes: &[u8],
+) -> Result<String, Fail> {
+    // Only the store's path is used, and `Submission` checks it against the configuration's owner.
+    let config = ConfigFile::read(config)?;
+    let (owner, store) = (config.owner()?, config.node_settings()?.store);
+    let failed = |error: std::io::Error| {
+        let folder = host::folder(&store);
+        let message = format!("cannot use {}: {error}", folder.display());
+        let fail = Fail::new(Exit::Unavailable, message);
+        match error.kind() {
+            std::io::ErrorKind::PermissionDenied => fail.hint("run this as the node's user"),
+            _ => fail,
+        }
+    };
+    let whole = interrupt::defer()?;
+    let submission = Submission::new(&store, owner, ending, bytes).map_err(failed)?;
+    drop(whole);
+    let _progress = spinner("waiting for the node");
+    let begun = Instant::now();
+    while begun.elapsed() < TIMEOUT {
+        if let Some(answer) = submission.take_answer().map_err(failed)? {
+            return Ok(answer);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let file = submission.path().display();
+    let message = format!("the node has not answered; {file} waits for it");
+    Err(Fail::new(Exit::Unavailable, message)
+        .hint("start the node: it looks there when it starts. Or remove the file"))
+}

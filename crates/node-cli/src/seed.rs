@@ -1,0 +1,30 @@
+//! Seed files: 32 random bytes in hexadecimal, used as store keys and Ed25519 keys.
+
+use std::path::Path;
+
+use ed25519_dalek::SigningKey;
+use zeroize::Zeroizing;
+
+use crate::{disk::write_secret, fail::Fail};
+
+/// A fresh Ed25519 key.
+///
+/// # Errors
+/// The operating system has no randomness to give.
+pub fn generate_key() -> Result<SigningKey, Fail> {
+    let mut seed = Zeroizing::new([0_u8; 32]);
+    getrandom::fill(&mut seed[..])
+        .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
+    Ok(SigningKey::from_bytes(&seed))
+}
+
+/// Writes a seed as 64 hexadecimal digits to a new file that only its owner can read.
+///
+/// # Errors
+/// The file exists or cannot be written.
+pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
+    let seed = Zeroizing::new(key.to_bytes());
+    let mut text = Zeroizing::new(hex::encode(&seed[..]));
+    text.push('\n');
+    write_secret(path, text.as_bytes())
+}
