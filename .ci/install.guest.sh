@@ -31,6 +31,7 @@ patiently() {
 
 property() { systemctl show --value -p "$2" "$1"; }
 has() { [ "$(property "$1" "$2")" = "$3" ]; }
+program() { readlink "/proc/$(property "$1" MainPID)/exe"; }
 processes() { for unit in "${units[@]}"; do property "$unit" MainPID; done; }
 connected() { quorate node status --json | jq -e "[.nodes[] | select(.connected and (.catching_up | not))] | length == $1"; }
 
@@ -98,18 +99,19 @@ token = "node-$number"
 key = "quorate-seal"
 pin_file = "hsm.pin"
 END
-  quietly as_node quorate node seal add hsm --config "$config"
-  quietly as_node quorate node seal test --config "$config"
-  quietly as_node quorate node seal remove unlock --config "$config" --yes
+  quietly as_node quorate-node seal add hsm --config "$config"
+  quietly as_node quorate-node seal test --config "$config"
+  quietly as_node quorate-node seal remove unlock --config "$config" --yes
   sed -i '/^\[unlock\]/,+2d' "$config"
   rm "${config%/*}/store.key"
 done
-quietly quorate check-config /etc/quorate/node-1/node.toml --user quorate-node
+quietly quorate-node check-config /etc/quorate/node-1/node.toml --user quorate-node
 # SoftHSM hides all of its tokens from one process while another logs in.
 for unit in "${units[@]}"; do quietly systemctl enable --now "$unit"; done
 patiently connected 3
 
 say "what a node can see and do"
+for number in 1 2 3; do same "$(program "quorate-node@$number")" /usr/bin/quorate-node; done
 pid=$(property quorate-node@1 MainPID)
 same "$(cd "/proc/$pid/root" && echo etc/quorate/* var/lib/quorate/*)" "etc/quorate/node-1 var/lib/quorate/node-1"
 same "$(findmnt -N "$pid" -n -o VFS-OPTIONS /etc/quorate/node-1 | cut -d, -f1)" ro
@@ -209,6 +211,14 @@ patiently test ! -d "/proc/$pid"
 patiently has quorate-node@3 SubState running
 patiently connected 3
 
+say "a unit that runs \`quorate node run\` still works"
+printf '[Service]\nExecStart=\nExecStart=/usr/bin/quorate node run --config /etc/quorate/node-1/node.toml\n' | drop_in quorate-node@1 cli
+systemctl restart quorate-node@1
+same "$(program quorate-node@1)" /usr/bin/quorate
+patiently connected 3
+# The upgrade reloads the units, and the restart after it moves this node to quorate-node.
+rm /etc/systemd/system/quorate-node@1.service.d/cli.conf
+
 say "an upgrade restarts nothing; the operator does, one after the other"
 before=$(processes)
 quietly apt-get install -y ./quorate_2_*.deb
@@ -217,7 +227,10 @@ same "$(processes)" "$before"
 for unit in "${units[@]}"; do
   patiently quorate cluster upgrade-check
   systemctl restart "$unit"
-  same "$(readlink "/proc/$(property "$unit" MainPID)/exe")" /usr/bin/quorate
+  case $unit in
+  quorate-node@*) same "$(program "$unit")" /usr/bin/quorate-node ;;
+  *) same "$(program "$unit")" /usr/bin/quorate ;;
+  esac
   patiently connected 3
 done
 pay 2

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packages a program, and does with the package what an operator does: in a clean Debian root, booted with systemd, without a network.
 #
-#   .ci/install.sh QUORATE
+#   .ci/install.sh QUORATE    quorate-node must be in the same folder
 #
 # Needs root, mmdebstrap and systemd-container. The root is of this machine's Debian release, from its apt sources, and lies in memory. What
 # happens inside is in install.guest.sh. Leaves nothing behind.
@@ -111,8 +111,9 @@ say "the receipt, on a machine that has the tarball, the C library and no networ
 other=$work/other
 mkdir -p "$other/usr/local"
 tar -xzf "$work"/dist/quorate-1-linux-*.tar.gz -C "$other/usr/local"
-grep -q '^ExecStart=/usr/local/bin/quorate ' "$other/usr/local/lib/systemd/system/quorate-node@.service"
-ldd "$binary" | grep -o '/[^ ]*' | xargs cp --parents -t "$other"
+grep -q '^ExecStart=/usr/local/bin/quorate-node ' "$other/usr/local/lib/systemd/system/quorate-node@.service"
+for program in "$other"/usr/local/bin/*; do ldd "$program"; done | grep -o '/[^ ]*' | sort -u | xargs cp --parents -t "$other"
 install -m 644 -t "$other" "$root"/srv/{payment.receipt,custody/cluster.toml}
 unshare --net chroot --userspec=65534:65534 "$other" /usr/local/bin/quorate receipt verify payment.receipt --cluster cluster.toml
+unshare --net chroot --userspec=65534:65534 "$other" /usr/local/bin/quorate-node --version
 say "done"

@@ -10,7 +10,7 @@ usage() {
 usage: deploy/build.sh [OPTION]...
   --out DIR        where to write [default: dist]
   --arch NAME      amd64 or arm64 [default: that of --binary, or this machine's]
-  --binary FILE    take this program and build none
+  --binary FILE    package this quorate binary and the quorate-node next to it; build nothing
   --native FILE    the same program for this machine, which writes manual pages and completions for another architecture
   --version TEXT   [default: the program's, and the time of the commit]
   --fast           compress quickly, for tests
@@ -68,7 +68,7 @@ compile() {
   cd "$source"
   CARGO_ENCODED_RUSTFLAGS="--remap-path-prefix=$home=/cargo"$'\x1f'"--remap-path-prefix=$folder=/target" \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
-    cargo build --release --locked --bin quorate --target "$triple" --target-dir "$folder" \
+    cargo build --release --locked --bin quorate --bin quorate-node --target "$triple" --target-dir "$folder" \
     --config "target.$triple.linker='$gnu-gcc'" >&2 || exit
   echo "$folder/$triple/release/quorate"
 }
@@ -76,19 +76,19 @@ compile() {
 # What dpkg-shlibdeps would say, without the libraries of another architecture at hand.
 libraries() {
   local library glibc more=''
-  for library in $(readelf --dynamic "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
+  for library in $(readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
     case $library in
     libc.so.6 | libm.so.6 | libdl.so.2 | libpthread.so.0 | librt.so.1 | ld-linux-*) ;;
-    libgcc_s.so.1) more=", libgcc-s1 (>= $(newest GCC "$1"))" ;;
-    *) fail "$1 needs $library, and it is not known which package has that" ;;
+    libgcc_s.so.1) more=", libgcc-s1 (>= $(newest GCC "$@"))" ;;
+    *) fail "a binary needs $library, and it is not known which package has that" ;;
     esac
   done
-  glibc=$(newest GLIBC "$1") || fail "$1 is not linked with the GNU C library"
+  glibc=$(newest GLIBC "$@") || fail "$1 is not linked with the GNU C library"
   echo "libc6 (>= $glibc)$more"
 }
 
 newest() {
-  readelf --version-info "$2" | grep -oP "Name: $1_\K[0-9.]+" | sort -V | tail -1 | sed 's/^\(.*\..*\)\.0$/\1/'
+  readelf --version-info "${@:2}" | grep -oP "Name: $1_\K[0-9.]+" | sort -V | tail -1 | sed 's/^\(.*\..*\)\.0$/\1/'
 }
 
 # Copies files that git knows, or all where there is no repository, from the source to the same places below $1.
@@ -104,6 +104,7 @@ make_tree() {
   local share=$1/share file
   mkdir -p "$1/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,quorate/examples}
   "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate" "$binary"
+  "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate-node" "$node_binary"
   install -D -m 644 -t "$1/lib/systemd/system" "$source"/deploy/systemd/*.service
   install -D -m 644 "$source/deploy/systemd/sysusers.conf" "$1/lib/sysusers.d/quorate.conf"
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
@@ -118,7 +119,7 @@ make_tree() {
   "$native" manual --out "$share/man/man1" >/dev/null
   gzip -9n "$share"/man/man1/*.1
   find "$1" -type f -exec chmod 644 {} +
-  chmod 755 "$1/bin/quorate"
+  chmod 755 "$1"/bin/*
   while IFS= read -r -d '' file; do
     if [ "$(head -c2 "$file" | tr -d '\0')" = '#!' ]; then chmod 755 "$file"; fi
   done < <(find "$share/doc" "$share/quorate" -type f \( -name '*.sh' -o -name '*.py' \) -print0)
@@ -149,7 +150,7 @@ make_deb() {
   install -m 755 -t "$root/DEBIAN" "$debian"/{postinst,prerm,postrm}
   echo /etc/needrestart/conf.d/quorate.conf >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
-  needs=$(libraries "$binary")
+  needs=$(libraries "$binary" "$node_binary")
   control=$(<"$debian/control")
   control=${control/@VERSION@/"$version"}
   control=${control/@ARCHITECTURE@/"$arch"}
@@ -169,6 +170,9 @@ else
   arch=${arch:-$here}
   binary=$(compile "$arch")
 fi
+node_binary=$(dirname "$binary")/quorate-node
+[ -f "$node_binary" ] || fail "$node_binary is missing: cargo build --release --bin quorate --bin quorate-node"
+[ "$(arch_of "$node_binary")" = "$arch" ] || fail "$node_binary is not a binary for $arch"
 gnu=$(gnu_type "$arch")
 command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binutils-${gnu/_/-}"
 if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here"); fi
