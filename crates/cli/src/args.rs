@@ -7,7 +7,6 @@ mod cert;
 pub(crate) mod defence;
 pub(crate) mod device;
 mod drill;
-mod grafts;
 pub(crate) mod incident;
 pub(crate) mod install;
 mod message;
@@ -19,7 +18,9 @@ mod pair;
 pub(crate) mod people;
 pub(crate) mod receipt;
 mod request;
+mod roles;
 pub(crate) mod sink;
+pub(crate) mod tree;
 
 use std::path::PathBuf;
 
@@ -33,8 +34,6 @@ pub use cert::{
     CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey, Place,
 };
 pub use drill::{DrillCommand, DrillRunArgs, Loss};
-pub use grafts::command;
-pub(crate) use grafts::{Line, Verb};
 pub use message::MessageArgs;
 pub use nonce_account::{
     BuiltArgs, NonceAccountAdvanceArgs, NonceAccountArgs, NonceAccountCloseArgs,
@@ -58,6 +57,7 @@ pub use request::{
     BlockhashArgs, DecideArgs, FreezeArgs, InitiatorArgs, LateArgs, PersonArgs, RequestCommand,
     RequestIdArgs, RequestListArgs, RequestStatusArgs, SubmitArgs, SuspendArgs, UnfreezeArgs,
 };
+pub use tree::command;
 
 /// Threshold-signing custody: signs when, and only when, it is quorate.
 #[derive(Debug, Parser)]

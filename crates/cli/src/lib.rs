@@ -48,26 +48,19 @@ pub mod verbs;
 
 use std::process::ExitCode;
 
-use quorate_node_cli::process::{self, SignalHandling};
+use quorate_node_cli::process;
 
-use crate::{
-    args::{Line, Verb},
-    output::Output,
-};
+use crate::{args::tree::CommandLine, output::Output};
 
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = match Line::parse() {
+    let line = match CommandLine::from_process() {
         Ok(line) => line,
         Err(error) => return process::report_parse_error(&error),
     };
     let output = Output::new(line.common.json, line.common.quiet);
-    let signals = match &line.verb {
-        Verb::Plain(command) if command.handles_signals() => SignalHandling::BySubcommand,
-        verb if verb.defers_signals() => SignalHandling::CancelAtAwait,
-        _ => SignalHandling::Cancel,
-    };
+    let signals = line.command.signal_handling();
     let running = async move { output::into_shared(verbs::start(line, output).await) };
     process::execute(output.shared(), signals, Box::pin(running))
 }

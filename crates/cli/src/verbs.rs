@@ -7,6 +7,7 @@ pub mod check;
 pub mod cluster;
 pub mod decide;
 mod device;
+mod dispatch;
 pub mod evidence;
 pub mod freeze;
 pub mod help;
@@ -29,11 +30,12 @@ pub mod suspend;
 
 use std::pin::Pin;
 
+pub(crate) use self::dispatch::start;
 use crate::{
-    args::{Cli, Command, Line, Verb},
+    args::{Cli, Command},
     bench, demo, drill,
     fail::Fail,
-    output::{self, Output, Reply},
+    output::{Output, Reply},
 };
 pub use crate::{
     clock::now_ms,
@@ -43,73 +45,6 @@ pub use crate::{
 
 /// A verb under way. Boxed, so that the futures of all verbs are not compiled into one.
 type Running = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
-
-/// Runs a command line of the whole tree, grafts included.
-pub(crate) fn start(line: Line, output: Output) -> Running {
-    let context = Context { common: line.common, output };
-    let running: Running = match line.verb {
-        Verb::Plain(command) => {
-            let (common, command) = (context.common, *command);
-            Box::pin(run(Cli { common, command }, output))
-        }
-        Verb::Audit(command) => Box::pin(audit::run(context, command)),
-        Verb::Bench(args, flags) => {
-            Box::pin(async move { bench::run_with(&context, &args, &flags).await })
-        }
-        Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
-        Verb::ClusterNagios => Box::pin(async move { Ok(cluster::nagios::check(&context).await) }),
-        Verb::Defence(verb) => Box::pin(async move { policy::tighten::run(&context, &verb).await }),
-        Verb::DemoConsole(args) => {
-            Box::pin(async move { demo::console::run(&args, context.output).await })
-        }
-        Verb::Incident(command) => Box::pin(async move { incident::run(&context, command).await }),
-        Verb::Install(args) => Box::pin(async move { install::run(&args) }),
-        Verb::Manual(args) => Box::pin(async move { help::manual::run(&args) }),
-        Verb::NodeEnroll(args, flags) => {
-            Box::pin(async move { node::enroll(&context, &args, &flags) })
-        }
-        Verb::OrderDespiteSuspension(args) => {
-            Box::pin(async move { node::order_despite_suspension(&context, &args).await })
-        }
-        Verb::NodeStore(command) => {
-            let running =
-                quorate_node_cli::commands::store(output.shared(), context.common.cluster, command);
-            Box::pin(async move { output::from_shared(running.await) })
-        }
-        Verb::Device(verb) => Box::pin(async move { device::run(&verb) }),
-        Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
-        Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
-        Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),
-        Verb::PolicySign(args, flags) => {
-            Box::pin(async move { policy::sign::run(&context, &args, &flags).await })
-        }
-        Verb::Sink(verb) => Box::pin(async move { sink::run(&verb) }),
-        Verb::Receipt(command) => Box::pin(async move { receipt::run(&context, command).await }),
-        Verb::Report(command) => Box::pin(async move { report::run(&context, command).await }),
-        Verb::SaveState(args) => {
-            Box::pin(async move { offline::save_state(&context, &args).await })
-        }
-        Verb::WriteFreeze(args, out) => {
-            Box::pin(async move { freeze::write(&context, &args, &out) })
-        }
-        Verb::WriteSuspension(args, out) => {
-            Box::pin(async move { suspend::write(&context, &args, &out) })
-        }
-        Verb::WriteIntent(args, out) => {
-            Box::pin(async move { offline::write_intent(&context, &args, &out).await })
-        }
-        Verb::SignOrderFile(args, id, file) => {
-            Box::pin(async move { order::sign_file(&context, &args, id.as_deref(), &file).await })
-        }
-        Verb::SendStatement(expected, file) => {
-            Box::pin(async move { offline::send(&context, &expected, &file).await })
-        }
-        Verb::Unfreeze(args, flags) => {
-            Box::pin(async move { freeze::lift(&context, &args, &flags.freezes).await })
-        }
-    };
-    Box::pin(line.source.scope(running))
-}
 
 /// Runs one verb to its end.
 ///

@@ -34,15 +34,34 @@ fn every_verb_has_an_example_and_every_argument_a_meaning() {
 }
 
 #[test]
-fn grafts_leave_every_verb_of_the_public_types_as_it_is() {
+fn the_tree_has_every_released_subcommand_and_argument() {
     fn same(public: &clap::Command, whole: &clap::Command) {
         assert_eq!(public.get_about(), whole.get_about());
         assert_eq!(public.get_long_about(), whole.get_long_about());
+        for argument in public.get_arguments() {
+            let id = argument.get_id();
+            let ours =
+                whole.get_arguments().find(|ours| ours.get_id() == id).expect("the argument");
+            assert_eq!(ours.get_long(), argument.get_long(), "{id}");
+            assert_eq!(ours.get_help(), argument.get_help(), "{id}");
+        }
         for verb in public.get_subcommands() {
             same(verb, whole.find_subcommand(verb.get_name()).expect("the verb"));
         }
     }
     same(&<cli::args::Cli as clap::CommandFactory>::command(), &command());
+}
+
+#[test]
+fn the_help_lists_every_subcommand_under_exactly_one_role() {
+    let help = command().render_help().to_string();
+    for role in ["Operators:", "Approvers:", "Wallet backends:", "Auditors:"] {
+        assert!(help.lines().any(|line| line == role), "{role} is missing:\n{help}");
+    }
+    for subcommand in command().get_subcommands() {
+        let entry = format!("  {} ", subcommand.get_name());
+        assert_eq!(help.lines().filter(|line| line.starts_with(&entry)).count(), 1, "{entry}");
+    }
 }
 
 #[test]

@@ -5,18 +5,6 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand, builder::TypedValueParser as _};
 use quorate_audit::{Cursor, export::Format};
 
-/// The verb of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum AuditVerb {
-    /// Read, export and check the log that a node or coordinator keeps
-    #[command(
-        subcommand,
-        display_order = 20,
-        after_help = "Examples:\n  quorate audit tail --config node-1/node.toml\n  quorate audit verify --log node-1/audit --against node-2/audit"
-    )]
-    Audit(AuditCommand),
-}
-
 /// `quorate audit`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {

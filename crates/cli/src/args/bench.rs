@@ -1,8 +1,10 @@
-//! Flags that are grafted onto `quorate bench`.
+//! Arguments of `quorate bench`.
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Arg, Args};
+
+use super::BenchArgs;
 
 /// What names a running cluster's wallet, and is required unless the cluster is a throw-away one.
 const REMOTE: [&str; 4] = ["wallet", "initiator", "initiator_key", "to"];
@@ -27,10 +29,17 @@ pub(crate) struct BenchFlags {
     pub(crate) bare: bool,
 }
 
-impl BenchFlags {
-    pub(super) fn graft(verb: clap::Command) -> clap::Command {
-        REMOTE.iter().fold(Self::augment_args(verb), |verb, name| {
-            verb.mut_arg(name, |flag| flag.required_unless_present("http"))
-        })
-    }
+/// `quorate bench`.
+#[derive(Debug, Args)]
+#[command(mut_args = optional_with_http)]
+pub(crate) struct FullBenchArgs {
+    #[command(flatten)]
+    pub(crate) args: BenchArgs,
+    #[command(flatten)]
+    pub(crate) flags: BenchFlags,
+}
+
+/// `--http` starts a temporary cluster, so it needs no wallet on a running one.
+fn optional_with_http(arg: Arg) -> Arg {
+    if REMOTE.contains(&arg.get_id().as_str()) { arg.required_unless_present("http") } else { arg }
 }

@@ -11,39 +11,26 @@ use quorate_policy::{
     time::Period,
 };
 
-/// Further verbs of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum DefenceVerbs {
-    /// Add a limit, a delay or a deny beside the policy, at once; only a loosening takes it away
-    #[command(
-        subcommand,
-        display_order = 14,
-        after_help = "Examples:\n  quorate tighten delay 2h --guardian svc:siem --key siem.key\n  quorate tighten list"
-    )]
-    Tighten(TightenVerbs),
-    /// Lists of addresses for which no node signs
-    #[command(subcommand, display_order = 14, after_help = "Examples:\n  quorate blocklist list")]
-    Blocklist(BlocklistVerbs),
-}
+use super::offline::WithState;
 
 /// `quorate tighten`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum TightenVerbs {
+pub(crate) enum TightenCommand {
     /// Let no more than this through, whatever the rules allow
     #[command(
         after_help = "Examples:\n  quorate tighten limit --wallet hot --max 1000000000 --guardian svc:siem --key siem.key\n  quorate tighten limit --window 1h --count 10 --guardian svc:siem --key siem.key"
     )]
-    Limit(LimitArgs),
+    Limit(WithState<LimitArgs>),
     /// Have every request wait at least so long
     #[command(
         after_help = "Examples:\n  quorate tighten delay 2h --wallet hot --guardian svc:siem --key siem.key"
     )]
-    Delay(DelayArgs),
+    Delay(WithState<DelayArgs>),
     /// Refuse every request with a transfer that fits all that is named
     #[command(
         after_help = "Examples:\n  quorate tighten deny --initiator svc:payout --reason alert-4711 --guardian svc:siem --key siem.key\n  quorate tighten deny --wallet hot --out deny.toml"
     )]
-    Deny(DenyArgs),
+    Deny(WithState<DenyArgs>),
     /// Show the restrictions in force, block lists included
     #[command(after_help = "Examples:\n  quorate tighten list")]
     List,
@@ -56,12 +43,12 @@ pub(crate) enum TightenVerbs {
 
 /// `quorate blocklist`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum BlocklistVerbs {
+pub(crate) enum BlocklistCommand {
     /// Add the addresses of a file that a list does not have yet
     #[command(
         after_help = "Examples:\n  quorate blocklist import sdn.txt --name sdn --source treasury.example --date 2026-12-01 --guardian svc:siem --key siem.key\n  quorate blocklist import scams.csv --column wallet --name scams --source fraud-desk --date 2026-12-01 --out scams.toml"
     )]
-    Import(ImportArgs),
+    Import(WithState<ImportArgs>),
     /// Show the lists in force, or the addresses of one
     #[command(after_help = "Examples:\n  quorate blocklist list\n  quorate blocklist list sdn")]
     List(ListArgs),

@@ -5,21 +5,9 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use quorate_keystore::Curve;
 
-/// A further verb of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum DeviceVerbs {
-    /// Keep a coordinator's TLS key or an initiator's key in a token, or under another device
-    #[command(
-        subcommand,
-        display_order = 8,
-        after_help = "Examples:\n  quorate device keygen --device hsm.toml --out initiator.key"
-    )]
-    Device(DeviceVerb),
-}
-
 /// `quorate device`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum DeviceVerb {
+pub(crate) enum DeviceCommand {
     /// Make a key in the device, or take the token's key of that label, and write the file that stands for it
     #[command(
         after_help = "Examples:\n  quorate device keygen --device hsm.toml --out initiator.key\n  quorate device keygen --device hsm.toml --curve p256 --out coordinator/tls.next.key"

@@ -11,21 +11,6 @@ use quorate_policy::{
 /// The longest name, reason or contact, in bytes.
 const MAX_TEXT: usize = 1000;
 
-/// Further verbs of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum IncidentVerbs {
-    /// Open an incident, gather signed evidence, and read what happened in which order
-    #[command(
-        subcommand,
-        display_order = 9,
-        after_help = "Examples:\n  quorate incident start case-7 --by alice --reason unknown-payment\n  quorate incident timeline case-7/bundle-1"
-    )]
-    Incident(IncidentCommand),
-    /// Evidence for auditors
-    #[command(subcommand, display_order = 9, after_help = "Examples:\n  quorate report ccss")]
-    Report(ReportCommand),
-}
-
 /// `quorate incident`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum IncidentCommand {

@@ -2,21 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-
-/// Further verbs of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum HostVerbs {
-    /// Make the folder of a node or a coordinator a service of this host: settings to /etc, the store to /var/lib
-    #[command(
-        display_order = 6,
-        after_help = "Examples:\n  quorate install node-1 --dry-run\n  sudo quorate install node-1\n  sudo quorate install coordinator --name testnet"
-    )]
-    Install(InstallArgs),
-    /// Write a manual page for every verb
-    #[command(display_order = 28, after_help = "Examples:\n  quorate manual --out man/man1")]
-    Manual(ManualArgs),
-}
+use clap::Args;
 
 /// `quorate install`.
 #[derive(Debug, Args)]

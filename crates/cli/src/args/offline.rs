@@ -2,19 +2,13 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Args, Subcommand, value_parser};
+use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
+use super::{OrderArgs, SubmitArgs, UnfreezeArgs};
 use crate::offline::Source;
 
-/// Further subcommands of `quorate cluster`.
-#[derive(Debug, Subcommand)]
-pub(super) enum ClusterVerbs {
-    /// Save the policy, wallets, keys, freezes and chosen requests to a file, for signing with --state and --out
-    #[command(
-        after_help = "Examples:\n  quorate cluster save-state --out cluster.state\n  quorate cluster save-state --request 5f0c… --out review.state"
-    )]
-    SaveState(SaveStateArgs),
-}
+/// The help of `--state`.
+pub(super) const STATE_HELP: &str = "Read the cluster's state from this file, not from the coordinator: one of `cluster save-state`, or for policy and freezes one of `policy export` or a policy document";
 
 /// `quorate cluster save-state`.
 #[derive(Debug, Args)]
@@ -27,12 +21,170 @@ pub(crate) struct SaveStateArgs {
     pub(crate) requests: Vec<String>,
 }
 
-/// Further flags of `quorate unfreeze`.
+/// `quorate unfreeze`.
 #[derive(Debug, Args)]
-pub(crate) struct UnfreezeFlags {
+pub(crate) struct FullUnfreezeArgs {
+    #[command(flatten)]
+    pub(crate) args: UnfreezeArgs,
     /// A freeze to lift: its record (64 hexadecimal digits), or the file of `freeze --out`; may be repeated [default: all that the coordinator or --state names]
     #[arg(long = "freeze", value_name = "RECORD|FILE", requires = "person")]
     pub(crate) freezes: Vec<String>,
+}
+
+/// `quorate request submit`.
+#[derive(Debug, Args)]
+pub(crate) struct FullSubmitArgs {
+    #[command(flatten)]
+    pub(crate) args: SubmitArgs,
+    /// Write the signed intent here instead of sending it; --intent sends it
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["intent", "save", "replace", "wait"])]
+    pub(crate) out: Option<PathBuf>,
+}
+
+/// `quorate order sign`.
+#[derive(Debug, Args)]
+pub(crate) struct FullOrderSignArgs {
+    /// The order's id in hex, or the beginning of it
+    #[arg(required_unless_present = "statement")]
+    pub(crate) id: Option<String>,
+    #[command(flatten)]
+    pub(crate) order: OrderArgs,
+    /// Take the order from another person's signed statement; with --out this needs no coordinator
+    #[arg(long, value_name = "FILE")]
+    pub(crate) statement: Option<PathBuf>,
+}
+
+impl FullOrderSignArgs {
+    /// The source of the cluster's state.
+    pub(crate) const fn source(&self) -> Source {
+        match (&self.order.out, &self.statement) {
+            (None, _) => Source::Coordinator,
+            (Some(_), Some(_)) => Source::ClusterFile,
+            (Some(_), None) => Source::CoordinatorUnless(
+                "To sign without the coordinator, name another person's signed order with --statement FILE",
+            ),
+        }
+    }
+}
+
+/// Adds `--out` to `freeze` or `suspend`.
+#[derive(Debug, Args)]
+pub(crate) struct WithOut<A: Args> {
+    #[command(flatten)]
+    pub(crate) args: A,
+    /// Write the signed statement here instead of sending it; needs no coordinator
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+}
+
+/// Adds `--state` to arguments that have `--out`.
+#[derive(Debug)]
+pub(crate) struct WithState<A> {
+    pub(crate) args: A,
+    state: Option<PathBuf>,
+    has_out: bool,
+}
+
+impl<A> WithState<A> {
+    /// The source of the cluster's state.
+    pub(crate) fn source(&self) -> Source {
+        self.source_with_hint(
+            "To sign without the coordinator, add --state FILE, from `quorate cluster save-state`",
+        )
+    }
+
+    /// The source of the cluster's state for a subcommand that also needs one request.
+    pub(crate) fn source_with_request(&self) -> Source {
+        self.source_with_hint("To sign without the coordinator, add --state FILE, from `quorate cluster save-state --request ID`")
+    }
+
+    fn source_with_hint(&self, hint: &'static str) -> Source {
+        match &self.state {
+            Some(path) => Source::File(path.clone()),
+            None if self.has_out => Source::CoordinatorUnless(hint),
+            None => Source::Coordinator,
+        }
+    }
+}
+
+impl<A: Args> Args for WithState<A> {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        A::augment_args(command).arg(file_flag("state", STATE_HELP).requires("out"))
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_args(command)
+    }
+}
+
+impl<A: FromArgMatches> FromArgMatches for WithState<A> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self {
+            args: A::from_arg_matches(matches)?,
+            state: value(matches, "state"),
+            has_out: value::<PathBuf>(matches, "out").is_some(),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+/// Adds `--statement` as an alternative to arguments that sign one.
+#[derive(Debug)]
+pub(crate) enum SignOrSend<A> {
+    Sign(A),
+    Send(StatementFile),
+}
+
+/// The file of `--statement`, and any positional arguments that the statement must match.
+#[derive(Debug)]
+pub(crate) struct StatementFile {
+    pub(crate) path: PathBuf,
+    pub(crate) request: Option<String>,
+    pub(crate) holder: Option<String>,
+    pub(crate) credential: Option<String>,
+}
+
+impl<A: Args> Args for SignOrSend<A> {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        let signing = ["person", "credential", "key", "ssh_body", "ssh_signature", "out"];
+        let statement = file_flag(
+            "statement",
+            "Send this statement, which --out wrote, instead of signing one",
+        );
+        let optional = |arg: Arg| {
+            if arg.is_required_set() {
+                arg.required(false).required_unless_present("statement")
+            } else {
+                arg
+            }
+        };
+        A::augment_args(command).mut_args(optional).arg(statement.conflicts_with_all(signing))
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_args(command)
+    }
+}
+
+impl<A: FromArgMatches> FromArgMatches for SignOrSend<A> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let Some(path) = value(matches, "statement") else {
+            return A::from_arg_matches(matches).map(Self::Sign);
+        };
+        Ok(Self::Send(StatementFile {
+            path,
+            request: value(matches, "id"),
+            holder: value(matches, "holder"),
+            credential: value(matches, "suspended"),
+        }))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
 }
 
 /// Which subcommand sends a statement from a file, and what the statement must be about if the command line says.
@@ -45,118 +197,12 @@ pub(crate) enum Expected {
     Cancel(Option<String>),
 }
 
-fn file(name: &'static str, help: &'static str) -> Arg {
+fn file_flag(name: &'static str, help: &'static str) -> Arg {
     let arg = Arg::new(name).long(name).value_name("FILE");
     arg.value_parser(value_parser!(PathBuf)).help(help)
 }
 
-fn state() -> Arg {
-    file(
-        "state",
-        "Read the cluster's state from this file, not from the coordinator: one of `cluster save-state`, or for policy and freezes one of `policy export` or a policy document",
-    )
-}
-
-/// Adds `--state` to a subcommand that has `--out`.
-pub(super) fn with_state(verb: clap::Command) -> clap::Command {
-    verb.arg(state().requires("out"))
-}
-
-/// Adds `--state` to a subcommand that always writes a file.
-pub(super) fn with_state_alone(verb: clap::Command) -> clap::Command {
-    verb.arg(state())
-}
-
-/// Adds `--out` to `freeze` or `suspend`.
-pub(super) fn with_out(verb: clap::Command) -> clap::Command {
-    verb.arg(file(
-        "out",
-        "Write the signed statement here instead of sending it; needs no coordinator",
-    ))
-}
-
-/// Adds `--out` to `request submit`.
-pub(super) fn with_intent_out(verb: clap::Command) -> clap::Command {
-    let out = file("out", "Write the signed intent here instead of sending it; --intent sends it");
-    verb.arg(out.conflicts_with_all(["intent", "save", "replace", "wait"]))
-}
-
-/// Adds `--statement`, which sends what `--out` wrote.
-pub(super) fn with_statement(verb: clap::Command) -> clap::Command {
-    let signing = ["person", "credential", "key", "ssh_body", "ssh_signature", "out"];
-    let statement =
-        file("statement", "Send this statement, which --out wrote, instead of signing one");
-    optional_with_statement(verb).arg(statement.conflicts_with_all(signing))
-}
-
-/// Adds `--statement` to `order sign`.
-pub(super) fn with_order_statement(verb: clap::Command) -> clap::Command {
-    optional_with_statement(verb).arg(file(
-        "statement",
-        "Take the order from another person's signed statement; with --out this needs no coordinator",
-    ))
-}
-
-fn optional_with_statement(verb: clap::Command) -> clap::Command {
-    verb.mut_args(|arg| {
-        if arg.is_required_set() {
-            arg.required(false).required_unless_present("statement")
-        } else {
-            arg
-        }
-    })
-}
-
 /// The value of a flag, if this subcommand has it and it was given.
-pub(super) fn given<T: Clone + Send + Sync + 'static>(
-    matches: &ArgMatches,
-    name: &str,
-) -> Option<T> {
+fn value<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, name: &str) -> Option<T> {
     matches.try_get_one::<T>(name).ok().flatten().cloned()
 }
-
-/// Where this command line reads facts about the cluster.
-pub(super) fn source(words: &[&str], matches: &ArgMatches) -> Source {
-    let has = |name| given::<PathBuf>(matches, name).is_some();
-    if let Some(path) = given(matches, "state") {
-        return Source::File(path);
-    }
-    if !has("out") {
-        return Source::Coordinator;
-    }
-    match words {
-        ["request", "cancel"] => Source::ClusterFile,
-        ["order", "sign"] if has("statement") => Source::ClusterFile,
-        ["order", "sign"] => Source::CoordinatorUnless(
-            "To sign without the coordinator, name another person's signed order with --statement FILE",
-        ),
-        ["approve" | "reject"] => Source::CoordinatorUnless(
-            "To sign without the coordinator, add --state FILE, from `quorate cluster save-state --request ID`",
-        ),
-        _ if STATEFUL.contains(&words) => Source::CoordinatorUnless(
-            "To sign without the coordinator, add --state FILE, from `quorate cluster save-state`",
-        ),
-        _ => Source::Coordinator,
-    }
-}
-
-/// The subcommands that take `--state` with `--out`.
-pub(super) const STATEFUL: &[&[&str]] = &[
-    &["approve"],
-    &["blocklist", "import"],
-    &["key", "export"],
-    &["key", "refresh"],
-    &["key", "reshare"],
-    &["key", "retire"],
-    &["node", "replace"],
-    &["nonce-account", "advance"],
-    &["nonce-account", "close"],
-    &["nonce-account", "create"],
-    &["pair", "renew"],
-    &["reject"],
-    &["request", "submit"],
-    &["tighten", "delay"],
-    &["tighten", "deny"],
-    &["tighten", "limit"],
-    &["unfreeze"],
-];

@@ -7,21 +7,9 @@ use quorate_policy::id::{CredentialId, PrincipalId};
 
 use super::Place;
 
-/// Further verbs of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum TopVerbs {
-    /// Keys with which people and machines sign
-    #[command(
-        subcommand,
-        display_order = 8,
-        after_help = "Examples:\n  quorate person keygen alice"
-    )]
-    Person(PersonVerbs),
-}
-
 /// `quorate person`.
 #[derive(Debug, Subcommand)]
-pub(super) enum PersonVerbs {
+pub(crate) enum PersonCommand {
     /// Make a key on this machine, and print the lines that put it into the policy
     #[command(
         after_help = "Examples:\n  quorate person keygen alice\n  quorate person keygen alice --credential laptop --out laptop.key\n  quorate person keygen payroll --machine"
@@ -59,16 +47,6 @@ pub(crate) struct PersonKeygenArgs {
     pub(crate) out: Option<PathBuf>,
 }
 
-/// Further verbs of `quorate cert`.
-#[derive(Debug, Subcommand)]
-pub(super) enum CertVerbs {
-    /// Give a backend or an approver a certificate of their own, in a folder with all that they need to connect
-    #[command(
-        after_help = "Examples:\n  quorate cert issue --client payroll\n  quorate cert issue --approver alice --days 30"
-    )]
-    Issue(CertIssueArgs),
-}
-
 /// `quorate cert issue`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("holder").required(true))]
@@ -85,17 +63,6 @@ pub(crate) struct CertIssueArgs {
     /// How many days the certificate is valid
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub(crate) days: u16,
-}
-
-/// Further verbs of `quorate policy`.
-#[derive(Debug, Subcommand)]
-pub(super) enum PolicyVerbs {
-    /// Open the next version of the active document in $VISUAL or $EDITOR, then say what it changes and who must sign
-    #[command(
-        display_order = 0,
-        after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
-    )]
-    Edit(PolicyEditArgs),
 }
 
 /// `quorate policy edit`.

@@ -4,18 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-/// A further verb of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum ReceiptVerb {
-    /// One file that proves how a signature came about, and checks of it that need no cluster
-    #[command(
-        subcommand,
-        display_order = 9,
-        after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt verify payout-7.json"
-    )]
-    Receipt(ReceiptCommand),
-}
-
 /// `quorate receipt`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReceiptCommand {

@@ -4,21 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-/// A further verb of `quorate`.
-#[derive(Debug, Subcommand)]
-pub(super) enum SinkVerb {
-    /// Webhooks, syslog and files to which a node or coordinator hands its log on
-    #[command(
-        subcommand,
-        display_order = 20,
-        after_help = "Examples:\n  quorate sink list --config node.toml"
-    )]
-    Sink(SinkVerbs),
-}
-
 /// `quorate sink`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum SinkVerbs {
+pub(crate) enum SinkCommand {
     /// Make a key that signs webhooks, and print what their receiver verifies with
     #[command(after_help = "Examples:\n  quorate sink keygen --out siem.key")]
     Keygen {

@@ -10,25 +10,25 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::{
-    args::device::{Destination, DeviceVerb, Pin},
+    args::device::{Destination, DeviceCommand, Pin},
     device_key, disk,
     fail::Fail,
     output::Reply,
     people,
 };
 
-pub(super) fn run(verb: &DeviceVerb) -> Result<Reply, Fail> {
+pub(super) fn run(verb: &DeviceCommand) -> Result<Reply, Fail> {
     device_key::forbid_core_files()?;
     match verb {
-        DeviceVerb::Keygen(args) => write(&args.to, |file| file.generate(args.curve)),
-        DeviceVerb::Import(args) => {
+        DeviceCommand::Keygen(args) => write(&args.to, |file| file.generate(args.curve)),
+        DeviceCommand::Import(args) => {
             let key = secret(&args.key)?;
             let (from, out) = (args.key.display(), args.to.out.display());
             Ok(write(&args.to, |file| file.import(&key))?.line(&format!(
                 "put {out} in the place of {from}; the key stays in every copy of that file, which a new key would not"
             )))
         }
-        DeviceVerb::Test(args) => {
+        DeviceCommand::Test(args) => {
             let file = stands_for(&args.file)?;
             allow(file.trusted_device()?, &args.pin)?;
             file.open()?;

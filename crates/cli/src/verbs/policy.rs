@@ -20,7 +20,7 @@ use crate::{
     people,
 };
 
-mod blocklist;
+pub(super) mod blocklist;
 mod changes;
 mod check;
 pub(super) mod edit;

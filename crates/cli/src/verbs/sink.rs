@@ -11,18 +11,18 @@ use serde_json::{Value, json};
 
 use super::audit::source::fail;
 use crate::{
-    args::sink::{ResumeArgs, SinkVerbs},
+    args::sink::{ResumeArgs, SinkCommand},
     fail::Fail,
     output::Reply,
     people,
     service_files::ServiceFiles,
 };
 
-pub(super) fn run(verb: &SinkVerbs) -> Result<Reply, Fail> {
+pub(super) fn run(verb: &SinkCommand) -> Result<Reply, Fail> {
     match verb {
-        SinkVerbs::Keygen { out } => keygen(out),
-        SinkVerbs::List { config } => list(config),
-        SinkVerbs::Resume(args) => resume(args),
+        SinkCommand::Keygen { out } => keygen(out),
+        SinkCommand::List { config } => list(config),
+        SinkCommand::Resume(args) => resume(args),
     }
 }
 

@@ -19,7 +19,10 @@ use super::{
     tighten,
 };
 use crate::{
-    args::defence::{BlocklistVerbs, ImportArgs},
+    args::{
+        defence::{BlocklistCommand, ImportArgs},
+        offline::WithState,
+    },
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -28,10 +31,13 @@ use crate::{
 /// Of the lines that keep a file from being imported, so many are named.
 const MAX_NAMED: usize = 20;
 
-pub(super) async fn run(context: &Context, verb: &BlocklistVerbs) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    verb: &BlocklistCommand,
+) -> Result<Reply, Fail> {
     match verb {
-        BlocklistVerbs::Import(args) => import(context, args).await,
-        BlocklistVerbs::List(args) => {
+        BlocklistCommand::Import(WithState { args, .. }) => import(context, args).await,
+        BlocklistCommand::List(args) => {
             let all = context.connect("client").await?.restrictions().await?;
             let Some(name) = &args.name else {
                 return Ok(list(&all));
@@ -41,7 +47,7 @@ pub(super) async fn run(context: &Context, verb: &BlocklistVerbs) -> Result<Repl
             let json = json!({"name": name.as_str(), "addresses": lines});
             Ok(Reply::new(lines.join("\n"), json))
         }
-        BlocklistVerbs::Remove(args) => {
+        BlocklistCommand::Remove(args) => {
             let session = Session::open(context).await?;
             let all = session.client.restrictions().await?;
             tighten::lift(&session, &known(&all, &args.name)?, &BTreeSet::new(), &args.draft)

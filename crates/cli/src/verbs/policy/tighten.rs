@@ -11,11 +11,14 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use super::{
-    blocklist, read,
+    read,
     restriction::{Session, words},
 };
 use crate::{
-    args::defence::{DefenceVerbs, DenyArgs, DraftArgs, LiftArgs, LimitArgs, TightenVerbs},
+    args::{
+        defence::{DenyArgs, DraftArgs, LiftArgs, LimitArgs, TightenCommand},
+        offline::WithState,
+    },
     context::Context,
     disk,
     fail::{Exit, Fail},
@@ -25,23 +28,19 @@ use crate::{
 /// So many digits of a record stand in a reason, and are enough to name it.
 const SHORT: usize = 16;
 
-pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Result<Reply, Fail> {
-    let verb = match verb {
-        DefenceVerbs::Blocklist(verb) => return blocklist::run(context, verb).await,
-        DefenceVerbs::Tighten(verb) => verb,
-    };
+pub(in crate::verbs) async fn run(context: &Context, verb: &TightenCommand) -> Result<Reply, Fail> {
     let (order, measure) = match verb {
-        TightenVerbs::Limit(args) => (&args.order, limit(args)),
-        TightenVerbs::Delay(args) => {
+        TightenCommand::Limit(WithState { args, .. }) => (&args.order, limit(args)),
+        TightenCommand::Delay(WithState { args, .. }) => {
             let wallets = key("wallet", &args.wallet).unwrap_or_default();
             (&args.order, format!("delay = \"{}\"\n{wallets}\n", args.delay))
         }
-        TightenVerbs::Deny(args) => (&args.order, deny(args)),
-        TightenVerbs::List => {
+        TightenCommand::Deny(WithState { args, .. }) => (&args.order, deny(args)),
+        TightenCommand::List => {
             let session = Session::open(context).await?;
             return Ok(list(&session.client.restrictions().await?));
         }
-        TightenVerbs::Lift(args) => {
+        TightenCommand::Lift(args) => {
             let session = Session::open(context).await?;
             return lift_chosen(&session, &session.client.restrictions().await?, args);
         }

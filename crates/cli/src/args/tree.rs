@@ -1,0 +1,315 @@
+//! The command tree that `quorate` parses.
+//!
+//! The public enums, such as [`super::Command`], are released and exhaustive, so they cannot gain a
+//! subcommand or a flag. The private enums here can. They reuse the released argument structs, and a
+//! subcommand that also exists in a released enum takes its help text from there.
+
+use std::path::PathBuf;
+
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use quorate_node_cli::{args::StoreCommand, process::SignalHandling};
+
+use super::{
+    BackupCommand, BlockhashArgs, CheckConfigArgs, Cli, ClusterMakeArgs, Common, CompletionArgs,
+    DecideArgs, DemoArgs, DrillCommand, EvidenceCommand, FreezeArgs, HelpArgs, KeyAddressArgs,
+    KeyCreateArgs, KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs,
+    KeyImportArgs, KeyRefreshArgs, KeyReshareArgs, KeyRetireArgs, KeyShowArgs, NodeClockArgs,
+    NodeDrainArgs, NodeEnrollArgs, NodeIndexArgs, NodeRecordArgs, NodeReplaceArgs, NodeStatusArgs,
+    NonceAccountAdvanceArgs, NonceAccountCloseArgs, NonceAccountCreateArgs, NonceAccountShowArgs,
+    OrderIdArgs, OrderListArgs, OrderSubmitArgs, PairRenewArgs, PolicyEvalArgs, PolicyExportArgs,
+    PolicyImportArgs, PolicyInstallArgs, PolicyLintArgs, PolicySignArgs, RequestListArgs,
+    RequestStatusArgs, ServiceCommand, ServiceRunArgs, SubmitArgs, SuspendArgs,
+    audit::AuditCommand,
+    bench::FullBenchArgs,
+    defence::{BlocklistCommand, TightenCommand},
+    device::DeviceCommand,
+    incident::{IncidentCommand, ReportCommand},
+    install::{InstallArgs, ManualArgs, NodeEnrollFlags},
+    offline::{
+        FullOrderSignArgs, FullSubmitArgs, FullUnfreezeArgs, STATE_HELP, SaveStateArgs, SignOrSend,
+        WithOut, WithState,
+    },
+    people::{CertIssueArgs, PersonCommand, PolicyEditArgs, PolicySignFlags},
+    receipt::ReceiptCommand,
+    roles,
+    sink::SinkCommand,
+};
+
+/// Builds the complete command tree of `quorate`, including the subcommands and flags that [`Cli`] lacks.
+#[must_use]
+pub fn command() -> clap::Command {
+    roles::group_help(inherit_help(CommandLine::command(), &Cli::command()))
+}
+
+/// Copies the description and examples of `released`, and of its subcommands, to their namesakes.
+fn inherit_help(command: clap::Command, released: &clap::Command) -> clap::Command {
+    command
+        .about(released.get_about().cloned().unwrap_or_default())
+        .long_about(None)
+        .after_help(released.get_after_help().cloned().unwrap_or_default())
+        .mut_subcommands(|below| match released.find_subcommand(below.get_name()) {
+            Some(released) => inherit_help(below, released),
+            None => below,
+        })
+}
+
+#[derive(Debug, Parser)]
+#[command(name = "quorate", version, disable_help_subcommand = true)]
+pub(crate) struct CommandLine {
+    #[command(flatten)]
+    pub(crate) common: Common,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+impl CommandLine {
+    /// Parses the arguments of this process.
+    pub(crate) fn from_process() -> Result<Self, clap::Error> {
+        Self::from_arg_matches(&command().try_get_matches()?)
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    Demo(FullDemoArgs),
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Make the folder of a node or a coordinator a service of this host: settings to /etc, the store to /var/lib
+    #[command(
+        after_help = "Examples:\n  quorate install node-1 --dry-run\n  sudo quorate install node-1\n  sudo quorate install coordinator --name testnet"
+    )]
+    Install(InstallArgs),
+    #[command(subcommand)]
+    Node(NodeCommand),
+    #[command(subcommand)]
+    Coordinator(ServiceCommand),
+    #[command(subcommand)]
+    Cert(CertCommand),
+    #[command(subcommand)]
+    Key(KeyCommand),
+    #[command(subcommand)]
+    Pair(PairCommand),
+    #[command(subcommand)]
+    Backup(BackupCommand),
+    /// Keep a coordinator's TLS key or an initiator's key in a token, or under another device
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate device keygen --device hsm.toml --out initiator.key"
+    )]
+    Device(DeviceCommand),
+    /// Webhooks, syslog and files to which a node or coordinator hands its log on
+    #[command(subcommand, after_help = "Examples:\n  quorate sink list --config node.toml")]
+    Sink(SinkCommand),
+    CheckConfig(CheckConfigArgs),
+    Approve(WithState<SignOrSend<DecideArgs>>),
+    Reject(WithState<SignOrSend<DecideArgs>>),
+    #[command(subcommand)]
+    Policy(PolicyCommand),
+    #[command(subcommand)]
+    Order(OrderCommand),
+    /// Keys with which people and machines sign
+    #[command(subcommand, after_help = "Examples:\n  quorate person keygen alice")]
+    Person(PersonCommand),
+    #[command(subcommand)]
+    Request(RequestCommand),
+    #[command(subcommand)]
+    NonceAccount(NonceAccountCommand),
+    Freeze(SignOrSend<WithOut<FreezeArgs>>),
+    Unfreeze(WithState<FullUnfreezeArgs>),
+    Suspend(SignOrSend<WithOut<SuspendArgs>>),
+    /// Add a limit, a delay or a deny beside the policy, at once; only a loosening takes it away
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate tighten delay 2h --guardian svc:siem --key siem.key\n  quorate tighten list"
+    )]
+    Tighten(TightenCommand),
+    /// Lists of addresses for which no node signs
+    #[command(subcommand, after_help = "Examples:\n  quorate blocklist list")]
+    Blocklist(BlocklistCommand),
+    /// Read, export and check the log that a node or coordinator keeps
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate audit tail --config node-1/node.toml\n  quorate audit verify --log node-1/audit --against node-2/audit"
+    )]
+    Audit(AuditCommand),
+    /// One file that proves how a signature came about, and checks of it that need no cluster
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt verify payout-7.json"
+    )]
+    Receipt(ReceiptCommand),
+    /// Open an incident, gather signed evidence, and read what happened in which order
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate incident start case-7 --by alice --reason unknown-payment\n  quorate incident timeline case-7/bundle-1"
+    )]
+    Incident(IncidentCommand),
+    /// Evidence for auditors
+    #[command(subcommand, after_help = "Examples:\n  quorate report ccss")]
+    Report(ReportCommand),
+    #[command(subcommand)]
+    Evidence(EvidenceCommand),
+    #[command(subcommand)]
+    Drill(DrillCommand),
+    Bench(FullBenchArgs),
+    Completion(CompletionArgs),
+    /// Write a manual page for every verb
+    #[command(after_help = "Examples:\n  quorate manual --out man/man1")]
+    Manual(ManualArgs),
+    Help(HelpArgs),
+}
+
+impl Command {
+    pub(crate) const fn signal_handling(&self) -> SignalHandling {
+        match self {
+            Self::Node(NodeCommand::Run(_)) | Self::Coordinator(_) => SignalHandling::BySubcommand,
+            Self::Bench(_)
+            | Self::Cert(_)
+            | Self::Cluster(ClusterCommand::Init(_))
+            | Self::Demo(_)
+            | Self::Device(_)
+            | Self::Drill(_)
+            | Self::Install(_)
+            | Self::Node(NodeCommand::Enroll { .. } | NodeCommand::Store(StoreCommand::Init(_))) => {
+                SignalHandling::CancelAtAwait
+            }
+            _ => SignalHandling::Cancel,
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FullDemoArgs {
+    #[command(flatten)]
+    pub(crate) args: DemoArgs,
+    /// Show the web console instead: prints an address at which you approve a payment with a passkey
+    #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
+    pub(crate) console: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    Init(ClusterMakeArgs),
+    Status {
+        /// For a monitoring system: one line, and the exit codes 0 (ok), 1 (warning), 2 (critical) and 3 (unknown)
+        #[arg(long)]
+        nagios: bool,
+    },
+    UpgradeCheck,
+    /// Save the policy, wallets, keys, freezes and chosen requests to a file, for signing with --state and --out
+    #[command(
+        after_help = "Examples:\n  quorate cluster save-state --out cluster.state\n  quorate cluster save-state --request 5f0c… --out review.state"
+    )]
+    SaveState(SaveStateArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeCommand {
+    Run(ServiceRunArgs),
+    Status(NodeStatusArgs),
+    Drain(NodeDrainArgs),
+    Resume(NodeIndexArgs),
+    Enroll {
+        #[command(flatten)]
+        args: NodeEnrollArgs,
+        #[command(flatten)]
+        flags: NodeEnrollFlags,
+    },
+    Replace(WithState<NodeReplaceArgs>),
+    Order {
+        #[command(flatten)]
+        args: NodeRecordArgs,
+        /// Evaluate one freeze, suspension or policy with suspensions ignored; its quorum and wait still apply
+        #[arg(long, requires = "statements")]
+        despite_suspension: bool,
+    },
+    Accept(NodeRecordArgs),
+    Clock(NodeClockArgs),
+    #[command(flatten)]
+    Store(StoreCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertCommand {
+    /// Give a backend or an approver a certificate of their own, in a folder with all that they need to connect
+    #[command(
+        after_help = "Examples:\n  quorate cert issue --client payroll\n  quorate cert issue --approver alice --days 30"
+    )]
+    Issue(CertIssueArgs),
+    #[command(flatten)]
+    Released(super::CertCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    Create(KeyCreateArgs),
+    Import(KeyImportArgs),
+    List,
+    Show(KeyShowArgs),
+    Refresh(WithState<KeyRefreshArgs>),
+    Reshare(WithState<KeyReshareArgs>),
+    Retire(WithState<KeyRetireArgs>),
+    Export(WithState<KeyExportArgs>),
+    ExportConsent(KeyExportConsentArgs),
+    ExportFetch(KeyExportFetchArgs),
+    ExportOpen(KeyExportOpenArgs),
+    Address(KeyAddressArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PairCommand {
+    List,
+    Renew(Box<WithState<PairRenewArgs>>),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PolicyCommand {
+    /// Open the next version of the active document in $VISUAL or $EDITOR, then say what it changes and who must sign
+    #[command(
+        after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
+    )]
+    Edit(PolicyEditArgs),
+    Lint(PolicyLintArgs),
+    Eval(PolicyEvalArgs),
+    Propose(PolicyInstallArgs),
+    Sign {
+        #[command(flatten)]
+        args: PolicySignArgs,
+        #[command(flatten)]
+        flags: PolicySignFlags,
+        #[arg(long, value_name = "FILE", help = STATE_HELP)]
+        state: Option<PathBuf>,
+    },
+    Activate(PolicyInstallArgs),
+    Export(PolicyExportArgs),
+    Import(PolicyImportArgs),
+    Show,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OrderCommand {
+    List(OrderListArgs),
+    Show(OrderIdArgs),
+    Sign(FullOrderSignArgs),
+    Submit(OrderSubmitArgs),
+    Watch(OrderIdArgs),
+    Cancel(OrderIdArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RequestCommand {
+    Submit(WithState<FullSubmitArgs>),
+    Status(RequestStatusArgs),
+    Explain(SubmitArgs),
+    Cancel(SignOrSend<DecideArgs>),
+    Blockhash(BlockhashArgs),
+    List(RequestListArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NonceAccountCommand {
+    Create(WithState<NonceAccountCreateArgs>),
+    Show(NonceAccountShowArgs),
+    Advance(WithState<NonceAccountAdvanceArgs>),
+    Close(WithState<NonceAccountCloseArgs>),
+}
