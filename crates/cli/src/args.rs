@@ -1,4 +1,5 @@
-//! The argument tree: every verb, its options and its examples, and nothing that acts.
+//! The released argument types and the help text of the subcommands. [`command`] returns the
+//! complete tree that `quorate` parses.
 
 pub(crate) mod audit;
 mod backup;
@@ -59,7 +60,7 @@ pub use request::{
 };
 pub use tree::command;
 
-/// Threshold-signing custody: signs when, and only when, it is quorate.
+/// Threshold-signing (MPC) custody for Bitcoin, Ethereum and Solana
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
@@ -69,24 +70,24 @@ pub use tree::command;
     after_help = "Examples:\n  quorate demo\n  quorate demo --console\n  quorate help exit-codes\n  quorate help request submit"
 )]
 pub struct Cli {
-    /// Options that every verb takes.
+    /// The global options.
     #[command(flatten)]
     pub common: Common,
-    /// The verb.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// Options that every verb takes.
+/// The global options.
 #[derive(Clone, Debug, Args)]
 pub struct Common {
     /// Print exactly one JSON object on standard output
     #[arg(long, global = true)]
     pub json: bool,
-    /// No progress and no notes on standard error
+    /// Suppress progress and notes on standard error
     #[arg(long, global = true)]
     pub quiet: bool,
-    /// The cluster's public description
+    /// The cluster file
     #[arg(
         long,
         global = true,
@@ -95,71 +96,72 @@ pub struct Common {
         default_value = "cluster.toml"
     )]
     pub cluster: PathBuf,
-    /// Directory with `tls.pem` and `tls.key` to present [default: `client` or `operator` beside the cluster file]
+    /// Directory with the client certificate `tls.pem` and its key `tls.key` [default: `client` or
+    /// `operator` next to the cluster file]
     #[arg(long = "as", global = true, value_name = "DIR", env = "QUORATE_IDENTITY")]
     pub identity: Option<PathBuf>,
-    /// Directory with `ca.pem` and `crl.pem` [default: `ca` beside the cluster file]
+    /// Directory with `ca.pem` and `crl.pem` [default: `ca` next to the cluster file]
     #[arg(long, global = true, value_name = "DIR")]
     pub trust: Option<PathBuf>,
 }
 
-/// The verbs.
+/// The subcommands of the first release. [`command`] has all current ones.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a whole cluster on this machine and show what it signs and what it refuses
+    /// Run a local cluster and demonstrate what it signs and refuses
     #[command(
         after_help = "Examples:\n  quorate demo\n  quorate demo --json > demo.json\n  quorate demo --lifecycle\n  quorate demo --keep-running --dir /tmp/quorate"
     )]
     Demo(DemoArgs),
-    /// Lay out and inspect a cluster
+    /// Create and inspect a cluster
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate cluster init --dir ./custody --nodes 3 --threshold 2"
     )]
     Cluster(ClusterCommand),
-    /// The signer node service; nodes as operators see them
+    /// Run and administer signer nodes
     #[command(
         subcommand,
-        after_help = "Examples:\n  quorate node run --config node-1/node.toml\n  quorate node status"
+        after_help = "Examples:\n  quorate node run --config node-1/node.toml\n  quorate node status\nThe separate quorate-node binary offers run, init, seal, share and clock without any coordinator code. The systemd unit uses it."
     )]
     Node(NodeCommand),
-    /// Orders about keys: sign, follow, cancel
+    /// Sign, follow and cancel key operations (orders)
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate order list\n  quorate order sign 41d9… --person bob --credential key --signing-key people/bob.key"
     )]
     Order(OrderCommand),
-    /// What two nodes have with each other for ECDSA; another one after a check has failed
+    /// List and renew the pairwise ECDSA setups between nodes
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate pair list\n  quorate pair renew 1 2 --person alice --credential key --signing-key people/alice.key"
     )]
     Pair(PairCommand),
-    /// The coordinator service, and copies of its store
+    /// Run the coordinator, or copy its store
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate coordinator run --config coordinator/coordinator.toml"
     )]
     Coordinator(ServiceCommand),
-    /// Create and look at threshold keys
+    /// Create, inspect, reshare and export threshold keys
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate key create hot\n  quorate key list\n  quorate key address hot --path m/0/5"
     )]
     Key(KeyCommand),
-    /// Back shares up, check backups, bring a node back from one
+    /// Create, verify and restore backups of key shares
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate backup create --config node-1/node.toml --recipient 8a1f… --out backups\n  quorate backup verify backups"
     )]
     Backup(BackupCommand),
-    /// Certificates of nodes, coordinator, clients and approvers: issue, status, renewal, revocation
+    /// Issue, inspect, rotate and revoke TLS certificates
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate cert status\n  quorate cert rotate all"
     )]
     Cert(CertCommand),
-    /// Edit, check, try, sign and install the policy document
+    /// Edit, check, test, sign and activate the policy
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate policy lint policy.toml\n  quorate policy activate policy.toml --statement alice.statement"
@@ -171,60 +173,60 @@ pub enum Command {
         after_help = "Examples:\n  quorate request status 5f0c… --wait 60\n  quorate request list"
     )]
     Request(RequestCommand),
-    /// Accounts that let a Solana payment wait for people: make, show, advance, close
+    /// Manage Solana durable nonce accounts, which let a payment wait for approval
     #[command(subcommand, after_help = "Examples:\n  quorate nonce-account show --wallet hot")]
     NonceAccount(NonceAccountCommand),
-    /// Approve a request after decoding and showing it on this machine
+    /// Decode a request locally, show it and approve it
     #[command(
         after_help = "Examples:\n  quorate approve 5f0c… --person alice --credential alice-key --key people/alice.key\n  quorate approve 5f0c… --person bob --credential bob-ssh --ssh-body body.txt\n  ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 body.txt\n  quorate approve 5f0c… --person bob --credential bob-ssh --ssh-body body.txt --ssh-signature body.txt.sig"
     )]
     Approve(DecideArgs),
-    /// Reject a request: one rejection by an eligible person ends it
+    /// Reject a request; one eligible approver is enough
     #[command(
         after_help = "Examples:\n  quorate reject 5f0c… --person alice --credential alice-key --key people/alice.key"
     )]
     Reject(DecideArgs),
-    /// Stop all signing: one person is enough
+    /// Stop all signing; one approver is enough
     #[command(
-        after_help = "Examples:\n  quorate freeze --person alice --credential alice-key --key people/alice.key\n  quorate freeze --person alice --credential alice-key --key people/alice.key --out alice.freeze\n  quorate freeze --statement alice.freeze\n  quorate node order --config node-1/node.toml --statement alice.freeze\nWithout the coordinator, give the file to each node with `node order`. Signing stops when fewer nodes than a key's threshold are not frozen."
+        after_help = "Examples:\n  quorate freeze --person alice --credential alice-key --key people/alice.key\n  quorate freeze --person alice --credential alice-key --key people/alice.key --out alice.freeze\n  quorate freeze --statement alice.freeze\n  quorate node order --config node-1/node.toml --statement alice.freeze\nIf the coordinator is down, deliver the file to each node with `node order`. A key stops signing once the number of unfrozen nodes is below its threshold."
     )]
     Freeze(FreezeArgs),
-    /// Allow signing again: takes the quorum that the policy names
+    /// Resume signing; requires the quorum that the policy defines
     #[command(
         after_help = "Examples:\n  quorate unfreeze --person alice --credential alice-key --key people/alice.key --out alice.unfreeze\n  quorate unfreeze --person bob --credential bob-key --key people/bob.key --freeze alice.freeze --out bob.unfreeze\n  quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze"
     )]
     Unfreeze(UnfreezeArgs),
-    /// Suspend a lost or stolen credential and void its pending approvals; one person who may freeze is enough
+    /// Suspend a lost or stolen credential and void its pending approvals
     #[command(
-        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nA waiting loosening or unfreeze that the credential signed still takes effect. The command lists these with their vetoes, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Take the key out of the policy, or put a new one in its place."
+        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nOne approver who may freeze is enough.\nA pending loosening or unfreeze that the credential signed still takes effect. The command lists these, shows how to veto them, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Remove the key from the policy or replace it."
     )]
     Suspend(SuspendArgs),
-    /// Measure a cluster under load
+    /// Benchmark a cluster
     #[command(
         after_help = "Examples:\n  quorate bench --local --requests 500 --concurrency 8\n  quorate bench --local --scheme ecdsa\n  quorate bench --http --requests 500\n  quorate bench --cluster cluster.toml --wallet hot --initiator svc-payout --initiator-key client/initiator.key --to 9xQe… --requests 100"
     )]
     Bench(BenchArgs),
-    /// Rehearse a loss on a shadow key and report timings
+    /// Rehearse disaster recovery on a test cluster and report timings
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate drill run node-loss\n  quorate drill run total-loss"
     )]
     Drill(DrillCommand),
-    /// Check evidence of misbehaviour, offline
+    /// Verify evidence of a node's misbehaviour offline
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate evidence verify evidence.bin --cluster cluster.toml"
     )]
     Evidence(EvidenceCommand),
-    /// Check a node.toml, coordinator.toml or cluster.toml and report every problem at once
+    /// Check a node.toml, coordinator.toml or cluster.toml and report all problems
     #[command(
         after_help = "Examples:\n  quorate check-config node-1/node.toml\n  sudo quorate check-config /etc/quorate/node-1/node.toml --user quorate-node"
     )]
     CheckConfig(CheckConfigArgs),
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     #[command(after_help = "Examples:\n  quorate completion bash > /etc/bash_completion.d/quorate")]
     Completion(CompletionArgs),
-    /// Print the help of a verb, or a topic: exit-codes, json
+    /// Print help for a subcommand or a topic (exit-codes, json)
     #[command(
         after_help = "Examples:\n  quorate help exit-codes\n  quorate help json\n  quorate help policy sign"
     )]
@@ -234,13 +236,14 @@ pub enum Command {
 /// `quorate help`.
 #[derive(Debug, Args)]
 pub struct HelpArgs {
-    /// A topic (`exit-codes`, `json`) or the words of a verb
+    /// A topic (`exit-codes`, `json`) or a subcommand, such as `policy sign`
     #[arg(value_name = "TOPIC")]
     pub topic: Vec<String>,
 }
 
 impl Command {
-    /// Whether signals are left to the verb: a service stops in good order, the copy of a store at once.
+    /// Returns whether signals are left to the subcommand: a service shuts down gracefully, and
+    /// `coordinator copy` ends at once.
     #[must_use]
     pub const fn handles_signals(&self) -> bool {
         matches!(self, Self::Node(NodeCommand::Run(_)) | Self::Coordinator(_))

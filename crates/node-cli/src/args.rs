@@ -68,16 +68,17 @@ pub(crate) enum Command {
 /// The subcommands that `quorate node` mounts unchanged. Their examples use that spelling.
 #[derive(Debug, Subcommand)]
 pub enum StoreCommand {
-    /// Make the store and the identity of a new node on its own host, for `node enroll --from`
+    /// Create a new node's store and identity on its own host, for `node enroll --from`
     #[command(after_help = "Examples:\n  quorate node init --dir new-node --cluster cluster.toml")]
     Init(InitArgs),
-    /// What opens this node's store: tokens, a TPM, transit engines, files, printed parts
+    /// Manage the seals that unlock the node's store: HSMs, a TPM, transit engines, files, printed
+    /// parts
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate node seal add hsm --config node.toml\n  quorate node seal test --config node.toml\n  quorate node seal remove unlock --config node.toml"
     )]
     Seal(SealCommand),
-    /// The shares in this node's store; recover from a forged reshare certificate
+    /// Inspect the shares in the node's store, or recover from a forged reshare certificate
     #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
     Share(ShareCommand),
 }
@@ -88,7 +89,7 @@ pub struct RunArgs {
     /// The service's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Also stop when standard input ends, for a parent that must not leave services behind
+    /// Also stop when standard input closes, so that the service cannot outlive its parent process
     #[arg(long)]
     pub stop_on_eof: bool,
 }
@@ -96,10 +97,11 @@ pub struct RunArgs {
 /// `quorate-node check-config`.
 #[derive(Debug, Args)]
 pub struct CheckConfigArgs {
-    /// A configuration; which kind is told by its content
+    /// A configuration file; its kind is detected from the content
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The user that the service will run as: check by owners and modes that it may use every file [default: whoever runs this]
+    /// Check file owners and modes for this user, which the service will run as [default: the
+    /// current user]
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
 }
@@ -107,7 +109,7 @@ pub struct CheckConfigArgs {
 /// `quorate-node init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// The node's folder; must be new or empty
+    /// The node's directory; must be empty or absent
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
 }
@@ -118,10 +120,10 @@ pub struct ClockArgs {
     /// The node's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Tell the node that the clock of this host is right now, after comparing it with another source
+    /// Confirm to the node that this host's clock is correct; compare it with another source first
     #[arg(long)]
     pub settle: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
 }

@@ -1,4 +1,4 @@
-//! Arguments of the verbs that read a service's log.
+//! Arguments of `quorate audit`.
 
 use std::path::PathBuf;
 
@@ -13,51 +13,52 @@ pub(crate) enum AuditCommand {
         after_help = "Examples:\n  quorate audit tail --config node-1/node.toml\n  quorate audit tail --log coordinator/audit --kind verdict --follow"
     )]
     Tail(AuditTailArgs),
-    /// Find entries, the oldest first
+    /// Search entries, oldest first
     #[command(
         after_help = "Examples:\n  quorate audit search --log node-1/audit --kind share --since 7d\n  quorate audit search --log coordinator/audit --actor alice --text hot --json"
     )]
     Search(AuditSearchArgs),
-    /// Write entries for other programs, one on each line
+    /// Export entries, one per line
     #[command(
         after_help = "Examples:\n  quorate audit export --log coordinator/audit --format csv --since 2026-12-01 --until 2027-01-01 --out december.csv\n  quorate audit export --log node-1/audit --format ocsf --cursor-file siem.cursor >> events.jsonl"
     )]
     Export(AuditExportArgs),
-    /// Check every entry, the signatures and the cosignatures of a log; or check a proof
+    /// Verify a log's entries, signatures and cosignatures, or verify an inclusion proof
     #[command(
         after_help = "Examples:\n  quorate audit verify --config node-1/node.toml\n  quorate audit verify --log coordinator/audit --against node-1/audit --against kept.checkpoint\n  quorate audit verify --proof 41.tlog-proof"
     )]
     Verify(AuditVerifyArgs),
-    /// Write the proof that one entry is in the log
+    /// Write an inclusion proof for one entry
     #[command(
         after_help = "Examples:\n  quorate audit prove 41 --log node-1/audit --out 41.tlog-proof"
     )]
     Prove(AuditProveArgs),
 }
 
-/// Which log.
+/// Selects the audit log.
 #[derive(Debug, Args)]
 pub(crate) struct LogArgs {
-    /// The log's folder, or a copy of it
+    /// The log's directory, or a copy of it
     #[arg(long, value_name = "DIR", group = "source")]
     pub(crate) log: Option<PathBuf>,
-    /// The node.toml or coordinator.toml of the service whose log it is
+    /// The node.toml or coordinator.toml of the service that writes the log
     #[arg(long, value_name = "FILE", group = "source")]
     pub(crate) config: Option<PathBuf>,
 }
 
-/// Every verb needs one thing to read.
+/// Every subcommand needs exactly one source.
 fn source() -> ArgGroup {
     ArgGroup::new("source").required(true)
 }
 
-/// Which entries.
+/// Selects entries.
 #[derive(Debug, Args)]
 pub(crate) struct FilterArgs {
     /// Only entries of these kinds, such as request, verdict, approval, share, signature, policy, freeze, sign-in or evidence
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     pub(crate) kind: Vec<String>,
-    /// Only entries of this time or later: 2026-12-01, 2026-12-01T08:00:00Z, or 7d for seven days ago
+    /// Only entries at or after this time: 2026-12-01, 2026-12-01T08:00:00Z, or 7d for seven days
+    /// ago
     #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<String>,
     /// Only entries before this time
@@ -66,10 +67,11 @@ pub(crate) struct FilterArgs {
     /// Only entries of this request
     #[arg(long, value_name = "ID")]
     pub(crate) request: Option<String>,
-    /// Only what this person, machine or party did
+    /// Only entries by this approver, machine or service
     #[arg(long, value_name = "NAME")]
     pub(crate) actor: Option<String>,
-    /// Only entries that hold this text, in either case: an address, a wallet, a reason
+    /// Only entries that contain this text (case-insensitive), such as an address, a wallet or a
+    /// reason
     #[arg(long, value_name = "TEXT")]
     pub(crate) text: Option<String>,
 }
@@ -82,10 +84,10 @@ pub(crate) struct AuditTailArgs {
     pub(crate) log: LogArgs,
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
-    /// How many entries, at most 1000
+    /// Number of entries, at most 1000
     #[arg(long, short = 'n', value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=1000))]
     pub(crate) lines: u16,
-    /// Go on with each new entry until interrupted
+    /// Keep printing new entries until interrupted
     #[arg(long, short)]
     pub(crate) follow: bool,
 }
@@ -98,10 +100,10 @@ pub(crate) struct AuditSearchArgs {
     pub(crate) log: LogArgs,
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
-    /// How many entries, at most 1000
+    /// Number of entries, at most 1000
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) limit: u16,
-    /// Begin behind the entry that has this cursor
+    /// Start after the entry with this cursor
     #[arg(long, value_name = "CURSOR")]
     pub(crate) after: Option<Cursor>,
 }
@@ -114,23 +116,23 @@ pub(crate) struct AuditExportArgs {
     pub(crate) log: LogArgs,
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
-    /// JSON lines, events of OCSF, or a table for spreadsheets
+    /// Output format: JSON lines, OCSF events or CSV
     #[arg(
         long,
         default_value = "jsonl",
         value_parser = clap::builder::PossibleValuesParser::new(["jsonl", "ocsf", "csv"]).try_map(|word| word.parse::<Format>())
     )]
     pub(crate) format: Format,
-    /// Where to write; must be new [default: standard output]
+    /// Output file; must not exist [default: standard output]
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
-    /// Begin behind the entry that has this cursor
+    /// Start after the entry with this cursor
     #[arg(long, value_name = "CURSOR")]
     pub(crate) after: Option<Cursor>,
-    /// Begin where the last export with this file ended, and note in it where this one ends
+    /// Resume from the cursor in this file, and update it afterwards
     #[arg(long, value_name = "FILE", conflicts_with = "after")]
     pub(crate) cursor_file: Option<PathBuf>,
-    /// Go on with each new entry until interrupted
+    /// Keep printing new entries until interrupted
     #[arg(long, short)]
     pub(crate) follow: bool,
 }
@@ -141,10 +143,11 @@ pub(crate) struct AuditExportArgs {
 pub(crate) struct AuditVerifyArgs {
     #[command(flatten)]
     pub(crate) log: LogArgs,
-    /// Check a file that `audit prove` wrote, instead of a log
+    /// Verify a file from `audit prove` instead of a log
     #[arg(long, value_name = "FILE", group = "source")]
     pub(crate) proof: Option<PathBuf>,
-    /// What the log must continue: the folder of another party's log, an earlier copy of this one, a checkpoint or a proof
+    /// Check that the log is consistent with this: another service's log directory, an earlier copy
+    /// of this log, a checkpoint or a proof
     #[arg(long, value_name = "PATH", conflicts_with = "proof")]
     pub(crate) against: Vec<PathBuf>,
 }
@@ -153,11 +156,11 @@ pub(crate) struct AuditVerifyArgs {
 #[derive(Debug, Args)]
 #[command(group = source())]
 pub(crate) struct AuditProveArgs {
-    /// The number at the start of the entry's line
+    /// The entry's index, shown at the start of its line
     pub(crate) index: u64,
     #[command(flatten)]
     pub(crate) log: LogArgs,
-    /// Where to write; must be new [default: standard output]
+    /// Output file; must not exist [default: standard output]
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }

@@ -7,32 +7,33 @@ use clap::{Args, Subcommand};
 /// `quorate backup`.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Make a recovery key, on a machine that stays offline
+    /// Generate a recovery key; run this on an offline machine
     #[command(
         after_help = "Examples:\n  quorate backup keygen --out recovery.key\n  quorate backup keygen --out recovery.key --passphrase passphrase.txt"
     )]
     Keygen(BackupKeygenArgs),
-    /// Print a recovery key in parts, of which some number give it back
+    /// Split a recovery key into M-of-N shares (printable parts)
     #[command(
         after_help = "Examples:\n  quorate backup split --recovery-key recovery.key --parts 5 --needed 3 --out parts"
     )]
     Split(BackupSplitArgs),
-    /// Put a recovery key together from printed parts
+    /// Reconstruct a recovery key from printed parts
     #[command(
         after_help = "Examples:\n  quorate backup join parts/part-1.txt parts/part-3.txt parts/part-4.txt --out recovery.key"
     )]
     Join(BackupJoinArgs),
-    /// Encrypt the shares of this machine's node to recovery keys; the node may keep running
+    /// Encrypt this node's shares to recovery keys; the node may keep running
     #[command(
         after_help = "Examples:\n  quorate backup create --config node-1/node.toml --recipient 8a1f… --out backups\n  quorate backup create --config node-1/node.toml --recipient 8a1f… --recipient 03c4… --key hot --out backups"
     )]
     Create(BackupCreateArgs),
-    /// Check backups without opening them: who wrote them, of which key and epoch, and that the recovery keys open the shares
+    /// Verify backups without decrypting them: author, key, epoch, and that each recovery key can
+    /// decrypt the share
     #[command(
         after_help = "Examples:\n  quorate backup verify backups\n  quorate backup verify backups/hot-e0.0-node1-20261222T020000Z.backup --package hot.package"
     )]
     Verify(BackupVerifyArgs),
-    /// Bring a node back on an empty machine, in a new store
+    /// Restore a node from backups into a new store
     #[command(
         after_help = "Examples:\n  quorate backup restore backups --recovery-key recovery.key --config node-1/node.toml\n  quorate backup restore backups/hot-e0.0-node1-20261222T020000Z.backup --part part-1.txt --part part-4.txt --config node-1/node.toml --offline"
     )]
@@ -42,10 +43,10 @@ pub enum BackupCommand {
 /// `quorate backup keygen`.
 #[derive(Debug, Args)]
 pub struct BackupKeygenArgs {
-    /// Where to write the secret recovery key; must not exist
+    /// Output file for the secret recovery key; must not exist
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Put it under the passphrase in this file
+    /// Encrypt it with the passphrase in this file
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
 }
@@ -53,19 +54,19 @@ pub struct BackupKeygenArgs {
 /// `quorate backup split`.
 #[derive(Debug, Args)]
 pub struct BackupSplitArgs {
-    /// The recovery key
+    /// The recovery key file
     #[arg(long, value_name = "FILE")]
     pub recovery_key: PathBuf,
-    /// The file with its passphrase
+    /// File with the recovery key's passphrase
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
-    /// How many parts
+    /// Number of parts
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32))]
     pub parts: u16,
-    /// How many of them give the key back
+    /// Number of parts needed to reconstruct the key
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32))]
     pub needed: u16,
-    /// Directory for one page per part; must be empty or absent
+    /// Output directory, one page per part; must be empty or absent
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 }
@@ -73,13 +74,13 @@ pub struct BackupSplitArgs {
 /// `quorate backup join`.
 #[derive(Debug, Args)]
 pub struct BackupJoinArgs {
-    /// The parts: pages as they were printed, or their words typed again
+    /// The parts: the printed pages, or their words retyped
     #[arg(value_name = "FILE", required = true)]
     pub parts: Vec<PathBuf>,
-    /// Where to write the recovery key; must not exist
+    /// Output file for the recovery key; must not exist
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Put it under the passphrase in this file
+    /// Encrypt it with the passphrase in this file
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
 }
@@ -90,24 +91,26 @@ pub struct BackupCreateArgs {
     /// The node's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Public recovery key, 64 hexadecimal digits, or a file that holds them; repeat
+    /// Public recovery key as 64 hexadecimal digits, or a file that contains them; repeatable
     #[arg(long = "recipient", value_name = "HEX|FILE", required = true)]
     pub recipients: Vec<String>,
-    /// Only this key; repeat [default: every key of the node]
+    /// Only this key; repeatable [default: every key of the node]
     #[arg(long = "key", value_name = "NAME")]
     pub keys: Vec<String>,
-    /// Directory for one file per key. Each has the date in its name, so that a nightly job may always name the same directory
+    /// Output directory, one file per key. File names include the date, so a nightly job can reuse
+    /// the directory
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 }
 
-/// What a backup is held against.
+/// The reference that backups are checked against.
 #[derive(Debug, Args)]
 pub struct Against {
-    /// The public key package to expect, as `key show --package` writes it [default: what the cluster reports]
+    /// The expected public key package, from `key show --package` [default: the one that the
+    /// cluster reports]
     #[arg(long, value_name = "FILE")]
     pub package: Option<PathBuf>,
-    /// Ask nobody: the files are only held against each other and the cluster file
+    /// Do not contact the cluster; check the files only against each other and the cluster file
     #[arg(long, conflicts_with = "package")]
     pub offline: bool,
 }
@@ -115,10 +118,10 @@ pub struct Against {
 /// `quorate backup verify`.
 #[derive(Debug, Args)]
 pub struct BackupVerifyArgs {
-    /// The backups; a directory stands for the newest of each key and node in it
+    /// The backup files; a directory selects the newest backup of each key and node in it
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// What they are held against.
+    /// The reference that they are checked against.
     #[command(flatten)]
     pub against: Against,
 }
@@ -126,32 +129,34 @@ pub struct BackupVerifyArgs {
 /// `quorate backup restore`.
 #[derive(Debug, Args)]
 pub struct BackupRestoreArgs {
-    /// The backups of this node, one per key; a directory stands for its newest ones
+    /// This node's backups, one per key; a directory selects its newest ones
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// The node's configuration; its store must not exist yet
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// The recovery key
+    /// The recovery key file
     #[arg(long, value_name = "FILE", required_unless_present = "parts")]
     pub recovery_key: Option<PathBuf>,
-    /// The file with its passphrase
+    /// File with the recovery key's passphrase
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
-    /// A printed part of the recovery key, instead; repeat. The key is never written then
+    /// A printed part to use instead of --recovery-key; repeatable. The key is then never written
+    /// to disk
     #[arg(
         long = "part",
         value_name = "FILE",
         conflicts_with_all = ["recovery_key", "passphrase"]
     )]
     pub parts: Vec<PathBuf>,
-    /// What they are held against.
+    /// The reference that they are checked against.
     #[command(flatten)]
     pub against: Against,
-    /// Another node that is lost for good and has no backup, by number; repeat. This one does not wait for it
+    /// The index of another node that is permanently lost and has no backup, so that this node does
+    /// not wait for it; repeatable
     #[arg(long, value_name = "NODE")]
     pub lost: Vec<u16>,
-    /// Open and check everything, write nothing
+    /// Decrypt and check everything, but write nothing
     #[arg(long)]
     pub dry_run: bool,
 }

@@ -6,25 +6,28 @@ use clap::{Arg, Args};
 
 use super::BenchArgs;
 
-/// What names a running cluster's wallet, and is required unless the cluster is a throw-away one.
+/// The flags that select a running cluster's wallet. They are required unless the cluster is
+/// temporary.
 const REMOTE: [&str; 4] = ["wallet", "initiator", "initiator_key", "to"];
 
-/// The way that payments take, and what runs beside them.
+/// The flags of `quorate bench` that the released [`BenchArgs`] lacks.
 #[derive(Debug, Default, Args)]
 pub(crate) struct BenchFlags {
-    /// Pay over the HTTP API, with TLS and a client certificate, in the place of gRPC; implies --local
+    /// Submit over the HTTP API, with TLS and a client certificate, instead of gRPC; implies
+    /// --local
     #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "refresh")]
     pub(crate) http: bool,
-    /// With --http: sign a token for each call in the place of the certificate
+    /// With --http: authenticate each call with a signed token instead of the certificate
     #[arg(long, requires = "http", conflicts_with_all = REMOTE, conflicts_with = "refresh")]
     pub(crate) tokens: bool,
-    /// With --refresh: the nodes sign the messages and the certificate of each key by themselves
+    /// With --refresh: sign each key's messages and certificate separately instead of in batches
     #[arg(long, requires = "refresh")]
     pub(crate) no_batches: bool,
-    /// Write the metrics ports of the throw-away cluster into this file, as Prometheus's file_sd_configs reads them
+    /// Write the temporary cluster's metrics endpoints to this file, in Prometheus file_sd_configs
+    /// format
     #[arg(long, value_name = "FILE", conflicts_with_all = REMOTE)]
     pub(crate) targets: Option<PathBuf>,
-    /// Run the throw-away cluster without audit logs and metrics, to see what they cost
+    /// Run the temporary cluster without audit logs and metrics, to measure their cost
     #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "targets")]
     pub(crate) bare: bool,
 }

@@ -7,30 +7,31 @@ use clap::{Args, Subcommand};
 /// `quorate cert`.
 #[derive(Debug, Subcommand)]
 pub enum CertCommand {
-    /// Who has which certificate, until when, and when the revocation list expires
+    /// List certificates with their holders and expiry, and the expiry of the revocation list
     #[command(
         after_help = "Examples:\n  quorate cert status\n  quorate cert status --warn-days 30 --json"
     )]
     Status(CertStatusArgs),
-    /// Issue new certificates beside the ones in use; services take them up while they run
+    /// Issue replacement certificates; running services reload them
     #[command(
         after_help = "Examples:\n  quorate cert rotate node-1 node-2 node-3 client operator\n  quorate cert rotate all --days 90\n  quorate cert rotate node-1 --revoke-old\n  quorate cert rotate coordinator\n  quorate cert rotate coordinator --new-key prepare"
     )]
     Rotate(CertRotateArgs),
-    /// Refuse a certificate from now on, and close its connections
+    /// Revoke a certificate and close its connections
     #[command(
         after_help = "Examples:\n  quorate cert revoke --serial 5c0a81…\n  quorate cert revoke client\n  quorate cert revoke alice"
     )]
     Revoke(CertRevokeArgs),
-    /// Sign the revocation list again, with a later end
+    /// Re-sign the revocation list with a later expiry
     #[command(after_help = "Examples:\n  quorate cert crl --days 30")]
     Crl(CertCrlArgs),
 }
 
-/// Where the files are.
+/// The location of the cluster's directory.
 #[derive(Debug, Args)]
 pub struct Place {
-    /// The cluster's directory, as `cluster init` lays it out [default: that of the cluster file]
+    /// The cluster's directory, as created by `cluster init` [default: the directory of the cluster
+    /// file]
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
 }
@@ -38,44 +39,45 @@ pub struct Place {
 /// `quorate cert status`.
 #[derive(Debug, Args)]
 pub struct CertStatusArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub place: Place,
-    /// Leave with `check-failed` if anything expires within this many days
+    /// Exit with `check-failed` if anything expires within this many days
     #[arg(long, default_value_t = 14)]
     pub warn_days: u16,
 }
 
-/// A step of giving a coordinator a new key.
+/// A step in replacing a coordinator's TLS key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum NewKey {
-    /// Make the key and pin it beside the old one in the cluster file
+    /// Generate the key and pin it alongside the old one in the cluster file
     Prepare,
-    /// Present the new key, once everybody has the new cluster file
+    /// Switch to the new key, once every host has the new cluster file
     Activate,
-    /// Take the old pin out of the cluster file
+    /// Remove the old pin from the cluster file
     Finish,
 }
 
 /// `quorate cert rotate`.
 #[derive(Debug, Args)]
 pub struct CertRotateArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub place: Place,
-    /// Whose: node-1, node-2, …, coordinator, coordinator-2, …, client, operator, a name of `cert issue`, or all
+    /// The holders: node-1, node-2, …, coordinator, coordinator-2, …, client, operator, a name
+    /// given to `cert issue`, or all
     #[arg(value_name = "WHO", required = true)]
     pub who: Vec<String>,
-    /// How many days the new certificates are valid
+    /// Validity of the new certificates, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub days: u16,
-    /// Revoke the certificates that are replaced; without it they are valid until they expire
+    /// Revoke the replaced certificates; otherwise they stay valid until they expire
     #[arg(long)]
     pub revoke_old: bool,
-    /// Only for a coordinator, whose key is pinned: a new key in three steps
+    /// Replace a coordinator's pinned key, in three steps
     #[arg(long, value_name = "STEP", value_enum)]
     pub new_key: Option<NewKey>,
-    /// Say what would be issued, write nothing
+    /// Show what would be issued, but write nothing
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -83,16 +85,17 @@ pub struct CertRotateArgs {
 /// `quorate cert revoke`.
 #[derive(Debug, Args)]
 pub struct CertRevokeArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub place: Place,
-    /// Whose present certificate; of a name of `cert issue`, all that it was given
+    /// The holders whose current certificate to revoke; for a name given to `cert issue`, all of
+    /// its certificates
     #[arg(value_name = "WHO", required_unless_present = "serials")]
     pub who: Vec<String>,
-    /// A serial number, hexadecimal; repeat
+    /// A serial number in hexadecimal; repeatable
     #[arg(long = "serial", value_name = "HEX")]
     pub serials: Vec<String>,
-    /// How many days until the new list expires
+    /// Validity of the new revocation list, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub days: u16,
 }
@@ -100,10 +103,10 @@ pub struct CertRevokeArgs {
 /// `quorate cert crl`.
 #[derive(Debug, Args)]
 pub struct CertCrlArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub place: Place,
-    /// How many days until the new list expires
+    /// Validity of the new revocation list, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub days: u16,
 }

@@ -1,4 +1,4 @@
-//! Arguments of the verbs by which a guardian, or the people who may tighten, restrict the policy at once.
+//! Arguments of `quorate tighten` and `quorate blocklist`, which restrict the policy immediately.
 
 use std::path::PathBuf;
 
@@ -16,25 +16,25 @@ use super::offline::WithState;
 /// `quorate tighten`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TightenCommand {
-    /// Let no more than this through, whatever the rules allow
+    /// Add a spending limit that overrides the rules
     #[command(
         after_help = "Examples:\n  quorate tighten limit --wallet hot --max 1000000000 --guardian svc:siem --key siem.key\n  quorate tighten limit --window 1h --count 10 --guardian svc:siem --key siem.key"
     )]
     Limit(WithState<LimitArgs>),
-    /// Have every request wait at least so long
+    /// Add a minimum delay to every request
     #[command(
         after_help = "Examples:\n  quorate tighten delay 2h --wallet hot --guardian svc:siem --key siem.key"
     )]
     Delay(WithState<DelayArgs>),
-    /// Refuse every request with a transfer that fits all that is named
+    /// Deny every request with a transfer that matches all given conditions
     #[command(
         after_help = "Examples:\n  quorate tighten deny --initiator svc:payout --reason alert-4711 --guardian svc:siem --key siem.key\n  quorate tighten deny --wallet hot --out deny.toml"
     )]
     Deny(WithState<DenyArgs>),
-    /// Show the restrictions in force, block lists included
+    /// List the active restrictions, including block lists
     #[command(after_help = "Examples:\n  quorate tighten list")]
     List,
-    /// Draft the next version of the policy, which ends restrictions; people sign it as any loosening
+    /// Draft a policy version that lifts restrictions; it must be signed like any loosening
     #[command(
         after_help = "Examples:\n  quorate tighten lift --by svc:siem\n  quorate tighten lift 5f0c2b7e6d4a3918 --draft next.toml"
     )]
@@ -44,23 +44,23 @@ pub(crate) enum TightenCommand {
 /// `quorate blocklist`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BlocklistCommand {
-    /// Add the addresses of a file that a list does not have yet
+    /// Add the new addresses in a file to a block list
     #[command(
         after_help = "Examples:\n  quorate blocklist import sdn.txt --name sdn --source treasury.example --date 2026-12-01 --guardian svc:siem --key siem.key\n  quorate blocklist import scams.csv --column wallet --name scams --source fraud-desk --date 2026-12-01 --out scams.toml"
     )]
     Import(WithState<ImportArgs>),
-    /// Show the lists in force, or the addresses of one
+    /// List the active block lists, or the addresses of one
     #[command(after_help = "Examples:\n  quorate blocklist list\n  quorate blocklist list sdn")]
     List(ListArgs),
-    /// Draft the next version of the policy, which ends a list; people sign it as any loosening
+    /// Draft a policy version that removes a block list; it must be signed like any loosening
     #[command(after_help = "Examples:\n  quorate blocklist remove sdn")]
     Remove(RemoveArgs),
 }
 
-/// Who signs a restriction, and why.
+/// The signer of a restriction and the reason for it.
 #[derive(Debug, Args)]
 pub(crate) struct OrderArgs {
-    /// Who signs: a guardian of the policy, or a person who may tighten alone
+    /// The signer: a guardian, or an approver who may tighten alone
     #[arg(
         long,
         visible_alias = "person",
@@ -69,16 +69,18 @@ pub(crate) struct OrderArgs {
         requires = "key"
     )]
     pub(crate) guardian: Option<PrincipalId>,
-    /// Which of a person's credentials signs
+    /// The approver's credential to sign with
     #[arg(long, value_name = "ID", default_value = MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The signer's Ed25519 seed file
     #[arg(long, value_name = "FILE", requires = "guardian")]
     pub(crate) key: Option<PathBuf>,
-    /// Write the restriction to this new file instead of sending it, and with --key its signed statement beside it; needs no coordinator
+    /// Write the restriction to this new file instead of sending it, and with --key its signed
+    /// statement next to it; needs no coordinator
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
-    /// Why, such as the number of an alert; cut at 200 characters, and what is not ASCII is replaced
+    /// The reason, such as an alert number; truncated to 200 characters, with non-ASCII characters
+    /// replaced
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
 }
@@ -87,22 +89,22 @@ pub(crate) struct OrderArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("bound").required(true).multiple(true))]
 pub(crate) struct LimitArgs {
-    /// For these wallets [default: all]
+    /// Only these wallets [default: all]
     #[arg(long, value_name = "ID")]
     pub(crate) wallet: Vec<WalletId>,
-    /// The highest total in base units, fees included
+    /// Maximum total in base units, including fees
     #[arg(long, value_name = "AMOUNT", group = "bound", value_parser = Amount::parse)]
     pub(crate) max: Option<Amount>,
-    /// The highest number of transactions
+    /// Maximum number of transactions
     #[arg(long, value_name = "N", group = "bound", requires = "window")]
     pub(crate) count: Option<u32>,
-    /// Of which asset [default with --max: native]
+    /// The asset to limit [default with --max: native]
     #[arg(long, value_name = "ASSET", value_parser = asset)]
     pub(crate) asset: Option<Asset>,
-    /// Within this time, such as 24h [default: in each transaction]
+    /// The time window, such as 24h [default: per transaction]
     #[arg(long, value_name = "TIME", value_parser = Period::parse)]
     pub(crate) window: Option<Period>,
-    /// What is added up within the window [default: wallet]
+    /// The scope over which the window adds up [default: wallet]
     #[arg(long, requires = "window", value_parser = ["wallet", "destination", "asset"])]
     pub(crate) scope: Option<String>,
     #[command(flatten)]
@@ -112,10 +114,10 @@ pub(crate) struct LimitArgs {
 /// `quorate tighten delay`.
 #[derive(Debug, Args)]
 pub(crate) struct DelayArgs {
-    /// From when a request is first seen, such as 30m
+    /// The delay from when a request is first seen, such as 30m
     #[arg(value_name = "TIME", value_parser = Period::parse)]
     pub(crate) delay: Period,
-    /// For these wallets [default: all]
+    /// Only these wallets [default: all]
     #[arg(long, value_name = "ID")]
     pub(crate) wallet: Vec<WalletId>,
     #[command(flatten)]
@@ -126,29 +128,29 @@ pub(crate) struct DelayArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("match").required(true).multiple(true))]
 pub(crate) struct DenyArgs {
-    /// From one of these wallets
+    /// Match these wallets
     #[arg(long, value_name = "ID", group = "match")]
     pub(crate) wallet: Vec<WalletId>,
-    /// Asked for by one of these
+    /// Match these initiators
     #[arg(long, value_name = "ID", group = "match")]
     pub(crate) initiator: Vec<PrincipalId>,
-    /// To one of these addresses
+    /// Match these destination addresses
     #[arg(long, value_name = "ADDRESS", group = "match", value_parser = address)]
     pub(crate) to: Vec<Address>,
-    /// Of one of these assets
+    /// Match these assets
     #[arg(long, value_name = "ASSET", group = "match", value_parser = asset)]
     pub(crate) asset: Vec<Asset>,
-    /// Of one of these kinds, such as erc20_approve
+    /// Match these transfer kinds, such as erc20_approve
     #[arg(long, value_name = "KIND", group = "match", value_parser = Kind::parse)]
     pub(crate) kind: Vec<Kind>,
     #[command(flatten)]
     pub(crate) order: OrderArgs,
 }
 
-/// Where the next version of the policy is written.
+/// The file for the next policy version.
 #[derive(Debug, Args)]
 pub(crate) struct DraftArgs {
-    /// The draft; one that is there already is added to [default: policy-VERSION.toml]
+    /// The draft file; an existing draft is extended [default: policy-VERSION.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) draft: Option<PathBuf>,
 }
@@ -157,13 +159,14 @@ pub(crate) struct DraftArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true).multiple(true))]
 pub(crate) struct LiftArgs {
-    /// The records of the restrictions, or at least their first 16 digits; all 64 of one that only a node holds
+    /// The record ids of the restrictions, or at least their first 16 digits; give all 64 for one
+    /// that only a node holds
     #[arg(value_name = "RECORD", group = "which")]
     pub(crate) records: Vec<String>,
-    /// All that this guardian has signed but its block lists
+    /// Lift everything that this guardian signed, except its block lists
     #[arg(long, value_name = "ID", group = "which")]
     pub(crate) by: Option<MachineId>,
-    /// With --by: that guardian's block lists too
+    /// With --by: also lift that guardian's block lists
     #[arg(long, requires = "by")]
     pub(crate) block_lists: bool,
     #[command(flatten)]
@@ -173,22 +176,22 @@ pub(crate) struct LiftArgs {
 /// `quorate blocklist import`.
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// One address on each line, or CSV; of any chains
+    /// A CSV file, or one address per line; chains may be mixed
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// What the list is called here
+    /// The name of the block list
     #[arg(long, value_name = "NAME")]
     pub(crate) name: RuleId,
-    /// Who published it; refusals say so
+    /// The publisher of the list; shown in denials
     #[arg(long, value_name = "TEXT")]
     pub(crate) source: String,
-    /// When it was published, such as 2026-12-01
+    /// The publication date, such as 2026-12-01
     #[arg(long, value_name = "DAY")]
     pub(crate) date: String,
-    /// The column with the addresses, by its heading or its number from 1 [default: the only one that has some]
+    /// The address column, by heading or by number from 1 [default: the only column with addresses]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) column: Option<String>,
-    /// Import the rest if some lines have no address; they are named either way
+    /// Skip lines without a valid address instead of failing; they are reported either way
     #[arg(long)]
     pub(crate) skip_invalid: bool,
     #[command(flatten)]
@@ -198,7 +201,7 @@ pub(crate) struct ImportArgs {
 /// `quorate blocklist list`.
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Print the addresses of this list, one on each line
+    /// Print the addresses of this list, one per line
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<RuleId>,
 }
@@ -206,14 +209,14 @@ pub(crate) struct ListArgs {
 /// `quorate blocklist remove`.
 #[derive(Debug, Args)]
 pub(crate) struct RemoveArgs {
-    /// The list
+    /// The name of the block list
     #[arg(value_name = "NAME")]
     pub(crate) name: RuleId,
     #[command(flatten)]
     pub(crate) draft: DraftArgs,
 }
 
-/// Other programs write addresses in one case, which leaves no doubt about the digits.
+/// Accepts an address in a single case, as other programs write it: its digits are unambiguous.
 fn address(text: &str) -> Result<Address, Misspelt<Address>> {
     match Address::read(text) {
         Err(Misspelt::Case(address)) => Ok(address),

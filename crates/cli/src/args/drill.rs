@@ -5,28 +5,28 @@ use clap::{Args, Subcommand, ValueEnum};
 /// `quorate drill`.
 #[derive(Debug, Subcommand)]
 pub enum DrillCommand {
-    /// Lose something on purpose, bring it back, and report how long each step took
+    /// Simulate a loss, recover from it, and report the duration of each step
     #[command(
         after_help = "Examples:\n  quorate drill run node-loss\n  quorate drill run total-loss --json\n  quorate drill run coordinator-loss"
     )]
     Run(DrillRunArgs),
 }
 
-/// What is lost.
+/// The loss that a drill simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Loss {
-    /// One node with its disk
+    /// One node and its disk
     NodeLoss,
-    /// Every node with its disk; backups and recovery key parts are left
+    /// All nodes and their disks; only backups and recovery key parts remain
     TotalLoss,
-    /// The coordinator with its database
+    /// The coordinator and its database
     CoordinatorLoss,
 }
 
 /// `quorate drill run`.
 #[derive(Debug, Args)]
 pub struct DrillRunArgs {
-    /// What is lost
+    /// The loss to simulate
     #[arg(value_enum)]
     pub loss: Loss,
 }

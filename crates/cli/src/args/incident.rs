@@ -8,35 +8,37 @@ use quorate_policy::{
     time::{Period, parse_utc},
 };
 
-/// The longest name, reason or contact, in bytes.
+/// The maximum length of a name, reason or contact, in bytes.
 const MAX_TEXT: usize = 1000;
 
 /// `quorate incident`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum IncidentCommand {
-    /// Make a folder with who, when and why, contacts, and tasks for 72 hours and 90 days; freezes nothing
+    /// Create an incident directory with the details, contacts, and tasks for 72 hours and 90 days;
+    /// does not freeze signing
     #[command(
         after_help = "Examples:\n  quorate incident start case-7 --by alice --reason unknown-payment --since 7d --contact counsel@example.com"
     )]
     Start(IncidentStartArgs),
-    /// Gather logs, receipts, checkpoints, status, policies and configurations of the time, hashed and signed
+    /// Collect the period's logs, receipts, checkpoints, status, policies and configurations into a
+    /// signed bundle
     #[command(
         after_help = "Examples:\n  quorate incident bundle case-7 --person alice --credential key --key alice.key --config coordinator.toml\n  quorate incident bundle case-7 --person bob --credential laptop --ssh --log copies/node-2/audit"
     )]
     Bundle(IncidentBundleArgs),
-    /// Check a bundle's hashes, signature, proofs and receipts, without a connection
+    /// Verify a bundle's hashes, signature, proofs and receipts offline
     #[command(
         after_help = "Examples:\n  quorate incident verify case-7/bundle-1\n  quorate incident verify case-7/bundle-1 --policy policy.toml"
     )]
     Verify(IncidentVerifyArgs),
-    /// Merge the entries of bundles and logs by time
+    /// Merge the entries of bundles and logs in time order
     #[command(
         after_help = "Examples:\n  quorate incident timeline case-7/bundle-1\n  quorate incident timeline node-1/audit node-2/audit --since 2h"
     )]
     Timeline(IncidentTimelineArgs),
 }
 
-/// An instant, or a time before now.
+/// An absolute time, or a duration before now.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Moment {
     At(u64),
@@ -58,15 +60,15 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let at = parse_utc(text).map(Self::At);
         at.or_else(|_| Period::parse(text).map(Self::Ago))
-            .map_err(|_| "write a time such as 2026-11-20T10:00:00Z, or how long ago, such as 90m, 24h or 7d")
+            .map_err(|_| "expected a time such as 2026-11-20T10:00:00Z, or a duration before now such as 90m, 24h or 7d")
     }
 }
 
-/// One line that shows as what it is.
+/// Parses one line of text without hidden or misleading characters.
 fn line(text: &str) -> Result<String, String> {
     let text = quorate_policy::text::composed(text.trim());
     if text.is_empty() || text.len() > MAX_TEXT {
-        return Err(format!("it must have 1 to {MAX_TEXT} bytes"));
+        return Err(format!("must be 1 to {MAX_TEXT} bytes long"));
     }
     quorate_policy::text::check_line(&text).map_err(|e| e.to_string())?;
     Ok(text)
@@ -75,29 +77,29 @@ fn line(text: &str) -> Result<String, String> {
 /// `quorate incident start`.
 #[derive(Debug, Args)]
 pub(crate) struct IncidentStartArgs {
-    /// The incident's folder; must be new
+    /// The incident directory; must not exist
     pub(crate) dir: PathBuf,
-    /// Who opens it
+    /// The person who opens the incident
     #[arg(long, value_name = "NAME", value_parser = line)]
     pub(crate) by: String,
-    /// What was noticed, in one line
+    /// A one-line description of what was noticed
     #[arg(long, value_name = "TEXT", value_parser = line)]
     pub(crate) reason: String,
-    /// When it may have begun: a time in UTC, or how long ago
+    /// The earliest possible start: a UTC time, or a duration before now
     #[arg(long, value_name = "WHEN", default_value = "24h")]
     pub(crate) since: Moment,
-    /// Somebody to call, with role and number; may be repeated
+    /// A contact, with role and phone number; repeatable
     #[arg(long = "contact", value_name = "TEXT", value_parser = line)]
     pub(crate) contacts: Vec<String>,
 }
 
-/// What this machine has of nodes and coordinators.
+/// The configurations and audit logs available on this machine.
 #[derive(Debug, Args)]
 pub(crate) struct Hosts {
-    /// A node.toml or coordinator.toml, with the log that it names; secrets are left out; may be repeated
+    /// A node.toml or coordinator.toml, included with its audit log and without secrets; repeatable
     #[arg(long = "config", value_name = "FILE")]
     pub(crate) configs: Vec<PathBuf>,
-    /// The log of a node or coordinator, or a copy of it; may be repeated
+    /// The audit log of a node or coordinator, or a copy of it; repeatable
     #[arg(long = "log", value_name = "DIR")]
     pub(crate) logs: Vec<PathBuf>,
 }
@@ -106,32 +108,32 @@ pub(crate) struct Hosts {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("signer").required(true))]
 pub(crate) struct IncidentBundleArgs {
-    /// The incident's folder; the bundle is made in it as bundle-N
+    /// The incident directory; the bundle is created in it as bundle-N
     pub(crate) dir: PathBuf,
-    /// Who signs it, by their id in the policy
+    /// The signer's id in the policy
     #[arg(long, value_name = "ID")]
     pub(crate) person: PersonId,
-    /// Which of the person's credentials signs
+    /// The approver's credential to sign with
     #[arg(long, value_name = "ID")]
     pub(crate) credential: CredentialId,
-    /// The person's Ed25519 seed file
+    /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", group = "signer")]
     pub(crate) key: Option<PathBuf>,
-    /// Print the command with which ssh-keygen signs it
+    /// Print the ssh-keygen command that signs the bundle
     #[arg(long, group = "signer")]
     pub(crate) ssh: bool,
     #[command(flatten)]
     pub(crate) hosts: Hosts,
-    /// From this time in UTC, or so long ago [default: as the incident says]
+    /// Start of the period: a UTC time, or a duration before now [default: the incident's start]
     #[arg(long, value_name = "WHEN")]
     pub(crate) since: Option<Moment>,
-    /// Up to this time [default: now]
+    /// End of the period [default: now]
     #[arg(long, value_name = "WHEN")]
     pub(crate) until: Option<Moment>,
-    /// At most so many requests, the newest
+    /// Maximum number of requests; the newest are kept
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(..=100_000))]
     pub(crate) max_requests: u32,
-    /// How long to go on asking the cluster about requests
+    /// Time limit for fetching requests from the cluster
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Period::parse)]
     pub(crate) patience: Period,
 }
@@ -139,9 +141,10 @@ pub(crate) struct IncidentBundleArgs {
 /// `quorate incident verify`.
 #[derive(Debug, Args)]
 pub(crate) struct IncidentVerifyArgs {
-    /// The bundle
+    /// The bundle directory
     pub(crate) dir: PathBuf,
-    /// A policy of your own that has the signer's key [default: the first governors in your cluster file]
+    /// A policy that you trust and that contains the signer's key [default: the genesis governors
+    /// in your cluster file]
     #[arg(long, value_name = "FILE")]
     pub(crate) policy: Option<PathBuf>,
     #[command(flatten)]
@@ -151,13 +154,13 @@ pub(crate) struct IncidentVerifyArgs {
 /// `quorate incident timeline`.
 #[derive(Debug, Args)]
 pub(crate) struct IncidentTimelineArgs {
-    /// Bundles, and logs of nodes and coordinators
+    /// Bundles, and audit logs of nodes and coordinators
     #[arg(value_name = "DIR", required = true)]
     pub(crate) sources: Vec<PathBuf>,
-    /// From this time in UTC, or so long ago
+    /// Start of the period: a UTC time, or a duration before now
     #[arg(long, value_name = "WHEN")]
     pub(crate) since: Option<Moment>,
-    /// Up to this time
+    /// End of the period
     #[arg(long, value_name = "WHEN")]
     pub(crate) until: Option<Moment>,
     /// Only entries about this request
@@ -168,7 +171,8 @@ pub(crate) struct IncidentTimelineArgs {
 /// `quorate report`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReportCommand {
-    /// List what the cluster shows for each requirement of the CryptoCurrency Security Standard, and what you must add
+    /// List the cluster's evidence for each requirement of the CryptoCurrency Security Standard,
+    /// and the evidence that you must add
     #[command(
         after_help = "Examples:\n  quorate report ccss\n  quorate report ccss --config node-1/node.toml --config coordinator/coordinator.toml --json"
     )]

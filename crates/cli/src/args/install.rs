@@ -1,4 +1,4 @@
-//! Arguments of the verbs that set a host up.
+//! Arguments of the subcommands that set up a host.
 
 use std::path::PathBuf;
 
@@ -7,48 +7,48 @@ use clap::Args;
 /// `quorate install`.
 #[derive(Debug, Args)]
 pub(crate) struct InstallArgs {
-    /// A folder that `cluster init` or `node enroll` wrote; its store is moved away
+    /// A directory written by `cluster init` or `node enroll`; its store is moved out of it
     #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
-    /// What follows the @ in the name of the unit [default: the number of the node or the coordinator]
+    /// The unit's instance name, after the @ [default: the index of the node or coordinator]
     #[arg(long, value_parser = instance)]
     pub(crate) name: Option<String>,
-    /// Whom the service runs as [default: quorate-node or quorate-coordinator]
+    /// The user that the service runs as [default: quorate-node or quorate-coordinator]
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Where the folders with settings are
+    /// The parent directory for configurations
     #[arg(long, value_name = "DIR", default_value = "/etc/quorate")]
     pub(crate) config_dir: PathBuf,
-    /// Where the folders with stores are
+    /// The parent directory for stores
     #[arg(long, value_name = "DIR", default_value = "/var/lib/quorate")]
     pub(crate) state_dir: PathBuf,
-    /// Say what would go where, and change nothing
+    /// Show what would be copied and moved, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
-/// A name that is the same in a unit and in a path.
+/// Parses an instance name that needs no escaping in a unit name or a path.
 fn instance(text: &str) -> Result<String, &'static str> {
     let plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     if (1..=32).contains(&text.len()) && text.bytes().all(plain) {
         Ok(text.to_owned())
     } else {
-        Err("write 1 to 32 small letters, digits and -")
+        Err("use 1 to 32 lowercase letters, digits and -")
     }
 }
 
 /// `quorate manual`.
 #[derive(Debug, Args)]
 pub(crate) struct ManualArgs {
-    /// The folder for the pages; pages of the same names are replaced
+    /// Output directory; existing pages with the same names are replaced
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
 }
 
-/// Further flags of `quorate node enroll`.
+/// The flags of `quorate node enroll` that the released struct lacks.
 #[derive(Debug, Default, Args)]
 pub(crate) struct NodeEnrollFlags {
-    /// The identity.toml that `node init` wrote on the node's host; no store is made here then
+    /// The identity.toml that `node init` wrote on the node's host; no store is then created here
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Option<PathBuf>,
 }

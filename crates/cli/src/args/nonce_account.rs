@@ -9,35 +9,37 @@ use super::{InitiatorArgs, LateArgs, SubmitArgs};
 /// `quorate nonce-account`.
 #[derive(Debug, Subcommand)]
 pub enum NonceAccountCommand {
-    /// Make an account whose address follows from the wallet, and put its rent in
+    /// Create and fund a nonce account whose address is derived from the wallet
     #[command(
         after_help = "Examples:\n  quorate nonce-account create --wallet hot --blockhash 4uhc… --idempotency-key nonce-1 --initiator svc-payout --initiator-key client/initiator.key --wait 60\n  quorate nonce-account create --wallet hot --out create.bin"
     )]
     Create(NonceAccountCreateArgs),
-    /// Say where the account is; with what the chain has there, its present value and whether it is the wallet's
+    /// Show the account's address and, with --data, its current nonce and whether the wallet
+    /// controls it
     #[command(
         after_help = "Examples:\n  quorate nonce-account show --wallet hot\n  solana account 7dHb… --output json > nonce.json\n  quorate nonce-account show --wallet hot --data nonce.json"
     )]
     Show(NonceAccountShowArgs),
-    /// Give the account its next value: whatever was signed for the present one can never be executed
+    /// Advance the nonce, which permanently invalidates anything signed with the current one
     #[command(
         after_help = "Examples:\n  quorate nonce-account advance --wallet hot --blockhash 4uhc… --idempotency-key void-7 --initiator svc-payout --initiator-key client/initiator.key --wait 60"
     )]
     Advance(NonceAccountAdvanceArgs),
-    /// Take all coins back into the wallet, which ends the account
+    /// Close the account and return its balance to the wallet
     #[command(
         after_help = "Examples:\n  quorate nonce-account close --wallet hot --blockhash 4uhc… --idempotency-key close-1 --initiator svc-payout --initiator-key client/initiator.key --wait 60"
     )]
     Close(NonceAccountCloseArgs),
 }
 
-/// A wallet, and the text from which its nonce account follows.
+/// A wallet and the seed from which its nonce account is derived.
 #[derive(Clone, Debug, Args)]
 pub struct NonceSeedArgs {
     /// The Solana wallet, by its id in the policy
     #[arg(long, value_name = "ID")]
     pub wallet: String,
-    /// Which of the wallet's accounts: each text of up to 32 bytes stands for one. A payment that waits takes one for itself
+    /// The seed that selects one of the wallet's accounts, up to 32 bytes. Each waiting payment
+    /// needs its own account
     #[arg(long, value_name = "TEXT", default_value = "quorate")]
     pub seed: String,
 }
@@ -45,24 +47,27 @@ pub struct NonceSeedArgs {
 /// A nonce account of a wallet.
 #[derive(Clone, Debug, Args)]
 pub struct NonceAccountArgs {
-    /// The one that follows from the wallet
+    /// The account derived from the wallet
     #[command(flatten)]
     pub seed: NonceSeedArgs,
-    /// An account that was made elsewhere, with the wallet as its authority, instead
+    /// Use this existing account instead; the wallet must be its authority
     #[arg(long, value_name = "ADDRESS", conflicts_with = "seed")]
     pub account: Option<String>,
 }
 
-/// What becomes of a message that was built: it is written to a file, or submitted as by `quorate request submit`.
+/// The handling of a built message: it is written to a file or submitted as by
+/// `quorate request submit`.
 #[derive(Clone, Debug, Args)]
 pub struct BuiltArgs {
-    /// A recent blockhash (base58) [default: the place stays open, and is filled when everything else holds]
+    /// A recent blockhash (base58) [default: left open and supplied once the request is otherwise
+    /// ready]
     #[arg(long, value_name = "HASH")]
     pub blockhash: Option<String>,
-    /// Write the unsigned message here for `quorate request submit --tx`, and submit nothing
+    /// Write the unsigned message to this file for `quorate request submit --tx` instead of
+    /// submitting it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["idempotency_key", "initiator", "initiator_key", "save", "wait"])]
     pub out: Option<PathBuf>,
-    /// Your own name for this request: the same name never means two
+    /// Your id for this request; one key never creates two requests
     #[arg(long, value_name = "KEY", required_unless_present = "out")]
     pub idempotency_key: Option<String>,
     /// The initiator's id in the policy
@@ -71,16 +76,16 @@ pub struct BuiltArgs {
     /// The initiator's Ed25519 seed file
     #[arg(long, value_name = "FILE", required_unless_present = "out")]
     pub initiator_key: Option<PathBuf>,
-    /// What the approvers should know about it
+    /// A note for the approvers
     #[arg(long, default_value = "")]
     pub note: String,
-    /// How long the request may wait for approvals, in seconds
+    /// Time that the request may wait for approvals, in seconds
     #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
     pub valid_for: u64,
-    /// Keep the signed bytes here before they are sent
+    /// Save the signed intent to this file before sending it
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
-    /// Wait this many seconds for the request to end
+    /// Wait up to this many seconds for the request to finish
     #[arg(long, value_name = "SECONDS")]
     pub wait: Option<u64>,
     /// The source of recent blockhashes
@@ -89,7 +94,7 @@ pub struct BuiltArgs {
 }
 
 impl BuiltArgs {
-    /// The same as `quorate request submit` takes it, for a message of a wallet.
+    /// Converts to the arguments of `quorate request submit` for a wallet's message.
     #[must_use]
     pub fn submit(&self, wallet: &str, message: Vec<u8>) -> SubmitArgs {
         SubmitArgs {
@@ -113,13 +118,13 @@ impl BuiltArgs {
 /// `quorate nonce-account create`.
 #[derive(Debug, Args)]
 pub struct NonceAccountCreateArgs {
-    /// Which account
+    /// The account
     #[command(flatten)]
     pub account: NonceSeedArgs,
-    /// What to put in, in lamports: at least the rent of 80 bytes
+    /// The initial balance in lamports; at least the rent exemption for 80 bytes
     #[arg(long, default_value_t = quorate_policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
     pub lamports: u64,
-    /// What becomes of the message
+    /// The handling of the built message
     #[command(flatten)]
     pub built: BuiltArgs,
 }
@@ -127,11 +132,11 @@ pub struct NonceAccountCreateArgs {
 /// `quorate nonce-account show`.
 #[derive(Debug, Args)]
 pub struct NonceAccountShowArgs {
-    /// Which account
+    /// The account
     #[command(flatten)]
     pub account: NonceAccountArgs,
-    /// What the chain has there: the answer of `getAccountInfo` or `solana account --output json`, or the data alone in base64; - for
-    /// standard input
+    /// The on-chain account data: the output of `getAccountInfo` or `solana account --output json`,
+    /// or the bare data in base64; - for standard input
     #[arg(long, value_name = "FILE")]
     pub data: Option<PathBuf>,
 }
@@ -139,10 +144,10 @@ pub struct NonceAccountShowArgs {
 /// `quorate nonce-account advance`.
 #[derive(Debug, Args)]
 pub struct NonceAccountAdvanceArgs {
-    /// Which account
+    /// The account
     #[command(flatten)]
     pub account: NonceAccountArgs,
-    /// What becomes of the message
+    /// The handling of the built message
     #[command(flatten)]
     pub built: BuiltArgs,
 }
@@ -150,13 +155,14 @@ pub struct NonceAccountAdvanceArgs {
 /// `quorate nonce-account close`.
 #[derive(Debug, Args)]
 pub struct NonceAccountCloseArgs {
-    /// Which account
+    /// The account
     #[command(flatten)]
     pub account: NonceAccountArgs,
-    /// What it holds, in lamports, as `quorate nonce-account show` prints it: only all of it ends the account
+    /// The account's balance in lamports, from `quorate nonce-account show`; only withdrawing all
+    /// of it closes the account
     #[arg(long, default_value_t = quorate_policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
     pub lamports: u64,
-    /// What becomes of the message
+    /// The handling of the built message
     #[command(flatten)]
     pub built: BuiltArgs,
 }

@@ -8,15 +8,15 @@ use super::{OrderArgs, SubmitArgs, UnfreezeArgs};
 use crate::offline::Source;
 
 /// The help of `--state`.
-pub(super) const STATE_HELP: &str = "Read the cluster's state from this file, not from the coordinator: one of `cluster save-state`, or for policy and freezes one of `policy export` or a policy document";
+pub(super) const STATE_HELP: &str = "Read the cluster's state from this file instead of the coordinator: a file from `cluster save-state` or, for policy and freezes only, a file from `policy export` or a policy document";
 
 /// `quorate cluster save-state`.
 #[derive(Debug, Args)]
 pub(crate) struct SaveStateArgs {
-    /// Where to write it; must not exist
+    /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
-    /// Include this request, for `approve` and `reject`; may be repeated
+    /// Include this request, for `approve` and `reject`; repeatable
     #[arg(long = "request", value_name = "ID")]
     pub(crate) requests: Vec<String>,
 }
@@ -26,7 +26,8 @@ pub(crate) struct SaveStateArgs {
 pub(crate) struct FullUnfreezeArgs {
     #[command(flatten)]
     pub(crate) args: UnfreezeArgs,
-    /// A freeze to lift: its record (64 hexadecimal digits), or the file of `freeze --out`; may be repeated [default: all that the coordinator or --state names]
+    /// A freeze to lift: its record id (64 hexadecimal digits) or the file from `freeze --out`;
+    /// repeatable [default: all that the coordinator or --state lists]
     #[arg(long = "freeze", value_name = "RECORD|FILE", requires = "person")]
     pub(crate) freezes: Vec<String>,
 }
@@ -36,7 +37,7 @@ pub(crate) struct FullUnfreezeArgs {
 pub(crate) struct FullSubmitArgs {
     #[command(flatten)]
     pub(crate) args: SubmitArgs,
-    /// Write the signed intent here instead of sending it; --intent sends it
+    /// Write the signed intent to this file instead of sending it; send it later with --intent
     #[arg(long, value_name = "FILE", conflicts_with_all = ["intent", "save", "replace", "wait"])]
     pub(crate) out: Option<PathBuf>,
 }
@@ -44,12 +45,13 @@ pub(crate) struct FullSubmitArgs {
 /// `quorate order sign`.
 #[derive(Debug, Args)]
 pub(crate) struct FullOrderSignArgs {
-    /// The order's id in hex, or the beginning of it
+    /// The order's id in hex, or a prefix of it
     #[arg(required_unless_present = "statement")]
     pub(crate) id: Option<String>,
     #[command(flatten)]
     pub(crate) order: OrderArgs,
-    /// Take the order from another person's signed statement; with --out this needs no coordinator
+    /// Read the order from another approver's signed statement; with --out this needs no
+    /// coordinator
     #[arg(long, value_name = "FILE")]
     pub(crate) statement: Option<PathBuf>,
 }
@@ -61,7 +63,7 @@ impl FullOrderSignArgs {
             (None, _) => Source::Coordinator,
             (Some(_), Some(_)) => Source::ClusterFile,
             (Some(_), None) => Source::CoordinatorUnless(
-                "To sign without the coordinator, name another person's signed order with --statement FILE",
+                "To sign without the coordinator, pass another approver's signed order with --statement FILE",
             ),
         }
     }
@@ -72,7 +74,7 @@ impl FullOrderSignArgs {
 pub(crate) struct WithOut<A: Args> {
     #[command(flatten)]
     pub(crate) args: A,
-    /// Write the signed statement here instead of sending it; needs no coordinator
+    /// Write the signed statement to this file instead of sending it; needs no coordinator
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -152,7 +154,7 @@ impl<A: Args> Args for SignOrSend<A> {
         let signing = ["person", "credential", "key", "ssh_body", "ssh_signature", "out"];
         let statement = file_flag(
             "statement",
-            "Send this statement, which --out wrote, instead of signing one",
+            "Send this statement, written earlier with --out, instead of signing a new one",
         );
         let optional = |arg: Arg| {
             if arg.is_required_set() {
@@ -187,7 +189,8 @@ impl<A: FromArgMatches> FromArgMatches for SignOrSend<A> {
     }
 }
 
-/// Which subcommand sends a statement from a file, and what the statement must be about if the command line says.
+/// The kind of statement that a subcommand sends from a file, and its subject if the command line
+/// gives one.
 #[derive(Debug)]
 pub(crate) enum Expected {
     Freeze,
@@ -202,7 +205,7 @@ fn file_flag(name: &'static str, help: &'static str) -> Arg {
     arg.value_parser(value_parser!(PathBuf)).help(help)
 }
 
-/// The value of a flag, if this subcommand has it and it was given.
+/// Returns an argument's value, if the subcommand has that argument and it was given.
 fn value<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, name: &str) -> Option<T> {
     matches.try_get_one::<T>(name).ok().flatten().cloned()
 }

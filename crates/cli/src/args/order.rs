@@ -1,4 +1,4 @@
-//! Arguments of orders about keys, and of what operators do with nodes.
+//! Arguments of key operations (orders) and of node administration.
 
 use std::path::PathBuf;
 
@@ -6,40 +6,41 @@ use clap::{Args, Subcommand};
 
 use super::{PersonArgs, Place, ServiceRunArgs};
 
-/// Who signs an order, and what becomes of it.
+/// The signer of a key operation, and how to submit it.
 #[derive(Clone, Debug, Args)]
 pub struct OrderArgs {
-    /// The person's id in the policy
+    /// The approver's id in the policy
     #[arg(long, value_name = "ID", requires = "credential", required_unless_present = "dry_run")]
     pub person: Option<String>,
-    /// Which of the person's credentials signs
+    /// The approver's credential to sign with
     #[arg(long, value_name = "ID", requires = "person")]
     pub credential: Option<String>,
-    /// The person's Ed25519 seed file
+    /// The approver's Ed25519 seed file
     #[arg(long = "signing-key", value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
     pub signing_key: Option<PathBuf>,
-    /// Write the statement here for `ssh-keygen -Y sign -n quorate`; with --ssh-signature, read it from here
+    /// Write the statement to this file for `ssh-keygen -Y sign -n quorate`; with --ssh-signature,
+    /// read it from this file
     #[arg(long, value_name = "FILE")]
     pub ssh_body: Option<PathBuf>,
-    /// The signature that ssh-keygen wrote
+    /// The signature file from ssh-keygen
     #[arg(long, value_name = "FILE", requires = "ssh_body")]
     pub ssh_signature: Option<PathBuf>,
-    /// Do not ask whether what is shown is right
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
-    /// Show the order, sign and send nothing
+    /// Show the order without signing or sending it
     #[arg(long)]
     pub dry_run: bool,
-    /// Write the signed statement here instead of sending it
+    /// Write the signed statement to this file instead of sending it
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// Do not wait for the end
+    /// Do not wait for completion
     #[arg(long)]
     pub no_wait: bool,
 }
 
 impl OrderArgs {
-    /// Who signs, unless nobody does.
+    /// Returns the signer, if one was given.
     #[must_use]
     pub fn person(&self) -> Option<PersonArgs> {
         Some(PersonArgs {
@@ -52,13 +53,14 @@ impl OrderArgs {
     }
 }
 
-/// Which shares are replaced by which.
+/// The options for dealing new shares.
 #[derive(Clone, Debug, Args)]
 pub struct Dealing {
-    /// Nodes that deal the new shares, such as 1,2 [default: all holders; name those that are up if one is lost]
+    /// The nodes that deal the new shares, such as 1,2 [default: all holders; if one is lost, list
+    /// the others]
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     pub dealers: Vec<u16>,
-    /// All pairs of members make new pair setups (ECDSA)
+    /// Create new pair setups for all pairs of members (ECDSA)
     #[arg(long)]
     pub fresh_pairs: bool,
 }
@@ -69,10 +71,10 @@ pub struct KeyRefreshArgs {
     /// The keys, by name; all must be held by the same nodes
     #[arg(value_name = "KEY", required = true)]
     pub keys: Vec<String>,
-    /// How it is dealt.
+    /// The dealing options.
     #[command(flatten)]
     pub dealing: Dealing,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }
@@ -83,16 +85,16 @@ pub struct KeyReshareArgs {
     /// The keys, by name; all must be held by the same nodes
     #[arg(value_name = "KEY", required = true)]
     pub keys: Vec<String>,
-    /// Who holds the shares afterwards, such as 2,3,4,5,6
+    /// The nodes that hold the new shares, such as 2,3,4,5,6
     #[arg(long, value_name = "NODES", value_delimiter = ',', required = true)]
     pub nodes: Vec<u16>,
-    /// How many of them must sign [default: as many as today]
+    /// Number of nodes needed to sign [default: unchanged]
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32))]
     pub threshold: Option<u16>,
-    /// How it is dealt.
+    /// The dealing options.
     #[command(flatten)]
     pub dealing: Dealing,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }
@@ -102,10 +104,10 @@ pub struct KeyReshareArgs {
 pub struct KeyRetireArgs {
     /// The key, by name
     pub key: String,
-    /// Why; it is signed and kept
+    /// The reason; it is signed and recorded
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }
@@ -115,13 +117,13 @@ pub struct KeyRetireArgs {
 pub struct KeyExportArgs {
     /// The key, by name
     pub key: String,
-    /// Public recovery key that the shares are encrypted to, made with `quorate backup keygen`
+    /// The public recovery key to encrypt the shares to, from `quorate backup keygen`
     #[arg(long, value_name = "HEX|FILE")]
     pub to: String,
-    /// Why; it is signed and kept
+    /// The reason; it is signed and recorded
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }
@@ -129,22 +131,22 @@ pub struct KeyExportArgs {
 /// `quorate key export-consent`.
 #[derive(Debug, Args)]
 pub struct KeyExportConsentArgs {
-    /// The order's id in hex, or the beginning of it
+    /// The order's id in hex, or a prefix of it
     #[arg(required_unless_present = "statement", conflicts_with = "statement")]
     pub order: Option<String>,
-    /// Take the order from this signed statement instead, without asking the coordinator
+    /// Read the order from this signed statement instead of the coordinator
     #[arg(long, value_name = "FILE")]
     pub statement: Option<PathBuf>,
-    /// The node's configuration, which names its operators
+    /// The node's configuration, which lists its operators
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
     /// This operator's Ed25519 seed file
     #[arg(long, value_name = "FILE")]
     pub operator_key: PathBuf,
-    /// Do not ask whether what is shown is right
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
-    /// Show the order, write nothing
+    /// Show the order, but write nothing
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -152,9 +154,9 @@ pub struct KeyExportConsentArgs {
 /// `quorate key export-fetch`.
 #[derive(Debug, Args)]
 pub struct KeyExportFetchArgs {
-    /// The order's id in hex, or the beginning of it
+    /// The order's id in hex, or a prefix of it
     pub order: String,
-    /// Where to write it; must not exist
+    /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
 }
@@ -162,18 +164,18 @@ pub struct KeyExportFetchArgs {
 /// `quorate key export-open`.
 #[derive(Debug, Args)]
 pub struct KeyExportOpenArgs {
-    /// What `quorate key export-fetch` wrote
+    /// A file from `quorate key export-fetch`
     pub file: PathBuf,
     /// The recovery key that the order names
     #[arg(long, value_name = "FILE")]
     pub recovery_key: PathBuf,
-    /// The file with its passphrase
+    /// File with the recovery key's passphrase
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
-    /// Where to write the secret, 64 hexadecimal digits; must not exist
+    /// Output file for the secret, as 64 hexadecimal digits; must not exist
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Check that the key can be put together, write nothing
+    /// Check that the key can be reconstructed, but write nothing
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -184,25 +186,25 @@ pub enum OrderCommand {
     /// List orders
     #[command(after_help = "Examples:\n  quorate order list\n  quorate order list --ended")]
     List(OrderListArgs),
-    /// Show one order: the whole text that its people sign, who must sign yet, how far it has come
+    /// Show an order: the full text that approvers sign, the missing signatures and its progress
     #[command(
         after_help = "Examples:\n  quorate order show 41d9…\n  quorate order show 41d9… --json"
     )]
     Show(OrderIdArgs),
-    /// Sign an order that somebody else began, after reading it on this machine
+    /// Review and sign an order that another approver started
     #[command(
         after_help = "Examples:\n  quorate order sign 41d9… --dry-run\n  quorate order sign 41d9… --person bob --credential key --signing-key people/bob.key\n  quorate order sign --statement alice.order --person bob --credential key --signing-key people/bob.key --out bob.order"
     )]
     Sign(OrderSignArgs),
-    /// Send statements that were signed elsewhere
+    /// Submit statements that were signed elsewhere
     #[command(after_help = "Examples:\n  quorate order submit alice.order bob.order")]
     Submit(OrderSubmitArgs),
-    /// Follow an order to its end: who must sign yet, then how far each key and node has come
+    /// Follow an order until it finishes: missing signatures, then progress per key and node
     #[command(
         after_help = "Examples:\n  quorate order watch 41d9…\n  quorate order watch 41d9… --json"
     )]
     Watch(OrderIdArgs),
-    /// Start no further attempt of an order; what is certified stays so
+    /// Stop further attempts of an order; sharings that are already certified stay active
     #[command(after_help = "Examples:\n  quorate order cancel 41d9…")]
     Cancel(OrderIdArgs),
 }
@@ -210,28 +212,28 @@ pub enum OrderCommand {
 /// `quorate order list`.
 #[derive(Debug, Args)]
 pub struct OrderListArgs {
-    /// Also those that have ended
+    /// Include finished orders
     #[arg(long)]
     pub ended: bool,
-    /// At most this many
+    /// Maximum number of results
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub limit: u32,
 }
 
-/// Which order.
+/// Selects an order.
 #[derive(Debug, Args)]
 pub struct OrderIdArgs {
-    /// The order's id in hex, or the beginning of it
+    /// The order's id in hex, or a prefix of it
     pub id: String,
 }
 
 /// `quorate order sign`.
 #[derive(Debug, Args)]
 pub struct OrderSignArgs {
-    /// Which one.
+    /// The order.
     #[command(flatten)]
     pub id: OrderIdArgs,
-    /// The signature.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }
@@ -239,13 +241,13 @@ pub struct OrderSignArgs {
 /// `quorate order submit`.
 #[derive(Debug, Args)]
 pub struct OrderSubmitArgs {
-    /// Signed statements about one order
+    /// Signed statements for one order
     #[arg(value_name = "FILE", required = true)]
     pub statements: Vec<PathBuf>,
-    /// Only ask what would happen
+    /// Show what would happen, but change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not wait for the end
+    /// Do not wait for completion
     #[arg(long)]
     pub no_wait: bool,
 }
@@ -256,34 +258,36 @@ pub enum NodeCommand {
     /// Run the service until SIGINT or SIGTERM
     #[command(after_help = "Examples:\n  quorate node run --config node-1/node.toml")]
     Run(ServiceRunArgs),
-    /// What the nodes say about themselves
+    /// Show the status that the nodes report
     #[command(after_help = "Examples:\n  quorate node status\n  quorate node status 2 --json")]
     Status(NodeStatusArgs),
-    /// Choose a node no more for signatures and ceremonies, before maintenance
+    /// Exclude a node from signing and ceremonies, before maintenance
     #[command(after_help = "Examples:\n  quorate node drain 2 --dry-run\n  quorate node drain 2")]
     Drain(NodeDrainArgs),
-    /// Choose a drained node again
+    /// Return a drained node to service
     #[command(after_help = "Examples:\n  quorate node resume 2")]
     Resume(NodeIndexArgs),
-    /// Add a node to the cluster: certificate, sealed store, entry in the cluster file
+    /// Add a node to the cluster: certificate, sealed store and entry in the cluster file
     #[command(after_help = "Examples:\n  quorate node enroll --dir custody")]
     Enroll(NodeEnrollArgs),
-    /// Give the shares of a lost or distrusted node to another one, by a reshare of every key it holds
+    /// Replace a lost or distrusted node by resharing every key that it holds
     #[command(
         after_help = "Examples:\n  quorate node replace 3 --with 4 --dry-run\n  quorate node replace 3 --with 4 --person alice --credential key --signing-key people/alice.key"
     )]
     Replace(NodeReplaceArgs),
-    /// On the node's own host: give it an order, a policy or kept records past the coordinator
+    /// Deliver a signed statement, policy or exported records to the node on this host, bypassing
+    /// the coordinator
     #[command(
         after_help = "Examples:\n  quorate node order --config node-1/node.toml --statement alice.freeze\n  quorate node order policy.toml --config node-1/node.toml --statement alice.policy --statement bob.policy\n  quorate node order kept.records --config node-1/node.toml"
     )]
     Order(NodeRecordArgs),
-    /// On the node's own host: accept governance records that too few other nodes attest
+    /// Make the node on this host accept governance records that too few other nodes attest
     #[command(
-        after_help = "Examples:\n  quorate node accept kept.records --config node-1/node.toml\nCompare the names that it prints with those at the other nodes before you say --yes."
+        after_help = "Examples:\n  quorate node accept kept.records --config node-1/node.toml\nCompare the record ids that it prints with those on the other nodes before you confirm."
     )]
     Accept(NodeRecordArgs),
-    /// On the node's own host: what it makes of the host's clock; settle that this clock is right
+    /// Show whether the node on this host trusts the host's clock, or confirm that the clock is
+    /// correct
     #[command(
         after_help = "Examples:\n  quorate node clock --config node-1/node.toml\n  quorate node clock --config node-1/node.toml --settle"
     )]
@@ -296,10 +300,10 @@ pub struct NodeClockArgs {
     /// The node's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Tell the node that the clock of this host is right now, after comparing it with another source
+    /// Confirm to the node that this host's clock is correct; compare it with another source first
     #[arg(long)]
     pub settle: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
 }
@@ -307,16 +311,17 @@ pub struct NodeClockArgs {
 /// `quorate node order`, `quorate node accept`.
 #[derive(Debug, Args)]
 pub struct NodeRecordArgs {
-    /// What `policy export` wrote, or with --statement a policy document
+    /// A file from `policy export` or, with --statement, a policy document
     #[arg(value_name = "FILE", required_unless_present = "statements")]
     pub file: Option<PathBuf>,
-    /// A signed statement, as --out of `freeze`, `suspend`, `unfreeze`, `tighten` or `policy sign` writes it; repeat for those of a quorum
+    /// A signed statement from --out of `freeze`, `suspend`, `unfreeze`, `tighten` or
+    /// `policy sign`; repeat it for a quorum
     #[arg(long = "statement", value_name = "FILE")]
     pub statements: Vec<PathBuf>,
     /// The node's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
 }
@@ -324,38 +329,39 @@ pub struct NodeRecordArgs {
 /// `quorate node status`.
 #[derive(Debug, Args)]
 pub struct NodeStatusArgs {
-    /// Only this node, by its number in the cluster file
+    /// Only this node, by its index in the cluster file
     pub index: Option<u32>,
 }
 
 /// `quorate node drain`.
 #[derive(Debug, Args)]
 pub struct NodeDrainArgs {
-    /// Which one.
+    /// The node.
     #[command(flatten)]
     pub node: NodeIndexArgs,
-    /// Say which keys could no longer sign, change nothing
+    /// Show which keys could no longer sign, but change nothing
     #[arg(long)]
     pub dry_run: bool,
 }
 
-/// Which node.
+/// Selects a node.
 #[derive(Debug, Args)]
 pub struct NodeIndexArgs {
-    /// Its number in the cluster file
+    /// The node's index in the cluster file
     pub index: u32,
 }
 
 /// `quorate node enroll`.
 #[derive(Debug, Args)]
 pub struct NodeEnrollArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub place: Place,
-    /// Allow that the cluster's threshold is half of its nodes or fewer; every key's own threshold still holds
+    /// Allow the cluster's threshold to be half of its nodes or fewer; each key's own threshold
+    /// still applies
     #[arg(long)]
     pub minority_threshold: bool,
-    /// How many days the certificate is valid
+    /// Validity of the certificate, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub days: u16,
 }
@@ -363,15 +369,16 @@ pub struct NodeEnrollArgs {
 /// `quorate node replace`.
 #[derive(Debug, Args)]
 pub struct NodeReplaceArgs {
-    /// The node that goes, by its number in the cluster file
+    /// The node to replace, by its index in the cluster file
     pub old: u16,
-    /// The node that comes
+    /// The replacement node
     #[arg(long = "with", value_name = "NODE")]
     pub new: u16,
-    /// Only this key; repeat [default: every key that the node holds with the same other nodes]
+    /// Only this key; repeatable [default: every key of the node, which must all have one
+    /// committee]
     #[arg(long = "key", value_name = "KEY")]
     pub keys: Vec<String>,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }

@@ -1,4 +1,4 @@
-//! Arguments of what operators ask about pairs of nodes.
+//! Arguments of `quorate pair`.
 
 use clap::{Args, Subcommand};
 
@@ -7,12 +7,12 @@ use super::OrderArgs;
 /// `quorate pair`.
 #[derive(Debug, Subcommand)]
 pub enum PairCommand {
-    /// What every two nodes have with each other for ECDSA, and which two do not work together
+    /// List the ECDSA pair setups and show which are unusable
     #[command(
         after_help = "Examples:\n  quorate pair list\n  quorate pair list --json | jq '.pairs[] | select(.works | not)'"
     )]
     List,
-    /// Have people order a new setup for two nodes that do not work together any more
+    /// Order a new setup for two nodes whose pair setup is unusable
     #[command(
         after_help = "Examples:\n  quorate pair renew 1 2 --dry-run\n  quorate pair renew 1 2 --person alice --credential key --signing-key people/alice.key"
     )]
@@ -22,14 +22,15 @@ pub enum PairCommand {
 /// `quorate pair renew`.
 #[derive(Debug, Args)]
 pub struct PairRenewArgs {
-    /// One of the two nodes, by its number in the cluster file
+    /// One of the two nodes, by its index in the cluster file
     pub one: u16,
-    /// The other one
+    /// The other node
     pub other: u16,
-    /// The key whose shares are replaced on the way [default: the ECDSA key with the fewest holders that both nodes hold]
+    /// The key that is refreshed to create the setup [default: the ECDSA key with the fewest
+    /// holders that both nodes hold]
     #[arg(long, value_name = "KEY")]
     pub key: Option<String>,
-    /// The order.
+    /// The signer and submission options.
     #[command(flatten)]
     pub order: OrderArgs,
 }

@@ -1,4 +1,4 @@
-//! Arguments of the verbs that give people and machines a certificate, a key and a place in the policy.
+//! Arguments for enrolling approvers and machines: keys, certificates and policy edits.
 
 use std::path::PathBuf;
 
@@ -10,12 +10,12 @@ use super::Place;
 /// `quorate person`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PersonCommand {
-    /// Make a key on this machine, and print the lines that put it into the policy
+    /// Generate a key on this machine and print its policy entry
     #[command(
         after_help = "Examples:\n  quorate person keygen alice\n  quorate person keygen alice --credential laptop --out laptop.key\n  quorate person keygen payroll --machine"
     )]
     Keygen(PersonKeygenArgs),
-    /// Print the check code of your key, by which those who sign it into the policy know that it is yours
+    /// Print a key's check code, which lets the policy's signers confirm that the key is yours
     #[command(
         after_help = "Examples:\n  quorate person code alice.key\n  quorate person code id_ed25519.pub"
     )]
@@ -25,7 +25,7 @@ pub(crate) enum PersonCommand {
 /// `quorate person code`.
 #[derive(Debug, Args)]
 pub(crate) struct PersonCodeArgs {
-    /// A file that `person keygen` wrote, or the .pub file of an SSH key
+    /// A file from `person keygen`, or the .pub file of an SSH key
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 }
@@ -33,16 +33,16 @@ pub(crate) struct PersonCodeArgs {
 /// `quorate person keygen`.
 #[derive(Debug, Args)]
 pub(crate) struct PersonKeygenArgs {
-    /// The id that the policy has, or will have, for its holder
+    /// The holder's id in the policy
     #[arg(value_name = "NAME")]
     pub(crate) name: PrincipalId,
-    /// What the key is called among the person's credentials
+    /// The name of the key among the approver's credentials
     #[arg(long, value_name = "ID", default_value = quorate_policy::statement::MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The holder is a backend or another service
     #[arg(long, conflicts_with = "credential")]
     pub(crate) machine: bool,
-    /// Where to write the secret; must be new [default: NAME.key]
+    /// Output file for the secret; must not exist [default: NAME.key]
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -51,16 +51,16 @@ pub(crate) struct PersonKeygenArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("holder").required(true))]
 pub(crate) struct CertIssueArgs {
-    /// Where the files are.
+    /// The location of the cluster's directory.
     #[command(flatten)]
     pub(crate) place: Place,
-    /// For the backend of this name
+    /// Issue it to the backend with this name
     #[arg(long, value_name = "NAME", group = "holder")]
     pub(crate) client: Option<String>,
-    /// For the person of this name
+    /// Issue it to the approver with this name
     #[arg(long, value_name = "NAME", group = "holder")]
     pub(crate) approver: Option<String>,
-    /// How many days the certificate is valid
+    /// Validity of the certificate, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub(crate) days: u16,
 }
@@ -68,24 +68,24 @@ pub(crate) struct CertIssueArgs {
 /// `quorate policy edit`.
 #[derive(Debug, Args)]
 pub(crate) struct PolicyEditArgs {
-    /// The draft; one that is there already is opened as it is [default: policy-VERSION.toml]
+    /// The draft file; an existing one is opened unchanged [default: policy-VERSION.toml]
     #[arg(value_name = "FILE")]
     pub(crate) draft: Option<PathBuf>,
-    /// Begin with this document, without asking the coordinator for the active one
+    /// Start from this document instead of fetching the active policy from the coordinator
     #[arg(long, value_name = "FILE")]
     pub(crate) previous: Option<PathBuf>,
-    /// Only write the draft if it is not there, and say what it changes
+    /// Do not open an editor: create the draft if it is missing, and show what it changes
     #[arg(long)]
     pub(crate) no_editor: bool,
 }
 
-/// Further flags of `quorate policy sign`.
+/// The flags of `quorate policy sign` that the released struct lacks.
 #[derive(Debug, Args)]
 pub(crate) struct PolicySignFlags {
-    /// The version before, to compare with [default: as the coordinator has it]
+    /// The previous version to compare with [default: fetched from the coordinator]
     #[arg(long, value_name = "FILE")]
     pub(crate) previous: Option<PathBuf>,
-    /// Show what it changes, but do not ask; without a terminal nobody is asked
+    /// Show the changes without asking for confirmation; implied if there is no terminal
     #[arg(long)]
     pub(crate) yes: bool,
 }

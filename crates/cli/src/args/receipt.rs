@@ -7,22 +7,22 @@ use clap::{Args, Subcommand};
 /// `quorate receipt`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReceiptCommand {
-    /// Gather the receipt of a released request, verify it and write it
+    /// Assemble, verify and save the receipt of a released request
     #[command(
         after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt get 41d9… --out payout-7.json --log copies/node-2/audit --archive requests-2026-12-01.jsonl"
     )]
     Get(ReceiptGetArgs),
-    /// Check a receipt against your own cluster file or a fingerprint, without a connection
+    /// Verify a receipt offline against your own cluster file or a fingerprint
     #[command(
         after_help = "Examples:\n  quorate receipt verify payout-7.json --cluster custody/cluster.toml\n  quorate receipt verify payout-7.json --fingerprint 8c1f…"
     )]
     Verify(ReceiptVerifyArgs),
-    /// Print the fingerprint of your cluster file, by which others check your receipts
+    /// Print the fingerprint of your cluster file, which others need to verify your receipts
     #[command(
         after_help = "Examples:\n  quorate receipt fingerprint --cluster custody/cluster.toml"
     )]
     Fingerprint,
-    /// Write a page that checks receipts in a browser, without a network
+    /// Write an HTML page that verifies receipts offline in a browser
     #[command(after_help = "Examples:\n  quorate receipt page --out verify.html")]
     Page(ReceiptPageArgs),
 }
@@ -35,10 +35,10 @@ pub(crate) struct ReceiptGetArgs {
     /// Where to write it; must be new
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
-    /// The log of a node that does not answer, or a copy of it; may be repeated
+    /// The audit log of an unreachable node, or a copy of it; repeatable
     #[arg(long = "log", value_name = "DIR")]
     pub(crate) logs: Vec<PathBuf>,
-    /// The file of the coordinator's archive that has the request; may be repeated
+    /// The coordinator's archive file that contains the request; repeatable
     #[arg(long = "archive", value_name = "FILE")]
     pub(crate) archives: Vec<PathBuf>,
 }
@@ -46,19 +46,20 @@ pub(crate) struct ReceiptGetArgs {
 /// `quorate receipt verify`.
 #[derive(Debug, Args)]
 pub(crate) struct ReceiptVerifyArgs {
-    /// The receipt
+    /// The receipt file
     pub(crate) file: PathBuf,
-    /// What `receipt fingerprint` prints for the cluster's operator, in the place of a cluster file
+    /// The cluster's fingerprint from `receipt fingerprint`, instead of a cluster file
     #[arg(long, value_name = "HEX")]
     pub(crate) fingerprint: Option<String>,
     #[command(flatten)]
     pub(crate) distrust: Distrust,
 }
 
-/// Nodes that the cluster file still has, and the verifier believes no more.
+/// Nodes that are still in the cluster file but that the verifier no longer trusts.
 #[derive(Debug, Args)]
 pub(crate) struct Distrust {
-    /// The number of a node whose word no longer counts in receipts, such as one that was compromised; may be repeated
+    /// The index of a node whose signatures must not count in receipts, such as a compromised one;
+    /// repeatable
     #[arg(long = "distrust", value_name = "NODE", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) nodes: Vec<u16>,
 }

@@ -1,4 +1,4 @@
-//! Arguments of what wallet backends and approvers run.
+//! Arguments of the subcommands for wallet backends and approvers.
 
 use std::path::PathBuf;
 
@@ -14,10 +14,10 @@ pub enum RequestCommand {
         after_help = "Examples:\n  quorate request submit --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator svc-payout --initiator-key client/initiator.key --wait 60\n  quorate request submit --wallet hot --to 9xQe… --lamports 5000000000 --nonce-account 7dHb… --nonce 74XT… --idempotency-key payout-8 --initiator svc-payout --initiator-key client/initiator.key\n  quorate request submit --intent payout-7.intent\n  quorate request submit --wallet eth --message-file challenge.txt --idempotency-key proof-1 --initiator svc-payout --initiator-key client/initiator.key"
     )]
     Submit(SubmitArgs),
-    /// Show a request, or wait until it ends
+    /// Show a request, or wait until it finishes
     #[command(after_help = "Examples:\n  quorate request status 5f0c… --wait 60")]
     Status(RequestStatusArgs),
-    /// Say what would happen to an intent now, without submitting it
+    /// Show what would happen to an intent now, without submitting it
     #[command(
         after_help = "Examples:\n  quorate request explain --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator svc-payout --initiator-key client/initiator.key"
     )]
@@ -27,7 +27,8 @@ pub enum RequestCommand {
         after_help = "Examples:\n  quorate request cancel 5f0c… --person svc-payout --credential key --key client/initiator.key"
     )]
     Cancel(DecideArgs),
-    /// Put a recent blockhash into a Solana payment that left it open, once nothing else is missing
+    /// Supply a recent blockhash for a Solana payment that left it open, once the payment is
+    /// otherwise ready
     #[command(
         after_help = "Examples:\n  quorate request blockhash 5f0c… 9sHcv6xwn9YkB8nxTUGKDwPwNnmqVp5oAXxU8Fdkm4J6 --initiator svc-payout --initiator-key client/initiator.key"
     )]
@@ -45,53 +46,59 @@ pub struct SubmitArgs {
     /// The wallet that signs
     #[arg(long, required_unless_present = "intent")]
     pub wallet: Option<String>,
-    /// The unsigned transaction as your tools write it: raw bytes, hexadecimal or base64 of a PSBT, an Ethereum transaction, or a Solana
-    /// message or transaction; or the JSON of typed data (EIP-712); - for standard input
+    /// The unsigned transaction as raw bytes, hexadecimal or base64: a PSBT, an Ethereum
+    /// transaction, or a Solana message or transaction. Also EIP-712 typed data as JSON; - for
+    /// standard input
     #[arg(long, value_name = "FILE", group = "what")]
     pub tx: Option<PathBuf>,
-    /// A text instead.
+    /// A text message instead of a transaction.
     #[command(flatten)]
     pub text: MessageArgs,
     /// Build a Solana transfer to this address instead
     #[arg(long, value_name = "ADDRESS", group = "what", requires = "lamports")]
     pub to: Option<String>,
-    /// How much that transfer moves, in lamports
+    /// The amount of that transfer, in lamports
     #[arg(long, requires = "to")]
     pub lamports: Option<u64>,
-    /// The recent blockhash of that transfer (base58); left out, it is put in when everything else holds
+    /// The recent blockhash for that transfer (base58); if omitted, it is supplied once the request
+    /// is otherwise ready
     #[arg(long, value_name = "HASH", requires = "to")]
     pub blockhash: Option<String>,
-    /// A nonce account of the wallet for that transfer, instead of a blockhash: it can wait for people as long as it has to
+    /// Use this nonce account of the wallet instead of a blockhash, so that the transfer does not
+    /// expire while it waits for approval
     #[arg(long, value_name = "ADDRESS", requires_all = ["to", "nonce"], conflicts_with = "blockhash")]
     pub nonce_account: Option<String>,
-    /// The present value of the nonce account, as `quorate nonce-account show` prints it
+    /// The nonce account's current value, from `quorate nonce-account show`
     #[arg(long, value_name = "VALUE", requires = "nonce_account")]
     pub nonce: Option<String>,
-    /// A message that another verb has built.
+    /// A message that another subcommand built.
     #[arg(skip)]
     pub message: Option<Vec<u8>>,
-    /// Your id for this payment: repeating the command follows the first request; another transaction under it is a conflict
+    /// Your id for this payment: repeating the command follows the first request; a different
+    /// transaction with the same key is a conflict
     #[arg(long, value_name = "KEY", required_unless_present = "intent")]
     pub idempotency_key: Option<String>,
-    /// Who asks
+    /// The initiator
     #[command(flatten)]
     pub initiator: InitiatorArgs,
-    /// What the approvers should know about it
+    /// A note for the approvers
     #[arg(long, default_value = "")]
     pub note: String,
-    /// How long the request may wait for approvals, in seconds
+    /// Time that the request may wait for approvals, in seconds
     #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
     pub valid_for: u64,
-    /// Send these signed bytes again instead of making new ones
+    /// Resend this signed intent instead of creating a new one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["wallet", "what", "idempotency_key"])]
     pub intent: Option<PathBuf>,
-    /// Save the signed intent here before it is sent; if the file holds an intent for the same payment, send that one
+    /// Save the signed intent to this file before sending it; if the file already holds an intent
+    /// for the same payment, send that one
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
-    /// The request whose place this one takes, such as a payment that got stuck: refused here if both could be confirmed
+    /// The request that this one replaces, such as a stuck payment; refused if both could be
+    /// confirmed
     #[arg(long, value_name = "ID")]
     pub replace: Option<String>,
-    /// Wait this many seconds for the request to end
+    /// Wait up to this many seconds for the request to finish
     #[arg(long, value_name = "SECONDS")]
     pub wait: Option<u64>,
     /// The source of recent blockhashes
@@ -99,21 +106,22 @@ pub struct SubmitArgs {
     pub late: LateArgs,
 }
 
-/// Who asked for a request, and with which key.
+/// The initiator of a request and its key.
 #[derive(Clone, Debug, Default, Args)]
 pub struct InitiatorArgs {
     /// The initiator's id in the policy
     #[arg(long, value_name = "ID")]
     pub initiator: Option<String>,
-    /// The initiator's Ed25519 seed file, or a file of `quorate device keygen`
+    /// The initiator's Ed25519 seed file, or a key reference file from `quorate device keygen`
     #[arg(long, value_name = "FILE")]
     pub initiator_key: Option<PathBuf>,
 }
 
-/// Where a Solana payment that left its blockhash open gets one.
+/// The source of a blockhash for a Solana payment that left it open.
 #[derive(Clone, Debug, Default, Args)]
 pub struct LateArgs {
-    /// With --wait: run this program when only a recent blockhash is missing, and put in the one that it prints (base58)
+    /// With --wait: run this program when only a recent blockhash is missing, and use the one that
+    /// it prints (base58)
     #[arg(long, value_name = "PROGRAM", requires = "wait")]
     pub blockhash_from: Option<PathBuf>,
 }
@@ -121,19 +129,20 @@ pub struct LateArgs {
 /// `quorate request blockhash`.
 #[derive(Debug, Args)]
 pub struct BlockhashArgs {
-    /// Which request
+    /// The request
     #[command(flatten)]
     pub request: RequestIdArgs,
     /// A recent blockhash (base58)
     #[arg(value_name = "HASH")]
     pub blockhash: String,
-    /// Who asked for it
+    /// The request's initiator
     #[command(flatten)]
     pub initiator: InitiatorArgs,
 }
 
 impl SubmitArgs {
-    /// Whether the message is one of those that `quorate nonce-account` builds, or uses such an account.
+    /// Returns whether `quorate nonce-account` built the message, or the message uses a nonce
+    /// account.
     #[must_use]
     pub const fn is_built(&self) -> bool {
         self.message.is_some() || self.nonce_account.is_some()
@@ -151,16 +160,16 @@ pub struct RequestIdArgs {
 /// `quorate request status`.
 #[derive(Debug, Args)]
 pub struct RequestStatusArgs {
-    /// Which request
+    /// The request
     #[command(flatten)]
     pub request: RequestIdArgs,
-    /// Wait this many seconds for the request to end
+    /// Wait up to this many seconds for the request to finish
     #[arg(long, value_name = "SECONDS")]
     pub wait: Option<u64>,
     /// The source of recent blockhashes
     #[command(flatten)]
     pub late: LateArgs,
-    /// Who asked for it, for --blockhash-from
+    /// The request's initiator, for --blockhash-from
     #[command(flatten)]
     pub initiator: InitiatorArgs,
 }
@@ -174,39 +183,41 @@ pub struct RequestListArgs {
     /// Only requests of this wallet
     #[arg(long)]
     pub wallet: Option<String>,
-    /// Only requests submitted at this time or later: 2026-12-01, 2026-12-01T08:00:00Z, or 7d for seven days ago
+    /// Only requests submitted at or after this time: 2026-12-01, 2026-12-01T08:00:00Z, or 7d for
+    /// seven days ago
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Only requests submitted before this time
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
-    /// At most this many
+    /// Maximum number of results
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub limit: u32,
-    /// All of them; after 20000 the list ends with the next page
+    /// List all requests; after 20000 the list ends with a token for --page
     #[arg(long, conflicts_with = "limit")]
     pub all: bool,
-    /// Go on where an earlier list ended, with the page that it named
+    /// Continue an earlier list from the page token that it printed
     #[arg(long, value_name = "PAGE")]
     pub page: Option<String>,
 }
 
-/// Who signs a statement, and with what.
+/// The signer of a statement and their credential.
 #[derive(Clone, Debug, Args)]
 pub struct PersonArgs {
-    /// The person's id in the policy
+    /// The approver's id in the policy
     #[arg(long, value_name = "ID")]
     pub person: String,
-    /// Which of the person's credentials signs
+    /// The approver's credential to sign with
     #[arg(long, value_name = "ID")]
     pub credential: String,
-    /// The person's Ed25519 seed file
+    /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
     pub key: Option<PathBuf>,
-    /// Write the statement here for `ssh-keygen -Y sign -n quorate`; with --ssh-signature, read it from here
+    /// Write the statement to this file for `ssh-keygen -Y sign -n quorate`; with --ssh-signature,
+    /// read it from this file
     #[arg(long, value_name = "FILE")]
     pub ssh_body: Option<PathBuf>,
-    /// The signature that ssh-keygen wrote
+    /// The signature file from ssh-keygen
     #[arg(long, value_name = "FILE", requires = "ssh_body")]
     pub ssh_signature: Option<PathBuf>,
 }
@@ -214,16 +225,16 @@ pub struct PersonArgs {
 /// `quorate approve`, `quorate reject`, `quorate request cancel`.
 #[derive(Debug, Args)]
 pub struct DecideArgs {
-    /// Which request
+    /// The request
     #[command(flatten)]
     pub request: RequestIdArgs,
-    /// Who decides, and with what
+    /// The approver and their credential
     #[command(flatten)]
     pub person: PersonArgs,
-    /// Do not ask whether what is shown is right
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
-    /// Write the signed statement here instead of submitting it
+    /// Write the signed statement to this file instead of submitting it
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
@@ -231,7 +242,7 @@ pub struct DecideArgs {
 /// `quorate freeze`.
 #[derive(Debug, Args)]
 pub struct FreezeArgs {
-    /// Who freezes, and with what
+    /// The approver and their credential
     #[command(flatten)]
     pub person: PersonArgs,
 }
@@ -239,11 +250,11 @@ pub struct FreezeArgs {
 /// `quorate suspend`.
 #[derive(Debug, Args)]
 pub struct SuspendArgs {
-    /// Whose credential it is: a person's or a machine's id in the policy
+    /// The credential's holder: an approver's or a machine's id in the policy
     pub holder: String,
-    /// Which one; a machine's is called key
+    /// The credential to suspend; a machine's credential is named `key`
     pub suspended: String,
-    /// Who orders it.
+    /// The approver who suspends it.
     #[command(flatten)]
     pub person: PersonArgs,
 }
@@ -251,7 +262,7 @@ pub struct SuspendArgs {
 /// `quorate unfreeze`.
 #[derive(Debug, Args)]
 pub struct UnfreezeArgs {
-    /// The person's id in the policy
+    /// The approver's id in the policy
     #[arg(
         long,
         value_name = "ID",
@@ -259,28 +270,29 @@ pub struct UnfreezeArgs {
         required_unless_present = "statements"
     )]
     pub person: Option<String>,
-    /// Which of the person's credentials signs
+    /// The approver's credential to sign with
     #[arg(long, value_name = "ID", requires = "person")]
     pub credential: Option<String>,
-    /// The person's Ed25519 seed file
+    /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
     pub key: Option<PathBuf>,
-    /// Write the statement here for `ssh-keygen -Y sign -n quorate`; with --ssh-signature, read it from here
+    /// Write the statement to this file for `ssh-keygen -Y sign -n quorate`; with --ssh-signature,
+    /// read it from this file
     #[arg(long, value_name = "FILE")]
     pub ssh_body: Option<PathBuf>,
-    /// The signature that ssh-keygen wrote
+    /// The signature file from ssh-keygen
     #[arg(long, value_name = "FILE", requires = "ssh_body")]
     pub ssh_signature: Option<PathBuf>,
-    /// Write the signed statement here instead of sending it
+    /// Write the signed statement to this file instead of sending it
     #[arg(long, value_name = "FILE", conflicts_with = "statements")]
     pub out: Option<PathBuf>,
-    /// A signed statement of one of the quorum; repeat to send them together
+    /// A signed statement of one member of the quorum; repeat it to send them together
     #[arg(long = "statement", value_name = "FILE")]
     pub statements: Vec<PathBuf>,
 }
 
 impl UnfreezeArgs {
-    /// Who signs here, unless only statements of others are sent.
+    /// Returns the signer, or `None` if only existing statements are sent.
     #[must_use]
     pub fn person(&self) -> Option<PersonArgs> {
         Some(PersonArgs {

@@ -74,7 +74,7 @@ pub(crate) enum Command {
     Demo(FullDemoArgs),
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Make the folder of a node or a coordinator a service of this host: settings to /etc, the store to /var/lib
+    /// Install a node's or coordinator's directory as a systemd service
     #[command(
         after_help = "Examples:\n  quorate install node-1 --dry-run\n  sudo quorate install node-1\n  sudo quorate install coordinator --name testnet"
     )]
@@ -91,13 +91,13 @@ pub(crate) enum Command {
     Pair(PairCommand),
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Keep a coordinator's TLS key or an initiator's key in a token, or under another device
+    /// Keep a coordinator's TLS key or an initiator's key in an HSM or other device
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate device keygen --device hsm.toml --out initiator.key"
     )]
     Device(DeviceCommand),
-    /// Webhooks, syslog and files to which a node or coordinator hands its log on
+    /// Manage the forwarding of audit logs to webhooks, syslog and files
     #[command(subcommand, after_help = "Examples:\n  quorate sink list --config node.toml")]
     Sink(SinkCommand),
     CheckConfig(CheckConfigArgs),
@@ -107,7 +107,7 @@ pub(crate) enum Command {
     Policy(PolicyCommand),
     #[command(subcommand)]
     Order(OrderCommand),
-    /// Keys with which people and machines sign
+    /// Generate and check the signing keys of approvers and machines
     #[command(subcommand, after_help = "Examples:\n  quorate person keygen alice")]
     Person(PersonCommand),
     #[command(subcommand)]
@@ -117,34 +117,34 @@ pub(crate) enum Command {
     Freeze(SignOrSend<WithOut<FreezeArgs>>),
     Unfreeze(WithState<FullUnfreezeArgs>),
     Suspend(SignOrSend<WithOut<SuspendArgs>>),
-    /// Add a limit, a delay or a deny beside the policy, at once; only a loosening takes it away
+    /// Add a limit, delay or deny rule immediately; only a loosening lifts it
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate tighten delay 2h --guardian svc:siem --key siem.key\n  quorate tighten list"
     )]
     Tighten(TightenCommand),
-    /// Lists of addresses for which no node signs
+    /// Manage block lists of addresses
     #[command(subcommand, after_help = "Examples:\n  quorate blocklist list")]
     Blocklist(BlocklistCommand),
-    /// Read, export and check the log that a node or coordinator keeps
+    /// Read, export and verify the audit log of a node or coordinator
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate audit tail --config node-1/node.toml\n  quorate audit verify --log node-1/audit --against node-2/audit"
     )]
     Audit(AuditCommand),
-    /// One file that proves how a signature came about, and checks of it that need no cluster
+    /// Get and verify signing receipts, which prove how a signature was authorised
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt verify payout-7.json"
     )]
     Receipt(ReceiptCommand),
-    /// Open an incident, gather signed evidence, and read what happened in which order
+    /// Open an incident, collect signed evidence and build a timeline
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate incident start case-7 --by alice --reason unknown-payment\n  quorate incident timeline case-7/bundle-1"
     )]
     Incident(IncidentCommand),
-    /// Evidence for auditors
+    /// Generate compliance reports
     #[command(subcommand, after_help = "Examples:\n  quorate report ccss")]
     Report(ReportCommand),
     #[command(subcommand)]
@@ -153,7 +153,7 @@ pub(crate) enum Command {
     Drill(DrillCommand),
     Bench(FullBenchArgs),
     Completion(CompletionArgs),
-    /// Write a manual page for every verb
+    /// Write a manual page for every subcommand
     #[command(after_help = "Examples:\n  quorate manual --out man/man1")]
     Manual(ManualArgs),
     Help(HelpArgs),
@@ -182,7 +182,8 @@ impl Command {
 pub(crate) struct FullDemoArgs {
     #[command(flatten)]
     pub(crate) args: DemoArgs,
-    /// Show the web console instead: prints an address at which you approve a payment with a passkey
+    /// Demonstrate the web console instead: prints a URL at which you approve a payment with a
+    /// passkey
     #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
     pub(crate) console: bool,
 }
@@ -191,12 +192,14 @@ pub(crate) struct FullDemoArgs {
 pub(crate) enum ClusterCommand {
     Init(ClusterMakeArgs),
     Status {
-        /// For a monitoring system: one line, and the exit codes 0 (ok), 1 (warning), 2 (critical) and 3 (unknown)
+        /// Monitoring plugin output: one line, and exit code 0 (ok), 1 (warning), 2 (critical) or 3
+        /// (unknown)
         #[arg(long)]
         nagios: bool,
     },
     UpgradeCheck,
-    /// Save the policy, wallets, keys, freezes and chosen requests to a file, for signing with --state and --out
+    /// Save the policy, wallets, keys, freezes and selected requests to a file, for signing offline
+    /// with --state and --out
     #[command(
         after_help = "Examples:\n  quorate cluster save-state --out cluster.state\n  quorate cluster save-state --request 5f0c… --out review.state"
     )]
@@ -219,7 +222,8 @@ pub(crate) enum NodeCommand {
     Order {
         #[command(flatten)]
         args: NodeRecordArgs,
-        /// Evaluate one freeze, suspension or policy with suspensions ignored; its quorum and wait still apply
+        /// Evaluate one freeze, suspension or policy with suspensions ignored; its quorum and delay
+        /// still apply
         #[arg(long, requires = "statements")]
         despite_suspension: bool,
     },
@@ -231,7 +235,8 @@ pub(crate) enum NodeCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
-    /// Give a backend or an approver a certificate of their own, in a folder with all that they need to connect
+    /// Issue a certificate to a backend or an approver, in a directory with everything needed to
+    /// connect
     #[command(
         after_help = "Examples:\n  quorate cert issue --client payroll\n  quorate cert issue --approver alice --days 30"
     )]
@@ -264,7 +269,8 @@ pub(crate) enum PairCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Open the next version of the active document in $VISUAL or $EDITOR, then say what it changes and who must sign
+    /// Open the next policy version in $VISUAL or $EDITOR, then show what it changes and who must
+    /// sign
     #[command(
         after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
     )]

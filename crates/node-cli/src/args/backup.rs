@@ -7,17 +7,18 @@ use clap::{Args, Subcommand};
 /// `quorate-node backup`.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Encrypt the shares of this machine's node to recovery keys; the node may keep running
+    /// Encrypt this node's shares to recovery keys; the node may keep running
     #[command(
         after_help = "Examples:\n  quorate-node backup create --config node-1/node.toml --recipient 8a1f… --out backups\n  quorate-node backup create --config node-1/node.toml --recipient 8a1f… --recipient 03c4… --key hot --out backups"
     )]
     Create(BackupCreateArgs),
-    /// Check backups without opening them: who wrote them, of which key and epoch, and that the recovery keys open the shares
+    /// Verify backups without decrypting them: author, key, epoch, and that each recovery key can
+    /// decrypt the share
     #[command(
         after_help = "Examples:\n  quorate-node backup verify backups --offline\n  quorate-node backup verify backups/hot-e0.0-node1-20261222T020000Z.backup --package hot.package"
     )]
     Verify(BackupVerifyArgs),
-    /// Bring a node back on an empty machine, in a new store
+    /// Restore a node from backups into a new store
     #[command(
         after_help = "Examples:\n  quorate-node backup restore backups --recovery-key recovery.key --config node-1/node.toml --package hot.package\n  quorate-node backup restore backups/hot-e0.0-node1-20261222T020000Z.backup --part part-1.txt --part part-4.txt --config node-1/node.toml --offline"
     )]
@@ -30,24 +31,26 @@ pub struct BackupCreateArgs {
     /// The node's configuration
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Public recovery key, 64 hexadecimal digits, or a file that holds them; repeat
+    /// Public recovery key as 64 hexadecimal digits, or a file that contains them; repeatable
     #[arg(long = "recipient", value_name = "HEX|FILE", required = true)]
     pub recipients: Vec<String>,
-    /// Only this key; repeat [default: every key of the node]
+    /// Only this key; repeatable [default: every key of the node]
     #[arg(long = "key", value_name = "NAME")]
     pub keys: Vec<String>,
-    /// Directory for one file per key. Each has the date in its name, so that a nightly job may always name the same directory
+    /// Output directory, one file per key. File names include the date, so a nightly job can reuse
+    /// the directory
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 }
 
-/// What a backup is held against.
+/// The reference that backups are checked against.
 #[derive(Debug, Args)]
 pub struct Against {
-    /// The public key package to expect, as `key show --package` writes it [default: what the cluster reports]
+    /// The expected public key package, from `key show --package` [default: the one that the
+    /// cluster reports]
     #[arg(long, value_name = "FILE")]
     pub package: Option<PathBuf>,
-    /// Ask nobody: the files are only held against each other and the cluster file
+    /// Do not contact the cluster; check the files only against each other and the cluster file
     #[arg(long, conflicts_with = "package")]
     pub offline: bool,
 }
@@ -55,10 +58,10 @@ pub struct Against {
 /// `quorate-node backup verify`.
 #[derive(Debug, Args)]
 pub struct BackupVerifyArgs {
-    /// The backups; a directory stands for the newest of each key and node in it
+    /// The backup files; a directory selects the newest backup of each key and node in it
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// What they are held against.
+    /// The reference that they are checked against.
     #[command(flatten)]
     pub against: Against,
 }
@@ -66,32 +69,34 @@ pub struct BackupVerifyArgs {
 /// `quorate-node backup restore`.
 #[derive(Debug, Args)]
 pub struct BackupRestoreArgs {
-    /// The backups of this node, one per key; a directory stands for its newest ones
+    /// This node's backups, one per key; a directory selects its newest ones
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// The node's configuration; its store must not exist yet
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// The recovery key
+    /// The recovery key file
     #[arg(long, value_name = "FILE", required_unless_present = "parts")]
     pub recovery_key: Option<PathBuf>,
-    /// The file with its passphrase
+    /// File with the recovery key's passphrase
     #[arg(long, value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
-    /// A printed part of the recovery key, instead; repeat. The key is never written then
+    /// A printed part to use instead of --recovery-key; repeatable. The key is then never written
+    /// to disk
     #[arg(
         long = "part",
         value_name = "FILE",
         conflicts_with_all = ["recovery_key", "passphrase"]
     )]
     pub parts: Vec<PathBuf>,
-    /// What they are held against.
+    /// The reference that they are checked against.
     #[command(flatten)]
     pub against: Against,
-    /// Another node that is lost for good and has no backup, by number; repeat. This one does not wait for it
+    /// The index of another node that is permanently lost and has no backup, so that this node does
+    /// not wait for it; repeatable
     #[arg(long, value_name = "NODE")]
     pub lost: Vec<u16>,
-    /// Open and check everything, write nothing
+    /// Decrypt and check everything, but write nothing
     #[arg(long)]
     pub dry_run: bool,
 }

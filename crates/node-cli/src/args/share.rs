@@ -7,26 +7,26 @@ use super::NodeConfig;
 /// `quorate node share`.
 #[derive(Debug, Subcommand)]
 pub enum ShareCommand {
-    /// The active sharing and the retained shares of every key; the node may be running
+    /// List the active sharing and the retained shares of every key; the node may keep running
     #[command(after_help = "Examples:\n  quorate node share list --config node.toml")]
     List(NodeConfig),
-    /// Make a sharing active again and forget the certificates above it; stop the node first
+    /// Reactivate a sharing and discard all later certificates; stop the node first
     #[command(
         after_help = "Examples:\n  quorate node share resume 5c1e09ab --config node.toml\n\nCompare the sharing with the other nodes first: docs/runbooks/key-fork.md."
     )]
     Resume(ShareArgs),
-    /// Erase a retained share for good; stop the node first
+    /// Permanently erase a retained share; stop the node first
     #[command(after_help = "Examples:\n  quorate node share erase 5c1e09ab --config node.toml")]
     Erase(ShareArgs),
 }
 
 #[derive(Debug, Args)]
 pub struct ShareArgs {
-    /// The id of the sharing, as `quorate node share list` shows it, or at least its first 8 digits
+    /// The sharing's id from `quorate node share list`, or at least its first 8 digits
     pub(crate) sharing: String,
     #[command(flatten)]
     pub(crate) node: NodeConfig,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
 }
