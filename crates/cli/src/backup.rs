@@ -1,11 +1,11 @@
-//! Backup files: one share of one key, for the holders of recovery keys, checkable by everybody.
+//! Backup files: one share of one key, encrypted to recovery keys and verifiable by anyone.
 //!
-//! | module | holds |
+//! | module | contents |
 //! |---|---|
-//! | [`file`](mod@file) | the file: its one text form, what it must prove |
-//! | [`recovery`] | the recovery key, in a file of its own |
-//! | [`shelf`] | the folder with the backups of many nights |
-//! | [`words`] | a recovery key in printed parts |
+//! | [`file`](mod@file) | the file format and its verification |
+//! | [`recovery`] | the recovery key file |
+//! | [`shelf`] | the backup directory |
+//! | [`words`] | printed parts of a recovery key |
 
 pub mod file;
 pub mod recovery;
@@ -19,57 +19,57 @@ use quorate_node_cli::backup::{self as shared, hint};
 
 use crate::fail::Fail;
 
-/// Why a backup was not made, not believed or not restored.
+/// An error in creating, verifying or restoring a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Not the text that `backup create` writes.
+    /// The text is not in the form that `backup create` writes.
     Malformed(String),
-    /// The node's signature over the file does not hold.
+    /// The node's signature over the file is invalid.
     Changed(u16),
-    /// Made in another cluster.
+    /// The backup is from another cluster.
     ForeignCluster(String),
-    /// The cluster file knows no such node.
+    /// The cluster file has no node with this index and these keys.
     ForeignNode(u16),
-    /// What the file says in words is not what its public key package says.
+    /// A readable field contradicts the file's public key package.
     Contradiction(&'static str),
-    /// Another key than the one it was held against.
+    /// The backup is of a different key than expected.
     WrongKey(String),
-    /// The share is of a sharing that was replaced.
+    /// The share belongs to a sharing that was replaced.
     Stale {
         /// Epoch of the backup.
         epoch: u32,
         /// Attempt of the backup.
         attempt: u32,
-        /// Epoch that is known.
+        /// Expected epoch.
         known_epoch: u32,
-        /// Attempt that is known.
+        /// Expected attempt.
         known_attempt: u32,
     },
-    /// The same epoch and attempt, and another sharing.
+    /// The epoch and attempt match, but the sharing differs.
     OtherSharing(u32),
-    /// It does not prove to hold the share.
+    /// The proof that the ciphertext contains the share is invalid.
     Unproven {
         /// The recovery key.
         recovery: String,
-        /// What failed.
+        /// The cause.
         why: BackupError,
     },
     /// Not encrypted to this recovery key.
     NotFor(String),
-    /// The recovery key does not open what is encrypted to it.
+    /// Decryption with the recovery key failed.
     Unopened(BackupError),
-    /// A file that is not a recovery key.
+    /// The file is not a recovery key.
     NoRecoveryKey(String),
-    /// The passphrase of the recovery key is another one.
+    /// The passphrase of the recovery key is wrong.
     WrongPassphrase,
-    /// The recovery key is under a passphrase, and none was given.
+    /// The recovery key is encrypted, and no passphrase was given.
     PassphraseMissing,
-    /// A printed part that does not read.
+    /// A printed part is invalid.
     Part(words::PartProblem),
 }
 
 impl Problem {
-    /// What to do next.
+    /// Returns the suggested next step.
     #[must_use]
     pub const fn hint(&self) -> &'static str {
         match self {
@@ -161,7 +161,7 @@ impl From<Problem> for Fail {
     }
 }
 
-/// Refuses a package that is not the known one, or is of a sharing that the known one has replaced.
+/// Checks that `found` is the expected package `known`.
 ///
 /// # Errors
 /// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the two is out of date),

@@ -1,4 +1,4 @@
-//! Files that others have written, read within a bound.
+//! Reads untrusted files with a size limit.
 
 use std::{
     fs::File,
@@ -8,19 +8,20 @@ use std::{
 
 use crate::fail::Fail;
 
-/// A whole file of at most so many bytes.
+/// Reads a whole file of at most `most` bytes.
 pub(crate) fn read(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
     let mut bytes = Vec::new();
     let mut file = open(path)?.take(most.saturating_add(1));
     file.read_to_end(&mut bytes).map_err(|e| Fail::read(path, &e))?;
     if file.limit() == 0 {
-        let message = format!("{} has more than {most} bytes", path.display());
+        let message = format!("{} is larger than {most} bytes", path.display());
         return Err(Fail::invalid(message));
     }
     Ok(bytes)
 }
 
-/// The lines of a file in UTF-8, each of at most so many bytes. Whoever gets an error stops.
+/// Iterates over the lines of a UTF-8 file, each of at most `most` bytes. Callers must stop at the
+/// first error.
 pub(crate) fn lines(
     path: &Path,
     most: u64,
@@ -31,7 +32,7 @@ pub(crate) fn lines(
         match rest.read_line(&mut line) {
             Ok(0) => None,
             Ok(_) if rest.limit() == 0 => {
-                let message = format!("{} has a line of more than {most} bytes", path.display());
+                let message = format!("{} has a line longer than {most} bytes", path.display());
                 Some(Err(Fail::invalid(message)))
             }
             Ok(_) => Some(Ok(line)),

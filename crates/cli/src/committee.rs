@@ -1,4 +1,4 @@
-//! The holders of a key, by their numbers in the cluster file.
+//! Maps the holders of a key to their indexes in the cluster file.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use quorate_proto::v1::KeyInfo;
 
 use crate::fail::Fail;
 
-/// Which nodes of the cluster file hold a key.
+/// Returns the indexes of the nodes that hold a key.
 ///
 /// # Errors
-/// The key is not active, or somebody else holds a share of it.
+/// The key is not active, or a holder is not in the cluster file.
 pub fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, Fail> {
     let package = PublicKeyPackage::decode(&key.public_package)
         .map_err(|_| Fail::invalid(format_args!("key {} is {}", key.name, key.state)))?;
@@ -21,8 +21,8 @@ pub fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, 
             IdentityPublic::from_bytes(&node.identity).is_ok_and(|it| it.node_id() == *id)
         });
         node.map(|node| node.index).ok_or_else(|| {
-            Fail::invalid(format_args!("the cluster file has no node {id} of key {}", key.name))
-                .hint("a node stays in the cluster file until no key has a share there")
+            Fail::invalid(format_args!("node {id}, which holds key {}, is not in the cluster file", key.name))
+                .hint("keep a node in the cluster file until it holds no shares")
         })
     };
     package.nodes().values().map(number).collect()

@@ -1,4 +1,4 @@
-//! The configuration of a node or coordinator as outsiders may see it.
+//! The configuration of a node or coordinator with secrets redacted, for third parties.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +7,10 @@ use zeroize::Zeroizing;
 
 use crate::{bounded, fail::Fail};
 
-/// The largest file, in bytes.
+/// The maximum file size, in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
 
-/// What stands in the place of a value that may be secret.
+/// The placeholder for a value that may be secret.
 const WITHHELD: &str = "(withheld)";
 
 /// Words in the names of keys and tables whose values may be secret.
@@ -27,7 +27,7 @@ const SECRET_WORDS: [&str; 10] = [
     "token",
 ];
 
-/// So many letters and digits in a row are taken for a key.
+/// A run of this many letters and digits is assumed to be a key.
 const KEY_LENGTH: usize = 24;
 
 /// A configuration without its comments, and without any value that may be secret.
@@ -36,17 +36,18 @@ pub(crate) struct Configuration {
     /// `node-1` or `coordinator`.
     pub(crate) party: String,
     pub(crate) table: Table,
-    /// Where its log is, if the file can be read as the service does.
+    /// The audit log's directory, if the file is a valid configuration.
     pub(crate) log: Option<PathBuf>,
 }
 
 impl Configuration {
-    /// No error quotes the file, which may be a key that was named by mistake.
+    /// Reads and redacts a configuration. Errors never quote the file, which may be a key passed by
+    /// mistake.
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
         let wrong = || {
             let file = path.display();
-            Fail::invalid(format_args!("{file} is no node.toml and no coordinator.toml"))
-                .hint("`quorate check-config` says what is wrong with one")
+            Fail::invalid(format_args!("{file} is not a node.toml or coordinator.toml"))
+                .hint("`quorate check-config` reports the problems in a configuration")
         };
         let bytes = Zeroizing::new(bounded::read(path, MAX_FILE)?);
         let text = Zeroizing::new(quorate_client::input::text(&bytes).ok_or_else(wrong)?);
@@ -86,9 +87,10 @@ impl Configuration {
     }
 }
 
-/// Judges by the name of the key and by the looks of the value, so that keys of later builds and misplaced secrets are caught too.
+/// Redacts by key name and by the shape of the value, which also catches keys of later builds and
+/// misplaced secrets.
 fn withhold(name: &str, value: &mut Value) {
-    // People name their seals and sinks, and may well call one `passphrase`.
+    // Operators choose the names of seals and sinks, and may call one `passphrase`.
     let is_harmless =
         name.ends_with("_file") || name.ends_with("_ca") || value.get("kind").is_some();
     let lower = name.to_ascii_lowercase();
@@ -102,13 +104,14 @@ fn withhold(name: &str, value: &mut Value) {
         // These are public keys.
         Value::Array(_) if name == "export_operators" => {}
         Value::Array(items) => items.iter_mut().for_each(|item| withhold(name, item)),
-        Value::String(text) => *text = shown(text),
+        Value::String(text) => *text = redact_text(text),
         Value::Integer(_) | Value::Float(_) | Value::Boolean(_) | Value::Datetime(_) => {}
     }
 }
 
-/// Of an address only scheme and host are shown: the path of a webhook is often its password.
-fn shown(text: &str) -> String {
+/// Redacts a string. A URL keeps only its scheme and host, because a webhook's path is often its
+/// secret.
+fn redact_text(text: &str) -> String {
     let is_plain = |text: &str| {
         let mut runs = text.split(|c: char| !c.is_ascii_alphanumeric());
         !text.contains(['@', '=', '?', '&', ';', '#', '\n'])
@@ -117,7 +120,7 @@ fn shown(text: &str) -> String {
     match text.split_once("://") {
         Some((scheme, rest)) => {
             let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-            // With a slash in a password, what looks like the host is a part of it.
+            // If a password contains a slash, the apparent host is part of it.
             if rest.contains('@') || !is_plain(scheme) || !is_plain(host) {
                 WITHHELD.to_owned()
             } else if path.is_empty() {
@@ -136,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_secret_is_left_wherever_it_was_written() {
+    fn secrets_are_redacted_wherever_they_appear() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("coordinator.toml");
         let text = r#"

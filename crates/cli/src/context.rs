@@ -1,4 +1,4 @@
-//! What every verb has at hand, and how it reaches the coordinator.
+//! The context of a subcommand, and its connection to the coordinator.
 
 use std::{path::Path, time::Duration};
 
@@ -17,23 +17,23 @@ use crate::{
     output::Output,
 };
 
-const NAME_THE_CLUSTER: &str = "name the cluster file with --cluster or in QUORATE_CLUSTER";
+const CLUSTER_FILE_HINT: &str = "pass the cluster file with --cluster or in QUORATE_CLUSTER";
 
-/// What every verb has at hand.
+/// The global options and output settings of a subcommand.
 #[derive(Clone, Debug)]
 pub struct Context {
-    /// The options that every verb takes.
+    /// The global options.
     pub common: Common,
-    /// Where to print.
+    /// The output settings.
     pub output: Output,
 }
 
 impl Context {
-    /// Connects with the identity that was asked for, or with the usual one of this verb (`client`, `operator`). A subcommand
-    /// that signs offline gets a client without a connection instead.
+    /// Connects with the identity from `--as`, or else with the default identity `usual` (`client`
+    /// or `operator`). A subcommand that signs offline gets an unconnected client instead.
     ///
     /// # Errors
-    /// A file is missing or wrong, or the coordinator cannot be reached.
+    /// A file is missing or invalid, or the coordinator is unreachable.
     pub async fn connect(&self, usual: &str) -> Result<Client, Fail> {
         match Source::current() {
             Source::Coordinator => self.dial(usual, DEFAULT_TIMEOUT).await,
@@ -66,12 +66,12 @@ impl Context {
     /// Reads the cluster file.
     pub(crate) fn cluster_file(&self) -> Result<ClusterFile, Fail> {
         let path = &self.common.cluster;
-        let bytes = disk::read(path).map_err(|fail| fail.hint(NAME_THE_CLUSTER))?;
+        let bytes = disk::read(path).map_err(|fail| fail.hint(CLUSTER_FILE_HINT))?;
         ClusterFile::parse(&bytes)
             .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))
     }
 
-    /// Connects to the coordinator, allowing each call this much time.
+    /// Connects to the coordinator, with a timeout for each call.
     pub(crate) async fn dial(&self, usual: &str, timeout: Duration) -> Result<Client, Fail> {
         let mut options = Options::beside(&self.common.cluster, usual);
         options.timeout = timeout;
@@ -84,21 +84,21 @@ impl Context {
             options.tls.crl = dir.join("crl.pem");
         }
         let connected = Client::connect(&options).await;
-        connected.map_err(|error| self.unconnected(error))
+        connected.map_err(|error| self.connection_failure(error))
     }
 
-    /// Why there is no connection, and what to do about it. Nothing has been asked yet.
-    fn unconnected(&self, error: Error) -> Fail {
+    /// Converts a connection error and adds a hint. No request has been sent yet.
+    fn connection_failure(&self, error: Error) -> Fail {
         let cluster = &self.common.cluster;
         let hint = match &error {
             Error::Fix(Fix::Config { path, .. }) if path == cluster && !cluster.exists() => {
-                Some(NAME_THE_CLUSTER)
+                Some(CLUSTER_FILE_HINT)
             }
             Error::Fix(Fix::Config { path, .. }) if path != cluster => Some(
-                "--as names the folder with tls.pem and tls.key, --trust the one with ca.pem and crl.pem",
+                "--as takes the directory with tls.pem and tls.key, --trust the one with ca.pem and crl.pem",
             ),
             Error::Retry(_) => Some(
-                "see whether the coordinator runs where the cluster file says, then run the same command again",
+                "check that the coordinator is running at the address in the cluster file, then retry the same command",
             ),
             _ => None,
         };

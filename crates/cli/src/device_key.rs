@@ -1,4 +1,4 @@
-//! Key files that may stand for a key in a device.
+//! Key files that may be references to a key in a device.
 
 use std::path::Path;
 
@@ -17,12 +17,14 @@ use crate::{
     people,
 };
 
-/// Before a PIN or a key is in this process beside a vendor's module, which may crash. Few users may lock memory, so that is not asked for.
+/// Disables core dumps. Call it before a PIN or key shares this process with a vendor module, which
+/// may crash. Memory locking is not required, because few users are allowed it.
 pub(crate) fn forbid_core_files() -> Result<(), Fail> {
     quorate_node_cli::store::forbid_core_files().map_err(Fail::from_shared)
 }
 
-/// What a file stands for. Why a file cannot be read at all is left to whoever takes it for a seed.
+/// Reads a key reference file. Returns `None` for any other file, including an unreadable one,
+/// which the caller reports when it reads it as a seed.
 pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
     if path.is_file() && std::fs::File::open(path).is_ok() {
         return Ok(KeyFile::read(path)?);
@@ -30,7 +32,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
     Ok(None)
 }
 
-/// The key of a seed file, or of the device that the file names.
+/// Opens the key in a seed file, or in the device that the file references.
 pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
     crate::interrupt::check()?;
     Ok(match read(path)? {
@@ -42,13 +44,13 @@ pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
     })
 }
 
-/// Signs a statement with the same. Blocking.
+/// Signs a statement with the key that [`initiator`] opens. Blocks.
 pub(crate) fn sign(
     path: &Path,
     statement: impl FnOnce() -> Result<Statement, Fail>,
 ) -> Result<SignedStatement, Fail> {
     let (key, statement) = (initiator(path)?, statement()?);
-    // On a thread of its own, because this one may belong to a runtime.
+    // On a separate thread, because this one may belong to a runtime.
     let sign = || {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let signing = SignedStatement::sign_with(&statement, &*key);
@@ -59,11 +61,12 @@ pub(crate) fn sign(
         })
     };
     let signed = std::thread::scope(|scope| scope.spawn(sign).join());
-    signed.map_err(|_| Fail::failed("the signing ended without an answer"))?
+    signed.map_err(|_| Fail::failed("the signing thread panicked"))?
 }
 
-/// A coordinator's certificate for the key that the text of a key file stands for; none if it is a key itself. Asks no device: that is on
-/// the coordinator's host, and the authority is not.
+/// Issues a coordinator certificate for the device key that `text` references, or returns `None` if
+/// `text` is a plain key. Does not contact the device, which is on the coordinator's host and not
+/// on the CA's.
 pub(crate) fn certify(
     authority: &Authority,
     names: &[&str],

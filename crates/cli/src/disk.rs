@@ -1,4 +1,4 @@
-//! Whole files, read and written durably.
+//! Reads whole files and writes them durably.
 
 use std::{
     fs::File,
@@ -19,18 +19,18 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
     quorate_node_cli::disk::read(path).map_err(Fail::from_shared)
 }
 
-/// Writes a whole file that must not exist yet, and returns once it is on disk.
+/// Writes a new file and syncs it to disk.
 ///
 /// # Errors
-/// It exists, or it cannot be written.
+/// The file exists or cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     quorate_node_cli::disk::write_new(path, bytes).map_err(Fail::from_shared)
 }
 
-/// Writes a whole file, in one step and in the place of an earlier one.
+/// Replaces or creates a file atomically.
 ///
 /// # Errors
-/// It cannot be written.
+/// The file cannot be written.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     use std::os::unix::fs::PermissionsExt as _;
     let _whole = interrupt::defer()?;
@@ -49,10 +49,11 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     write().map_err(|e| Fail::write(path, &e))
 }
 
-/// Writes a new world-readable file for a service, whatever the umask. Creates its folder if needed, and refuses a link in its place.
+/// Writes a new world-readable file for a service, regardless of the umask. Creates its directory
+/// if needed, and refuses a directory that is a symbolic link.
 ///
 /// # Errors
-/// The file exists or cannot be written, or its folder is a link.
+/// The file exists or cannot be written, or its directory is a link.
 pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     use rustix::fs::{Mode, OFlags, fchmod, open, openat};
     let _whole = interrupt::defer()?;

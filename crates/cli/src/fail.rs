@@ -1,4 +1,4 @@
-//! How a verb fails: what happened, what to do next, and the exit code that says so.
+//! The failure of a subcommand: a message, a hint and an exit code.
 
 use std::{fmt, io, path::Path};
 
@@ -7,39 +7,40 @@ use quorate_keystore::DeviceError;
 use quorate_node_cli::fail as shared;
 use quorate_signer_node::{engine::retained::ShareError, seal::change::ChangeError};
 
-/// What the exit code of `quorate` means. `docs/reference/exit-codes.md` is the same table for people.
+/// The exit codes of the CLI, documented in `docs/reference/exit-codes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done as asked.
+    /// Success.
     Done,
-    /// An error of this program or this machine.
+    /// An internal or system error.
     Failed,
-    /// The command line itself.
+    /// The command line is invalid.
     Usage,
-    /// A file, an id or a document is wrong; sending it again cannot help.
+    /// A file, id or document is invalid; retrying cannot help.
     Invalid,
-    /// The policy, or a freeze, says no.
+    /// Denied by the policy or a freeze.
     Denied,
-    /// Approvals or time are missing; nothing is wrong.
+    /// The request is waiting for approvals or a delay; this is not an error.
     Waiting,
-    /// The service was not reached or is busy: the same command may work later.
+    /// The service is unreachable or busy; the same command may succeed later.
     Unavailable,
-    /// This certificate, role or credential may not ask that.
+    /// The certificate, role or credential is not authorised.
     NotAuthorised,
-    /// Something newer or other is there already.
+    /// The request conflicts with existing or newer state.
     Conflict,
     /// The request ended without a signature.
     Ended,
-    /// Something that must never be retried: a signature that does not verify, a broken protocol.
+    /// A security failure that must never be retried, such as an invalid signature or a protocol
+    /// violation.
     Security,
-    /// A check that was asked for did not hold.
+    /// A requested check failed.
     CheckFailed,
-    /// SIGINT.
+    /// Interrupted by a signal.
     Interrupted,
 }
 
 impl Exit {
-    /// Every exit code, ascending.
+    /// All exit codes, in ascending order.
     pub const ALL: [Self; 13] = [
         Self::Done,
         Self::Failed,
@@ -56,13 +57,13 @@ impl Exit {
         Self::Interrupted,
     ];
 
-    /// The number that the process exits with.
+    /// The numeric exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
         self.shared().code()
     }
 
-    /// The word for it in JSON.
+    /// The name used in JSON output.
     #[must_use]
     pub const fn word(self) -> &'static str {
         self.shared().word()
@@ -105,47 +106,47 @@ impl Exit {
     }
 }
 
-/// A verb's failure: one line of what, one line of what next.
+/// The failure of a subcommand: what failed, and what to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
-    /// Which exit code.
+    /// The exit code.
     pub exit: Exit,
-    /// What happened, and where.
+    /// A description of what failed, and where.
     pub message: String,
-    /// What to do next.
+    /// Returns the suggested next step.
     pub hint: Option<String>,
 }
 
 impl Fail {
-    /// A failure with no hint yet.
+    /// Creates a failure without a hint.
     pub fn new(exit: Exit, message: impl fmt::Display) -> Self {
         Self { exit, message: message.to_string(), hint: None }
     }
 
-    /// A wrong file, id or document.
+    /// Creates a failure for an invalid file, id or document.
     pub fn invalid(message: impl fmt::Display) -> Self {
         Self::new(Exit::Invalid, message)
     }
 
-    /// An error of this machine.
+    /// Creates a failure for an internal or system error.
     pub fn failed(message: impl fmt::Display) -> Self {
         Self::new(Exit::Failed, message)
     }
 
-    /// Adds what to do next.
+    /// Sets the suggested next step.
     #[must_use]
     pub fn hint(mut self, hint: impl fmt::Display) -> Self {
         self.hint = Some(hint.to_string());
         self
     }
 
-    /// A file that could not be read.
+    /// Creates a failure for an unreadable file.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {
         Self::from_shared(shared::Fail::read(path, error))
     }
 
-    /// A file that could not be written, or is there already.
+    /// Creates a failure for a file that could not be written or already exists.
     #[must_use]
     pub fn write(path: &Path, error: &io::Error) -> Self {
         Self::from_shared(shared::Fail::write(path, error))
@@ -222,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_written_table_names_every_code_and_word() {
+    fn the_documented_table_lists_every_exit_code() {
         let table = include_str!("../help/exit-codes.md");
         let rows = table.lines().filter(|l| l.starts_with("| ")).count();
         assert_eq!(rows, Exit::ALL.len() + 1, "header and one row per code");

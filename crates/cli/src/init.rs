@@ -1,7 +1,7 @@
-//! `quorate cluster init`: everything a new cluster needs, in one directory, on one machine.
+//! `quorate cluster init`: writes everything that a new cluster needs into one directory.
 //!
-//! Made for trials and for the ceremony of a real set-up, after which each directory moves to its own host and the
-//! originals are destroyed. The directory of a service is complete in itself.
+//! Used for trials and for the setup ceremony of a real cluster, after which each directory moves
+//! to its own host and the originals are destroyed. Each service's directory is self-contained.
 
 mod coordinators;
 pub(crate) mod host;
@@ -33,25 +33,25 @@ use crate::{
     sample::{self, Sample, SamplePerson},
 };
 
-/// A cluster that was just written.
+/// A newly created cluster.
 #[derive(Debug)]
 pub struct Made {
-    /// Where its files are.
+    /// The locations of its files.
     pub layout: Layout,
-    /// Its public description.
+    /// Its cluster file.
     pub cluster: ClusterFile,
-    /// What its sample policy says.
+    /// Its sample policy.
     pub sample: Sample,
 }
 
 impl Made {
-    /// What to tell the operator.
+    /// The summary and next steps for the operator.
     #[must_use]
     pub fn reply(&self) -> Reply {
         let dir = self.layout.root().display();
         let nodes = self.cluster.nodes.len();
         let mut human = format!(
-            "cluster {} of {nodes} nodes, {} of which must sign, is in {dir}\n\nstart it:\n",
+            "created cluster {} with {nodes} nodes and threshold {} in {dir}\n\nstart it:\n",
             self.cluster.cluster_id, self.cluster.threshold
         );
         for number in self.layout.coordinators() {
@@ -83,20 +83,21 @@ impl Made {
 /// Writes a new cluster with one coordinator.
 ///
 /// # Errors
-/// The directory is in use or cannot be written, or the numbers do not go together.
+/// The directory is not empty or not writable, or the parameters are inconsistent.
 pub fn run(args: &ClusterInitArgs) -> Result<Made, Fail> {
     run_with(args, &CoordinatorsArgs::default())
 }
 
-/// Writes a new cluster whose services, while they lie together, read one set of public files.
+/// Writes a new cluster whose services share one set of public files while they are on one machine.
 ///
 /// # Errors
-/// As [`run`]; several coordinators without a database.
+/// As for [`run`], or several coordinators have no database.
 pub fn run_with(args: &ClusterInitArgs, coordinators: &CoordinatorsArgs) -> Result<Made, Fail> {
     make(args, coordinators, PublicFiles::Shared)
 }
 
-/// `quorate cluster init`: no folder names a file of another.
+/// Writes a new cluster in which every service's directory is self-contained, as
+/// `quorate cluster init` does.
 pub(crate) fn for_hosts(
     args: &ClusterInitArgs,
     coordinators: &CoordinatorsArgs,
@@ -114,9 +115,9 @@ fn make(
     if args.threshold > args.nodes {
         return Err(Fail::new(
             Exit::Usage,
-            format_args!("{} of {} nodes cannot sign", args.threshold, args.nodes),
+            format_args!("a threshold of {} exceeds the {} nodes", args.threshold, args.nodes),
         )
-        .hint("--threshold is at most --nodes"));
+        .hint("--threshold must be at most --nodes"));
     }
     if !args.minority_threshold && !is_majority(args.threshold, usize::from(args.nodes)) {
         return Err(Fail::new(
@@ -126,14 +127,14 @@ fn make(
                 args.threshold, args.nodes
             ),
         )
-        .hint("raise --threshold, or say --minority-threshold if that is meant"));
+        .hint("raise --threshold, or pass --minority-threshold if this is intended"));
     }
     if usize::from(args.genesis_min) > people.len() || args.genesis_min == 0 {
         return Err(Fail::new(
             Exit::Usage,
-            format_args!("{} of {} people cannot sign", args.genesis_min, people.len()),
+            format_args!("invalid quorum: {} of {} approvers", args.genesis_min, people.len()),
         )
-        .hint("--genesis-min is between 1 and the number of people"));
+        .hint("--genesis-min must be between 1 and the number of approvers"));
     }
     let listens = coordinators::addresses(args.listen, coordinators)?;
     new_dir(layout.root())?;
@@ -231,15 +232,15 @@ fn names(args: &ClusterInitArgs) -> Result<Vec<PersonId>, Fail> {
     let count = parsed.len();
     parsed.dedup();
     if parsed.len() < count {
-        return Err(Fail::new(Exit::Usage, "a --person is named twice"));
+        return Err(Fail::new(Exit::Usage, "the same --person is given twice"));
     }
     Ok(parsed)
 }
 
-/// Makes a directory, or takes one that is empty.
+/// Creates a directory, or accepts an empty one.
 ///
 /// # Errors
-/// It is in use or cannot be made.
+/// The directory is not empty or cannot be created.
 pub fn new_dir(dir: &Path) -> Result<(), Fail> {
     quorate_node_cli::disk::new_dir(dir).map_err(Fail::from_shared)
 }
@@ -247,7 +248,7 @@ pub fn new_dir(dir: &Path) -> Result<(), Fail> {
 fn fresh_cluster_id() -> Result<ClusterId, Fail> {
     let mut random = [0_u8; 5];
     getrandom::fill(&mut random)
-        .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
     ClusterId::parse(&format!("c-{}", hex::encode(random))).map_err(Fail::failed)
 }
 
@@ -274,10 +275,10 @@ fn write_issued(dir: &Path, issued: &Issued) -> Result<(), Fail> {
     write_secret(&dir.join("tls.key"), issued.key_pem.as_bytes())
 }
 
-/// Writes the directory of a node and says what the cluster file must have about it.
+/// Writes a node's directory and returns its entry for the cluster file.
 ///
 /// # Errors
-/// The directory is in use or cannot be written.
+/// The directory is not empty or not writable.
 pub fn node(
     layout: &Layout,
     cluster_id: &ClusterId,
@@ -288,7 +289,7 @@ pub fn node(
     make_node(layout, cluster_id, (authority, validity), index, (create_store, PublicFiles::Shared))
 }
 
-/// The same for a node that comes to a cluster which is in use.
+/// Like [`node`], for a node that joins a cluster already in use.
 ///
 /// # Errors
 /// As [`node`].
@@ -321,7 +322,8 @@ fn make_node(
     Ok(NodeEntry { index, identity: keys.identity, exchange: keys.exchange })
 }
 
-/// Writes the directory of a late node for a host of its own. One whose keys are `known` has its store there already.
+/// Writes a self-contained directory for a joining node. If its keys are `known`, its store is
+/// already on its host.
 pub(crate) fn enroll(
     layout: &Layout,
     cluster_id: &ClusterId,
@@ -336,7 +338,7 @@ pub(crate) fn enroll(
     }
 }
 
-/// All of a node's directory but its store.
+/// Writes a node's directory except for its store.
 fn write_node(
     layout: &Layout,
     (authority, validity): (&Authority, Validity),
@@ -356,26 +358,27 @@ fn write_node(
     )
 }
 
-/// Where a service reads the cluster file, the authority's certificate and the revocation list.
+/// The location from which a service reads the cluster file, the CA certificate and the revocation
+/// list.
 #[derive(Clone, Copy, Debug)]
 enum PublicFiles {
-    /// In its own folder: it is made for a host of its own.
+    /// Its own directory, so that it can move to its own host.
     Own,
-    /// In the cluster's directory, where a program that runs all services together changes each file once.
+    /// The cluster's directory, so that a program that runs all services updates each file once.
     Shared,
 }
 
 impl PublicFiles {
-    /// The comment at the top of a configuration, its line `cluster`, and its table `[tls]`.
+    /// Returns a configuration's header comment, its `cluster` line and its `[tls]` table.
     fn lines(self) -> (&'static str, String, String) {
         let (comment, root, ca) = match self {
             Self::Own => (
-                "# This folder has all that the service needs; paths begin here. `quorate install` makes it a service of a host.\n",
+                "# This directory is self-contained; paths are relative to it. `quorate install` installs it as a service.\n",
                 "",
                 "",
             ),
             Self::Shared => (
-                "# The services of a cluster share what is named with ../ here. On a host of its own, the copies in this folder are used.\n",
+                "# Paths that start with ../ are shared by the cluster's services. On a separate host, the copies in this directory are used.\n",
                 "../",
                 "../ca/",
             ),

@@ -1,4 +1,4 @@
-//! Where a cluster's files are.
+//! The locations of a cluster's files.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,7 @@ use quorate_policy::cluster::{ClusterFile, MAX_COORDINATORS};
 
 use crate::{disk, fail::Fail};
 
-/// Who is given a certificate by name.
+/// The kinds of holder that get a certificate by name.
 pub(crate) const HOLDERS: [&str; 2] = ["approver", "client"];
 
 /// The name of the coordinator with this number, and of its directory: `coordinator`, `coordinator-2` and so on.
@@ -37,7 +37,7 @@ impl Layout {
         &self.root
     }
 
-    /// The public description of the cluster.
+    /// The cluster file.
     #[must_use]
     pub fn cluster(&self) -> PathBuf {
         self.root.join("cluster.toml")
@@ -92,8 +92,8 @@ impl Layout {
         numbers.filter(|number| self.coordinator_at(*number).is_dir()).collect()
     }
 
-    /// Gives the folder of every service, client and approver that is here its own copies of the cluster's public files. So one that is moved to its host has
-    /// all that it needs.
+    /// Copies the cluster's public files into the directory of every service, client and approver
+    /// here, so that each is self-contained when it moves to its host.
     ///
     /// # Errors
     /// A file cannot be read or written.
@@ -113,7 +113,7 @@ impl Layout {
         }
         let holders = HOLDERS.iter().flat_map(|kind| self.holders(kind).read_dir());
         let holders = holders.flatten().flatten().map(|folder| Self::new(&folder.path()));
-        // A folder of somebody else's making, perhaps for another cluster, is left alone.
+        // Skip a directory with a different CA: it may belong to another cluster.
         let authority = |of: &Self| std::fs::read(of.ca().join("ca.pem")).ok();
         holders
             .filter(|holder| authority(holder).is_some_and(|own| Some(own) == authority(self)))
@@ -124,13 +124,13 @@ impl Layout {
         [self.cluster(), self.ca().join("ca.pem"), self.crl()]
     }
 
-    /// Copies the cluster's public files to the same places of another directory.
+    /// Copies the cluster's public files to the same locations in another layout.
     pub(crate) fn hand_to(&self, other: &Self) -> Result<(), Fail> {
         let mut files = self.public().into_iter().zip(other.public());
         files.try_for_each(|(from, to)| disk::replace(&to, &disk::read(&from)?))
     }
 
-    /// Where the folders of one kind of [`HOLDERS`] are written.
+    /// The parent directory for one kind of [`HOLDERS`].
     pub(crate) fn holders(&self, kind: &str) -> PathBuf {
         self.root.join(format!("{kind}s"))
     }
@@ -153,13 +153,13 @@ impl Layout {
         self.root.join("client/initiator.key")
     }
 
-    /// The sample people's directory.
+    /// The directory of the sample approvers.
     #[must_use]
     pub fn people(&self) -> PathBuf {
         self.root.join("people")
     }
 
-    /// The seed of a sample person.
+    /// The seed of a sample approver.
     #[must_use]
     pub fn person_key(&self, name: &str) -> PathBuf {
         self.people().join(format!("{name}.key"))

@@ -1,19 +1,23 @@
-//! The `quorate` command: demo, operators' and approvers' verbs, and both services as subcommands.
+//! The `quorate` CLI: subcommands for operators and approvers, both services, and the demo.
 //!
-//! | module | holds |
+//! | module | contents |
 //! |---|---|
-//! | [`args`] | the argument tree |
-//! | [`output`] | replies, notes, progress |
+//! | [`args`] | the command tree |
+//! | [`output`] | replies, notes and progress |
 //! | [`fail`] | failures and exit codes |
-//! | [`layout`], [`init`] | a cluster's files, and how they are made |
-//! | [`local`] | a cluster as child processes of this binary |
-//! | [`sample`] | the policy documents that this program writes |
-//! | [`people`] | key files, statements, `ssh-keygen` |
+//! | [`layout`], [`init`] | a cluster's files and their creation |
+//! | [`local`] | a cluster of child processes |
+//! | [`sample`] | sample policy documents |
+//! | [`people`] | key files, statements and `ssh-keygen` |
 //! | [`mod@backup`] | backup files, recovery keys and their printed parts |
-//! | [`demo`] | the demonstration |
-//! | [`drill`] | losses, rehearsed |
+//! | [`demo`] | the demo |
+//! | [`drill`] | disaster recovery drills |
 //! | [`mod@bench`] | the load generator |
-//! | [`verbs`] | everything else |
+//! | [`verbs`] | all other subcommands |
+//!
+//! The code that runs a node and opens its store is in `quorate-node-cli`, which also builds the
+//! `quorate-node` binary. The types in [`output`], [`fail`] and [`mod@backup`] wrap or mirror that
+//! crate's internal types, so that the released API stays defined here.
 #![forbid(unsafe_code)]
 
 pub mod args;

@@ -31,7 +31,7 @@ pub(crate) async fn deliver_records(
                 .map_err(Fail::from_shared);
             *answer = delivered.map_err(|fail| match (pages.len(), fail.exit) {
                 (2.., Exit::Unavailable) => fail.hint(
-                    "the node may have only the older records: run the same command again once it answers",
+                    "the node may have received only the older records: run the same command again once it answers",
                 ),
                 _ => fail,
             })?;

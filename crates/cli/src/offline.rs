@@ -1,4 +1,4 @@
-//! Signing without a coordinator: where a subcommand with `--out` gets its facts, and the file of `--state`.
+//! Offline signing: the source of the cluster's state, and the `--state` file.
 
 use std::{
     collections::BTreeSet,
@@ -17,22 +17,22 @@ use quorate_proto::v1;
 
 use crate::{bounded, disk, fail::Fail};
 
-/// How long a subcommand that can do without the coordinator waits for it.
+/// The connection timeout of a subcommand that can work without the coordinator.
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The first line of a state file; a [`ClusterState`] follows.
 const HEADER: &[u8] = b"quorate/v1 cluster state\n";
 
-/// The largest state file, in bytes.
+/// The maximum size of a state file, in bytes.
 const MAX_FILE: u64 = 1 << 30;
 
-/// Where a subcommand reads facts about the cluster.
+/// The source from which a subcommand reads the cluster's state.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Source {
     /// From the coordinator.
     #[default]
     Coordinator,
-    /// From the coordinator, because no file was named. The text says how to name one.
+    /// From the coordinator, because no file was given. The text is a hint on how to give one.
     CoordinatorUnless(&'static str),
     /// From the file of `--state`.
     File(PathBuf),
@@ -61,8 +61,8 @@ impl Source {
 pub(crate) fn write_state(path: &Path, state: &ClusterState) -> Result<(), Fail> {
     let bytes = [HEADER, &state.encode_to_vec()].concat();
     if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
-        let message = format!("the cluster state has more than {MAX_FILE} bytes");
-        return Err(Fail::invalid(message).hint("name fewer requests"));
+        let message = format!("the cluster state is larger than {MAX_FILE} bytes");
+        return Err(Fail::invalid(message).hint("include fewer requests"));
     }
     disk::write_new(path, &bytes)
 }
@@ -73,23 +73,23 @@ pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, 
     let state = if bytes.starts_with(HEADER) {
         ClusterState::decode(bytes.slice(HEADER.len()..)).ok()
     } else {
-        of_document(&bytes).or_else(|| of_records(&v1::Records::decode(bytes).ok()?))
+        state_from_document(&bytes).or_else(|| state_from_records(&v1::Records::decode(bytes).ok()?))
     };
     let file = path.display();
     let state = state.ok_or_else(|| {
         Fail::invalid(format_args!("{file} is damaged or holds no cluster state")).hint(
-            "give a file of `quorate cluster save-state` or `quorate policy export`, or a policy document",
+            "pass a file from `quorate cluster save-state` or `quorate policy export`, or a policy document",
         )
     })?;
     let saved = state.cluster.as_ref();
     if saved.is_none_or(|info| info.cluster_id != cluster_id) {
-        let message = format!("{file} is not about cluster {cluster_id}");
+        let message = format!("{file} is not for cluster {cluster_id}");
         return Err(Fail::invalid(message).hint("check --cluster and --state"));
     }
     Ok(state)
 }
 
-fn of_document(bytes: &[u8]) -> Option<ClusterState> {
+fn state_from_document(bytes: &[u8]) -> Option<ClusterState> {
     let document = Document::parse(bytes).ok()?;
     let mut state = ClusterState::default();
     state.cluster = Some(v1::ClusterInfo {
@@ -105,12 +105,13 @@ fn of_document(bytes: &[u8]) -> Option<ClusterState> {
     Some(state)
 }
 
-/// The newest policy, and the newest freezes that no unfreeze names. Restrictions are left out: some may have been lifted.
-fn of_records(export: &v1::Records) -> Option<ClusterState> {
+/// Extracts the newest policy and the newest freezes that no unfreeze lifts. Restrictions are
+/// omitted, because some may have been lifted.
+fn state_from_records(export: &v1::Records) -> Option<ClusterState> {
     let records = export.records.iter().map(Record::try_from);
     let records: Vec<Record> = records.collect::<Result<_, _>>().ok()?;
     let mut state = records.iter().rev().find_map(|record| match record {
-        Record::Policy(signed) => of_document(&signed.document),
+        Record::Policy(signed) => state_from_document(&signed.document),
         Record::Order(_) => None,
     })?;
     let (mut freezes, mut lifted) = (Vec::new(), BTreeSet::<RecordId>::new());

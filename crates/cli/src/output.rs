@@ -1,4 +1,4 @@
-//! What reaches the terminal: one reply on standard output, progress, notes and errors on standard error.
+//! Terminal output: one reply on standard output; progress, notes and errors on standard error.
 
 use std::{
     io::{self, IsTerminal},
@@ -12,35 +12,35 @@ use serde_json::Value;
 
 use crate::fail::{Exit, Fail};
 
-/// What a verb has to say when it is done.
+/// The result of a successful subcommand, as text and as JSON.
 #[derive(Debug)]
 pub struct Reply {
     shared: shared::Reply,
 }
 
 impl Reply {
-    /// A reply for both kinds of reader.
+    /// Creates a reply with exit code 0.
     pub fn new(human: impl Into<String>, json: Value) -> Self {
         Self { shared: shared::Reply::new(human, json) }
     }
 
-    /// Says one line more to people.
+    /// Appends a line to the text.
     #[must_use]
     pub fn line(self, text: &str) -> Self {
         Self { shared: self.shared.line(text) }
     }
 
-    /// Says one thing more to programs.
+    /// Adds a field to the JSON object.
     pub(crate) fn field(self, name: &str, value: Value) -> Self {
         Self { shared: self.shared.field(name, value) }
     }
 
-    /// What it says to programs.
+    /// Returns the JSON object.
     pub(crate) fn into_json(self) -> Value {
         self.shared.into_json()
     }
 
-    /// Leaves with another exit code than 0.
+    /// Sets the exit code.
     #[must_use]
     pub fn exit(self, exit: Exit) -> Self {
         Self { shared: self.shared.exit(exit.shared()) }
@@ -57,14 +57,14 @@ pub(crate) fn into_shared(outcome: Result<Reply, Fail>) -> Outcome {
     outcome.map(|reply| reply.shared).map_err(Fail::into_shared)
 }
 
-/// Where and how to print.
+/// The output settings: `--json` and `--quiet`.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     shared: shared::Output,
 }
 
 impl Output {
-    /// An output in the asked form.
+    /// Creates the settings.
     #[must_use]
     pub const fn new(json: bool, quiet: bool) -> Self {
         Self { shared: shared::Output::new(json, quiet) }
@@ -74,42 +74,44 @@ impl Output {
         self.shared
     }
 
-    /// Whether the reader is a program.
+    /// Returns whether the output is JSON.
     #[must_use]
     pub const fn is_json(self) -> bool {
         self.shared.is_json()
     }
 
-    /// Prints the end of a verb and says which code to exit with.
+    /// Prints the outcome of a subcommand and returns its exit code.
     ///
-    /// A reader that went away is not an error of the verb: what was done stays done.
+    /// A closed output stream is not an error: the work is done either way.
     #[must_use]
     pub fn finish(self, end: Result<Reply, Fail>) -> u8 {
         self.shared.finish(into_shared(end))
     }
 
-    /// A line that belongs to the reply and is printed before the verb ends; nothing with `--json`.
+    /// Prints a line of the reply before the subcommand ends. Prints nothing with `--json`.
     pub fn say(self, text: &str) {
         self.shared.say(text);
     }
 
-    /// A remark for whoever watches.
+    /// Prints a note on standard error, unless `--quiet` is set.
     pub fn note(self, text: &str) {
         self.shared.note(text);
     }
 
-    /// A line that must be seen whatever was asked for: what somebody is about to sign.
+    /// Prints a line on standard error even with `--quiet`, such as text that the user is about to
+    /// sign.
     pub fn must_see(self, text: &str) {
         self.shared.must_see(text);
     }
 
-    /// Prints what somebody is about to sign. Numbered, so that two people who compare what they see over the telephone can name a line;
-    /// broken here and marked, so that the rest of a long line never looks like another one.
+    /// Prints text that the user is about to sign. Lines are numbered so that two people can
+    /// compare them by phone. Long lines are wrapped here and marked, so that a continuation cannot
+    /// pass for a new line.
     pub fn must_read(self, lines: &[String]) {
         self.shared.must_read(lines);
     }
 
-    /// A spinner on standard error, if that is a terminal and somebody may want it.
+    /// Shows a spinner on standard error, if that is a terminal and `--quiet` is not set.
     #[must_use]
     pub fn spinner(self, text: &str) -> Progress {
         if self.shared.is_quiet() || !io::stderr().is_terminal() {
@@ -121,7 +123,7 @@ impl Output {
         Progress(Some(bar))
     }
 
-    /// A bar of `length` steps on standard error, under the same conditions.
+    /// Shows a progress bar of `length` steps, under the same conditions as [`Self::spinner`].
     #[must_use]
     pub fn bar(self, length: u64, text: &str) -> Progress {
         if self.shared.is_quiet() || !io::stderr().is_terminal() {
@@ -136,19 +138,19 @@ impl Output {
     }
 }
 
-/// Progress that disappears when the work is over.
+/// A progress indicator that is cleared when dropped.
 #[derive(Debug)]
 pub struct Progress(Option<ProgressBar>);
 
 impl Progress {
-    /// What is going on now.
+    /// Sets the message.
     pub fn message(&self, text: &str) {
         if let Some(bar) = &self.0 {
             bar.set_message(text.to_owned());
         }
     }
 
-    /// One step further.
+    /// Advances by one step.
     pub fn step(&self) {
         if let Some(bar) = &self.0 {
             bar.inc(1);
@@ -164,7 +166,7 @@ impl Drop for Progress {
     }
 }
 
-/// A path as one word of a shell command.
+/// Quotes a path for a shell command.
 pub(crate) fn shell_word(path: &Path) -> String {
     let text = path.to_string_lossy();
     let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:@+".contains(c);
@@ -175,7 +177,8 @@ pub(crate) fn shell_word(path: &Path) -> String {
     }
 }
 
-/// The words of a node, as a terminal may show them.
+/// Sanitises untrusted text for a terminal: removes control characters and keeps at most 200
+/// characters.
 #[must_use]
 pub fn printable(text: &str) -> String {
     shared::printable(text)

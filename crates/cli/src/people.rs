@@ -8,13 +8,13 @@ use zeroize::Zeroizing;
 
 use crate::{args::PersonArgs, clock::now_ms, disk, fail::Fail, interrupt};
 
-/// How long a statement stays valid.
+/// The validity period of a statement.
 pub const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// A fresh Ed25519 key.
+/// Generates an Ed25519 key.
 ///
 /// # Errors
-/// The operating system has no randomness to give.
+/// The system's random number generator failed.
 pub fn generate_key() -> Result<SigningKey, Fail> {
     quorate_node_cli::seed::generate_key().map_err(Fail::from_shared)
 }
@@ -27,7 +27,7 @@ pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
     quorate_node_cli::seed::write_key(path, key).map_err(Fail::from_shared)
 }
 
-/// Writes a new file that only its owner can read, and returns once it is on disk.
+/// Writes a new file that only its owner can read, and syncs it to disk.
 ///
 /// # Errors
 /// The file exists or cannot be written.
@@ -35,10 +35,10 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     quorate_node_cli::disk::write_secret(path, bytes).map_err(Fail::from_shared)
 }
 
-/// Reads what [`write_key`] wrote; refuses a file that others can read.
+/// Reads a seed file from [`write_key`].
 ///
 /// # Errors
-/// The file cannot be read, is open to others, or does not hold a seed.
+/// The file is unreadable, accessible to other users, or not a seed file.
 pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     interrupt::check()?;
     let mode = File::open(path)
@@ -57,20 +57,20 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|e| Fail::read(path, &e))?);
     let mut seed = Zeroizing::new([0_u8; 32]);
     hex::decode_to_slice(text.trim_end(), &mut seed[..]).map_err(|_| {
-        Fail::invalid(format_args!("{} does not hold an ed25519 seed", path.display()))
+        Fail::invalid(format_args!("{} does not contain an ed25519 seed", path.display()))
             .hint("a seed file is 64 hexadecimal digits and a line feed")
     })?;
     Ok(SigningKey::from_bytes(&seed))
 }
 
-/// The part that all statements share, issued now, with a fresh nonce.
+/// Creates the fields that all statements share, with the current time and a fresh nonce.
 ///
 /// # Errors
-/// No randomness, or no clock.
+/// The random number generator or the clock failed.
 pub fn common(cluster: &str, person: &str, credential: &str) -> Result<Common, Fail> {
     let mut nonce = [0_u8; 16];
     getrandom::fill(&mut nonce)
-        .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
     let issued_ms = now_ms()?;
     let lifetime = u64::try_from(LIFETIME.as_millis()).unwrap_or(u64::MAX);
     Ok(Common {
@@ -83,22 +83,23 @@ pub fn common(cluster: &str, person: &str, credential: &str) -> Result<Common, F
     })
 }
 
-/// What became of a statement that somebody was asked to sign.
+/// The outcome of [`sign`].
 #[derive(Debug)]
 pub enum Signing {
-    /// It is signed.
+    /// The statement is signed.
     Done(Box<SignedStatement>),
     /// Its body was written for `ssh-keygen` to sign.
     Written,
 }
 
-/// Signs with a seed file, or writes the body for `ssh-keygen`, or takes the body and `ssh-keygen`'s signature.
+/// Signs with a seed file, writes the body for `ssh-keygen`, or combines that body with
+/// `ssh-keygen`'s signature.
 ///
-/// `fresh` makes the statement; `check` sees one that was written earlier and refuses it unless it says what is asked
-/// now.
+/// `fresh` creates the statement. `check` must reject a body written earlier unless it matches the
+/// current request.
 ///
 /// # Errors
-/// A file cannot be read or written, or the statement is not the one that is asked for.
+/// A file cannot be read or written, or the statement does not match the request.
 pub fn sign(
     args: &PersonArgs,
     fresh: impl FnOnce() -> Result<Statement, Fail>,
@@ -129,24 +130,24 @@ pub fn sign(
             check(signed.statement())?;
             Ok(Signing::Done(Box::new(signed)))
         }
-        _ => Err(Fail::new(crate::fail::Exit::Usage, "nothing to sign with")
-            .hint("give --key FILE, or --ssh-body FILE, or both --ssh-body and --ssh-signature")),
+        _ => Err(Fail::new(crate::fail::Exit::Usage, "no signing key given")
+            .hint("pass --key FILE, --ssh-body FILE, or both --ssh-body and --ssh-signature")),
     }
 }
 
-/// The command that signs a written body.
+/// Returns the `ssh-keygen` command that signs a body.
 #[must_use]
 pub fn ssh_command(body: &Path) -> String {
     format!("ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 {}", body.display())
 }
 
-/// Writes a signed statement to a file, and says what that did to the file.
+/// Writes a signed statement to a file, and returns a phrase that describes the write.
 ///
-/// The same person's earlier word on the same matter is replaced: left where it is, it would be sent in the place of this one. Everything
-/// else stays.
+/// The same signer's earlier statement on the same subject is replaced, because it would otherwise
+/// be sent instead of this one. No other file is overwritten.
 ///
 /// # Errors
-/// Something else is there, or the file cannot be written.
+/// The file has other content or cannot be written.
 pub fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&'static str, Fail> {
     let Ok(earlier) = read_statement(path) else {
         disk::write_new(path, &signed.encode())?;
@@ -155,21 +156,21 @@ pub fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&'static
     let (old, new) = (earlier.statement(), signed.statement());
     let same_person =
         earlier.person() == signed.person() && old.common().cluster == new.common().cluster;
-    if !same_person || !same_matter(old, new) {
+    if !same_person || !same_subject(old, new) {
         return Err(Fail::invalid(format_args!(
-            "{} holds another statement: {} by {}",
+            "{} contains another statement: {} by {}",
             path.display(),
             old.kind().first_line(),
             earlier.person()
         ))
-        .hint("name another file with --out"));
+        .hint("choose another file with --out"));
     }
     disk::replace(path, &signed.encode())?;
     Ok("replaced the earlier statement in")
 }
 
-/// Whether the later of two statements says again, or anew, what the earlier one did.
-fn same_matter(old: &Statement, new: &Statement) -> bool {
+/// Returns whether `new` repeats or supersedes `old`.
+fn same_subject(old: &Statement, new: &Statement) -> bool {
     match (old, new) {
         (Statement::Approval(old), Statement::Approval(new)) => old.request == new.request,
         (Statement::Cancel(old), Statement::Cancel(new)) => old.request == new.request,
@@ -200,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_statement_takes_the_place_of_an_earlier_one_and_of_nothing_else() {
+    fn a_statement_replaces_only_an_earlier_one_on_the_same_subject() {
         use quorate_policy::statement::{Freeze, Unfreeze};
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("alice.statement");

@@ -1,4 +1,4 @@
-//! What the configuration of a node and that of a coordinator both say of their files.
+//! The file locations that node and coordinator configurations have in common.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,8 @@ pub(crate) struct ServiceFiles {
 }
 
 impl ServiceFiles {
-    /// Looks at no other file that the configuration names: an auditor may not read the service's keys.
+    /// Reads a configuration without opening the files that it names, because an auditor may have
+    /// no access to the service's keys.
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
         let wrong = |problems| Fail::invalid(ConfigError::new(path, problems));
         let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
@@ -31,7 +32,7 @@ impl ServiceFiles {
         Ok(Self { store, cluster: public_file(path, cluster), audit })
     }
 
-    /// The folder of its log.
+    /// The directory of the audit log.
     pub(crate) fn log(&self) -> PathBuf {
         self.audit.folder(&self.store)
     }

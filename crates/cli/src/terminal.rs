@@ -9,7 +9,7 @@ pub(crate) fn ask_blocking(question: &str) -> Result<Option<String>, Fail> {
     quorate_node_cli::terminal::ask_blocking(question).map_err(Fail::from_shared)
 }
 
-/// As [`ask_blocking`], on a thread that nobody waits for, so that Ctrl-C ends the verb at once.
+/// Like [`ask_blocking`], on a detached thread, so that Ctrl-C ends the subcommand at once.
 pub(crate) async fn ask(question: &'static str) -> Result<Option<String>, Fail> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {

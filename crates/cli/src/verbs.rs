@@ -1,4 +1,4 @@
-//! The verbs, one module per noun.
+//! The subcommands, one module per top-level subcommand.
 
 mod audit;
 pub mod backup;
@@ -43,13 +43,13 @@ pub use crate::{
     disk::{read, write_new},
 };
 
-/// A verb under way. Boxed, so that the futures of all verbs are not compiled into one.
+/// A running subcommand. Boxed, so that the futures of all subcommands are not compiled into one.
 type Running = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
 
-/// Runs one verb to its end.
+/// Runs a subcommand to completion.
 ///
 /// # Errors
-/// Whatever the verb's own module says.
+/// See the subcommand's module.
 pub async fn run(cli: Cli, output: Output) -> Result<Reply, Fail> {
     let context = Context { common: cli.common, output };
     let verb: Running = match cli.command {

@@ -1,11 +1,11 @@
-//! Backup files: one share of one key, for the holders of recovery keys, checkable by everybody.
+//! Backup files: one share of one key, encrypted to recovery keys and verifiable by anyone.
 //!
-//! | module | holds |
+//! | module | contents |
 //! |---|---|
-//! | [`file`](mod@file) | the file: its one text form, what it must prove |
-//! | [`recovery`] | the recovery key, in a file of its own |
-//! | [`shelf`] | the folder with the backups of many nights |
-//! | [`words`] | a recovery key in printed parts |
+//! | [`file`](mod@file) | the file format and its verification |
+//! | [`recovery`] | the recovery key file |
+//! | [`shelf`] | the backup directory |
+//! | [`words`] | printed parts of a recovery key |
 
 pub mod file;
 pub mod hint;
@@ -17,74 +17,74 @@ use quorate_core::{backup::BackupError, keys::PublicKeyPackage};
 
 use crate::fail::{Exit, Fail};
 
-/// Why a backup was not made, not believed or not restored.
+/// An error in creating, verifying or restoring a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// Not the text that `backup create` writes.
+    /// The text is not in the form that `backup create` writes.
     #[error("not a backup file: {0}")]
     Malformed(String),
-    /// The node's signature over the file does not hold.
+    /// The node's signature over the file is invalid.
     #[error("the file was changed after node {0} signed it")]
     Changed(u16),
-    /// Made in another cluster.
-    #[error("the backup is of cluster {0}")]
+    /// The backup is from another cluster.
+    #[error("the backup belongs to cluster {0}")]
     ForeignCluster(String),
-    /// The cluster file knows no such node.
-    #[error("node {0} of the cluster file has other keys than the node that made this backup")]
+    /// The cluster file has no node with this index and these keys.
+    #[error("the keys of node {0} in the cluster file differ from those of the node that made this backup")]
     ForeignNode(u16),
-    /// What the file says in words is not what its public key package says.
-    #[error("the line {0} does not agree with the public key package in the file")]
+    /// A readable field contradicts the file's public key package.
+    #[error("the field {0} does not match the public key package in the file")]
     Contradiction(&'static str),
-    /// Another key than the one it was held against.
-    #[error("the backup is of key {0}, which is not the expected one")]
+    /// The backup is of a different key than expected.
+    #[error("the backup is for key {0}, not for the expected key")]
     WrongKey(String),
-    /// The share is of a sharing that was replaced.
+    /// The share belongs to a sharing that was replaced.
     #[error(
-        "the backup is of epoch {epoch} attempt {attempt}; the key is at epoch {known_epoch} attempt {known_attempt}"
+        "the backup is from epoch {epoch} attempt {attempt}; the key is at epoch {known_epoch} attempt {known_attempt}"
     )]
     Stale {
         /// Epoch of the backup.
         epoch: u32,
         /// Attempt of the backup.
         attempt: u32,
-        /// Epoch that is known.
+        /// Expected epoch.
         known_epoch: u32,
-        /// Attempt that is known.
+        /// Expected attempt.
         known_attempt: u32,
     },
-    /// The same epoch and attempt, and another sharing.
-    #[error("the backup is of another sharing of epoch {0} than the one that is known")]
+    /// The epoch and attempt match, but the sharing differs.
+    #[error("the backup is from a different sharing of epoch {0} than expected")]
     OtherSharing(u32),
-    /// It does not prove to hold the share.
-    #[error("the part for recovery key {recovery} does not prove that it holds the share: {why}")]
+    /// The proof that the ciphertext contains the share is invalid.
+    #[error("the ciphertext for recovery key {recovery} has no valid proof that it contains the share: {why}")]
     Unproven {
         /// The recovery key.
         recovery: String,
-        /// What failed.
+        /// The cause.
         why: BackupError,
     },
     /// Not encrypted to this recovery key.
     #[error("the backup was not made for recovery key {0}")]
     NotFor(String),
-    /// The recovery key does not open what is encrypted to it.
-    #[error("the recovery key does not open the backup: {0}")]
+    /// Decryption with the recovery key failed.
+    #[error("failed to decrypt the backup with the recovery key: {0}")]
     Unopened(BackupError),
-    /// A file that is not a recovery key.
+    /// The file is not a recovery key.
     #[error("not a recovery key file: {0}")]
     NoRecoveryKey(String),
-    /// The passphrase of the recovery key is another one.
-    #[error("the passphrase does not open the recovery key")]
+    /// The passphrase of the recovery key is wrong.
+    #[error("wrong passphrase for the recovery key")]
     WrongPassphrase,
-    /// The recovery key is under a passphrase, and none was given.
-    #[error("the recovery key is under a passphrase")]
+    /// The recovery key is encrypted, and no passphrase was given.
+    #[error("the recovery key requires a passphrase")]
     PassphraseMissing,
-    /// A printed part that does not read.
+    /// A printed part is invalid.
     #[error("{0}")]
     Part(#[from] words::PartProblem),
 }
 
 impl Problem {
-    /// What to do next.
+    /// Returns the suggested next step.
     #[must_use]
     pub const fn hint(&self) -> &'static str {
         match self {
@@ -123,7 +123,7 @@ impl From<Problem> for Fail {
     }
 }
 
-/// Refuses a package that is not the known one, or is of a sharing that the known one has replaced.
+/// Checks that `found` is the expected package `known`.
 ///
 /// # Errors
 /// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the two is out of date),

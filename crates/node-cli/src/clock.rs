@@ -1,13 +1,13 @@
-//! The time of this machine.
+//! The system clock.
 
 use quorate_proto::clock::wall_ms;
 
 use crate::fail::Fail;
 
-/// Now, in Unix milliseconds.
+/// Returns the current time in Unix milliseconds.
 ///
 /// # Errors
-/// The clock stands before 1970.
+/// The clock is set before 1970.
 pub fn now_ms() -> Result<u64, Fail> {
     wall_ms().map_err(|fault| Fail::failed(fault).hint("set the clock of this machine"))
 }

@@ -16,12 +16,12 @@ use crate::fail::Fail;
 /// A service's `Config::examine_text`.
 pub type Examine<T> = fn(&Path, &str) -> (Option<T>, Vec<Problem>);
 
-/// A configuration that is not in order.
+/// Converts a configuration error to a failure.
 pub fn config_error(error: impl std::fmt::Display) -> Fail {
     Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
 }
 
-/// The text of a configuration file, and who could have chosen it.
+/// The text of a configuration file, and any untrusted owner of its path.
 #[expect(missing_debug_implementations, reason = "the text may contain a password")]
 pub struct ConfigFile<'a> {
     path: &'a Path,
@@ -40,14 +40,14 @@ impl<'a> ConfigFile<'a> {
         }
     }
 
-    /// The user for whom root acts on this file, or 0 if there is none. Root refuses a file that
-    /// a group or everybody could have chosen.
+    /// Returns the user on whose behalf root acts on this file, or 0 if there is none. Root refuses
+    /// a file whose path a group or all users can modify.
     pub(crate) fn owner(&self) -> Result<u32, Fail> {
         let untrusted = self.untrusted.as_ref();
         untrusted.map_or(Ok(0), |it| it.owner().ok_or_else(|| refusal(it)))
     }
 
-    /// Reads the file, whoever owns it.
+    /// Reads the file, regardless of its owner.
     pub(crate) fn read(path: &'a Path) -> Result<Self, Fail> {
         let read = || {
             let mut text = String::new();
@@ -71,12 +71,12 @@ impl<'a> ConfigFile<'a> {
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))
     }
 
-    /// A node's configuration, with every file that it names in order.
+    /// Parses a node's configuration and checks every file that it names.
     pub fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
         self.strict(quorate_signer_node::Config::examine_text)
     }
 
-    /// A node's configuration, even if files that it names are missing.
+    /// Parses a node's configuration, even if files that it names are missing.
     pub(crate) fn node_settings(&self) -> Result<quorate_signer_node::Config, Fail> {
         self.lenient(quorate_signer_node::Config::examine_text)
     }

@@ -26,10 +26,10 @@ pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))
 }
 
-/// Writes a whole file that must not exist yet, and returns once it is on disk.
+/// Writes a new file and syncs it to disk.
 ///
 /// # Errors
-/// It exists, or it cannot be written.
+/// The file exists or cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     let _whole = interrupt::defer()?;
     File::options()
@@ -44,7 +44,7 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         .map_err(|e| Fail::write(path, &e))
 }
 
-/// Writes a new file that only its owner can read, and returns once it is on disk.
+/// Writes a new file that only its owner can read, and syncs it to disk.
 ///
 /// # Errors
 /// The file exists or cannot be written.
@@ -63,10 +63,10 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         .map_err(|e| Fail::write(path, &e))
 }
 
-/// Makes a directory, or takes one that is empty.
+/// Creates a directory, or accepts an empty one.
 ///
 /// # Errors
-/// It is in use or cannot be made.
+/// The directory is not empty or cannot be created.
 pub fn new_dir(dir: &Path) -> Result<(), Fail> {
     fs::create_dir_all(dir).map_err(|e| Fail::write(dir, &e))?;
     let mut entries = fs::read_dir(dir).map_err(|e| Fail::read(dir, &e))?;

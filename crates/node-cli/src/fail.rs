@@ -1,40 +1,41 @@
-//! How a verb fails: what happened, what to do next, and the exit code that says so.
+//! The failure of a subcommand: a message, a hint and an exit code.
 
 use std::{fmt, io, path::Path};
 
-/// What the exit code of `quorate` means. `docs/reference/exit-codes.md` is the same table for people.
+/// The exit codes of the CLI, documented in `docs/reference/exit-codes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done as asked.
+    /// Success.
     Done,
-    /// An error of this program or this machine.
+    /// An internal or system error.
     Failed,
-    /// The command line itself.
+    /// The command line is invalid.
     Usage,
-    /// A file, an id or a document is wrong; sending it again cannot help.
+    /// A file, id or document is invalid; retrying cannot help.
     Invalid,
-    /// The policy, or a freeze, says no.
+    /// Denied by the policy or a freeze.
     Denied,
-    /// Approvals or time are missing; nothing is wrong.
+    /// The request is waiting for approvals or a delay; this is not an error.
     Waiting,
-    /// The service was not reached or is busy: the same command may work later.
+    /// The service is unreachable or busy; the same command may succeed later.
     Unavailable,
-    /// This certificate, role or credential may not ask that.
+    /// The certificate, role or credential is not authorised.
     NotAuthorised,
-    /// Something newer or other is there already.
+    /// The request conflicts with existing or newer state.
     Conflict,
     /// The request ended without a signature.
     Ended,
-    /// Something that must never be retried: a signature that does not verify, a broken protocol.
+    /// A security failure that must never be retried, such as an invalid signature or a protocol
+    /// violation.
     Security,
-    /// A check that was asked for did not hold.
+    /// A requested check failed.
     CheckFailed,
-    /// SIGINT.
+    /// Interrupted by a signal.
     Interrupted,
 }
 
 impl Exit {
-    /// The number that the process exits with.
+    /// The numeric exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -54,7 +55,7 @@ impl Exit {
         }
     }
 
-    /// The word for it in JSON.
+    /// The name used in JSON output.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -75,51 +76,51 @@ impl Exit {
     }
 }
 
-/// A verb's failure: one line of what, one line of what next.
+/// The failure of a subcommand: what failed, and what to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
-    /// Which exit code.
+    /// The exit code.
     pub exit: Exit,
-    /// What happened, and where.
+    /// A description of what failed, and where.
     pub message: String,
-    /// What to do next.
+    /// The suggested next step.
     pub hint: Option<String>,
 }
 
 impl Fail {
-    /// A failure with no hint yet.
+    /// Creates a failure without a hint.
     pub fn new(exit: Exit, message: impl fmt::Display) -> Self {
         Self { exit, message: message.to_string(), hint: None }
     }
 
-    /// A wrong file, id or document.
+    /// Creates a failure for an invalid file, id or document.
     pub fn invalid(message: impl fmt::Display) -> Self {
         Self::new(Exit::Invalid, message)
     }
 
-    /// An error of this machine.
+    /// Creates a failure for an internal or system error.
     pub fn failed(message: impl fmt::Display) -> Self {
         Self::new(Exit::Failed, message)
     }
 
-    /// Adds what to do next.
+    /// Sets the suggested next step.
     #[must_use]
     pub fn hint(mut self, hint: impl fmt::Display) -> Self {
         self.hint = Some(hint.to_string());
         self
     }
 
-    /// A file that could not be read.
+    /// Creates a failure for an unreadable file.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {
         Self::invalid(format_args!("cannot read {}: {error}", path.display()))
     }
 
-    /// A file that could not be written, or is there already.
+    /// Creates a failure for a file that could not be written or already exists.
     #[must_use]
     pub fn write(path: &Path, error: &io::Error) -> Self {
         if error.kind() == io::ErrorKind::AlreadyExists {
-            return Self::invalid(format_args!("{} exists already", path.display()))
+            return Self::invalid(format_args!("{} already exists", path.display()))
                 .hint("nothing is ever overwritten: choose another name, or move it away");
         }
         Self::failed(format_args!("cannot write {}: {error}", path.display()))

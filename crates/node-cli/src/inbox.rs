@@ -13,7 +13,7 @@ use crate::{
     interrupt,
 };
 
-/// How long to wait for the node, which looks at every heartbeat.
+/// The time to wait for the node, which checks its inbox at every heartbeat.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a progress indicator with this message; dropping the result ends it.
@@ -52,7 +52,7 @@ pub async fn deliver(
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let file = submission.path().display();
-    let message = format!("the node has not answered; {file} waits for it");
+    let message = format!("the node has not answered; {file} is still queued");
     Err(Fail::new(Exit::Unavailable, message)
-        .hint("start the node: it looks there when it starts. Or remove the file"))
+        .hint("start the node, which reads its inbox at startup, or remove the file"))
 }

@@ -1,8 +1,9 @@
-//! SIGINT and SIGTERM for every subcommand that is not a service.
+//! Handles SIGINT and SIGTERM for every subcommand that is not a service.
 //!
-//! A subcommand that awaits something is dropped there, with its child processes and temporary folders. One that computes or blocks cannot
-//! be dropped, so a thread of its own ends the process. After a signal no key is opened and no file is written, except to finish a
-//! step that holds a [`Deferral`].
+//! A subcommand that is awaiting is dropped, along with its child processes and temporary
+//! directories. One that computes or blocks cannot be dropped, so a separate thread ends the
+//! process. After a signal no key is opened and no file is written, except to finish a step that
+//! holds a [`Deferral`].
 
 use std::{
     path::{Path, PathBuf},
@@ -21,7 +22,7 @@ use crate::{
     output::Output,
 };
 
-/// How long a subcommand has to stop by itself.
+/// The time that a subcommand gets to stop by itself.
 const GRACE: Duration = Duration::from_millis(200);
 
 struct State {
@@ -60,10 +61,10 @@ fn stopped_by(signal: &str) -> Fail {
 #[derive(Debug)]
 pub struct Deferral(());
 
-/// Begins a short step that must be done whole or not at all.
+/// Begins a short step that must not be interrupted.
 ///
 /// # Errors
-/// A signal has arrived, and this is not part of a step that began before it.
+/// A signal has arrived, and this call is not part of a step that began before it.
 pub fn defer() -> Result<Deferral, Fail> {
     let mut state = state();
     if let (Some(signal), 0) = (state.signal, state.deferrals) {
@@ -73,7 +74,8 @@ pub fn defer() -> Result<Deferral, Fail> {
     Ok(Deferral(()))
 }
 
-/// Fails where [`defer`] would. For the start of a step that may be cut short, such as waiting for a signing device.
+/// Fails if [`defer`] would. Call it before an interruptible step, such as waiting for a signing
+/// device.
 pub fn check() -> Result<(), Fail> {
     defer().map(drop)
 }
@@ -112,7 +114,7 @@ impl Drop for Unfinished {
 
 /// Installs the signal handlers. The receiver gets the failure to report when a signal arrives.
 pub(crate) fn watch(output: Output) -> Result<oneshot::Receiver<Fail>, Fail> {
-    let failed = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
+    let failed = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(failed)?;
     let (mut interrupt, mut terminate) = {

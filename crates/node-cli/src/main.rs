@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-/// The services free on one thread what they took on another, which cost the system's allocator a tenth of their time.
+/// The services free memory on a different thread than allocated it, which cost a tenth of their
+/// CPU time with the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

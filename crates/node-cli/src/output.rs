@@ -1,4 +1,4 @@
-//! What reaches the terminal: one reply on standard output, progress, notes and errors on standard error.
+//! Terminal output: one reply on standard output; progress, notes and errors on standard error.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};
 
-/// What a verb has to say when it is done.
+/// The result of a successful subcommand, as text and as JSON.
 #[derive(Debug)]
 pub struct Reply {
     human: String,
@@ -16,12 +16,12 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// A reply for both kinds of reader.
+    /// Creates a reply with exit code 0.
     pub fn new(human: impl Into<String>, json: Value) -> Self {
         Self { human: human.into(), json, exit: Exit::Done }
     }
 
-    /// Says one line more to people.
+    /// Appends a line to the text.
     #[must_use]
     pub fn line(mut self, text: &str) -> Self {
         self.human.truncate(self.human.trim_end().len());
@@ -30,7 +30,7 @@ impl Reply {
         self
     }
 
-    /// Says one thing more to programs.
+    /// Adds a field to the JSON object.
     #[must_use]
     pub fn field(mut self, name: &str, value: Value) -> Self {
         if let Some(object) = self.json.as_object_mut() {
@@ -39,13 +39,13 @@ impl Reply {
         self
     }
 
-    /// What it says to programs.
+    /// Returns the JSON object.
     #[must_use]
     pub fn into_json(self) -> Value {
         self.json
     }
 
-    /// Leaves with another exit code than 0.
+    /// Sets the exit code.
     #[must_use]
     pub fn exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
@@ -53,7 +53,7 @@ impl Reply {
     }
 }
 
-/// Where and how to print.
+/// The output settings: `--json` and `--quiet`.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     json: bool,
@@ -61,13 +61,13 @@ pub struct Output {
 }
 
 impl Output {
-    /// An output in the asked form.
+    /// Creates the settings.
     #[must_use]
     pub const fn new(json: bool, quiet: bool) -> Self {
         Self { json, quiet }
     }
 
-    /// Whether the reader is a program.
+    /// Returns whether the output is JSON.
     #[must_use]
     pub const fn is_json(self) -> bool {
         self.json
@@ -79,9 +79,9 @@ impl Output {
         self.quiet
     }
 
-    /// Prints the end of a verb and says which code to exit with.
+    /// Prints the outcome of a subcommand and returns its exit code.
     ///
-    /// A reader that went away is not an error of the verb: what was done stays done.
+    /// A closed output stream is not an error: the work is done either way.
     #[must_use]
     pub fn finish(self, end: Result<Reply, Fail>) -> u8 {
         match end {
@@ -110,28 +110,30 @@ impl Output {
         }
     }
 
-    /// A line that belongs to the reply and is printed before the verb ends; nothing with `--json`.
+    /// Prints a line of the reply before the subcommand ends. Prints nothing with `--json`.
     pub fn say(self, text: &str) {
         if !self.json {
             line(&mut io::stdout().lock(), text);
         }
     }
 
-    /// A remark for whoever watches.
+    /// Prints a note on standard error, unless `--quiet` is set.
     pub fn note(self, text: &str) {
         if !self.quiet {
             line(&mut io::stderr().lock(), text);
         }
     }
 
-    /// A line that must be seen whatever was asked for: what somebody is about to sign.
+    /// Prints a line on standard error even with `--quiet`, such as text that the user is about to
+    /// sign.
     pub fn must_see(self, text: &str) {
         line(&mut io::stderr().lock(), text);
-        crate::terminal::keep_for_question(&plain(text));
+        crate::terminal::keep_for_prompt(&escape_controls(text));
     }
 
-    /// Prints what somebody is about to sign. Numbered, so that two people who compare what they see over the telephone can name a line;
-    /// broken here and marked, so that the rest of a long line never looks like another one.
+    /// Prints text that the user is about to sign. Lines are numbered so that two people can
+    /// compare them by phone. Long lines are wrapped here and marked, so that a continuation cannot
+    /// pass for a new line.
     pub fn must_read(self, lines: &[String]) {
         for (number, text) in (1_u32..).zip(lines) {
             let mut rows = rows(text).into_iter();
@@ -145,27 +147,28 @@ impl Output {
 }
 
 fn line(to: &mut impl Write, text: &str) {
-    // A closed pipe has nobody left to tell.
-    let _closed = writeln!(to, "{}", plain(text));
+    // There is nowhere to report a closed pipe.
+    let _closed = writeln!(to, "{}", escape_controls(text));
 }
 
-/// The text without anything that could steer a terminal: much of it comes from services that are not trusted.
-fn plain(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+/// Escapes control characters, because much of the text comes from untrusted services.
+fn escape_controls(text: &str) -> String {
+    let mut escape_controls = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() && c != '\n' && c != '\t' {
-            plain.extend(c.escape_unicode());
+            escape_controls.extend(c.escape_unicode());
         } else {
-            plain.push(c);
+            escape_controls.push(c);
         }
     }
-    plain
+    escape_controls
 }
 
-/// The longest row, in bytes: no character takes more columns than it has bytes, and terminals have 80 columns.
+/// The maximum row length in bytes. No character is wider than its byte length, so a row fits 80
+/// columns.
 const ROW: usize = 74;
 
-/// Breaks a line into rows, between words where it can.
+/// Wraps a line into rows, at spaces where possible.
 fn rows(text: &str) -> Vec<&str> {
     let (mut rows, mut rest) = (Vec::new(), text);
     while rest.len() > ROW {
@@ -180,7 +183,8 @@ fn rows(text: &str) -> Vec<&str> {
     rows
 }
 
-/// The words of a node, as a terminal may show them.
+/// Sanitises untrusted text for a terminal: removes control characters and keeps at most 200
+/// characters.
 #[must_use]
 pub fn printable(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(200).collect()
@@ -191,12 +195,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_is_printed_steers_the_terminal() {
-        assert_eq!(plain("a\u{1b}[2Kb\r\u{9b}c\n\td"), "a\\u{1b}[2Kb\\u{d}\\u{9b}c\n\td");
+    fn control_characters_are_escaped() {
+        assert_eq!(escape_controls("a\u{1b}[2Kb\r\u{9b}c\n\td"), "a\\u{1b}[2Kb\\u{d}\\u{9b}c\n\td");
     }
 
     #[test]
-    fn the_rest_of_a_long_line_is_marked_as_such() {
+    fn long_lines_are_wrapped_without_loss() {
         let padded = format!("note by the initiator: rent{}   9  transfer", " ".repeat(60));
         let parts = rows(&padded);
         assert!(parts.len() > 1 && parts.iter().all(|row| row.len() <= ROW));

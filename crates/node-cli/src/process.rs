@@ -31,23 +31,23 @@ pub fn execute(output: Output, signals: SignalHandling, command: Running) -> Exi
     ExitCode::from(output.finish(outcome))
 }
 
-/// Answers a command line that is wrong, or asks for help only.
+/// Prints a usage error, or the requested help, and returns the exit code.
 #[must_use]
 pub fn report_parse_error(error: &clap::Error) -> ExitCode {
-    // The option itself may be behind what could not be read.
+    // Parsing may have stopped before it reached `--json`.
     let wants_json = std::env::args_os().any(|argument| argument == "--json");
     if error.use_stderr() && wants_json {
         let text = error.to_string();
         let message = match error.kind() {
-            // Its text is the whole help.
-            ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "a verb is missing",
+            // This error's text is the whole help.
+            ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "missing subcommand",
             _ => text.trim_start_matches("error: ").split("\n\n").next().unwrap_or(&text),
         };
         let fail =
-            Fail::new(Exit::Usage, message).hint("`quorate help VERB` shows the options of a verb");
+            Fail::new(Exit::Usage, message).hint("`quorate help SUBCOMMAND` shows the options of a subcommand");
         return ExitCode::from(Output::new(true, false).finish(Err(fail)));
     }
-    // A reader that went away has nobody left to tell.
+    // There is nowhere to report a closed pipe.
     let _closed = error.print();
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(Exit::Usage.code()))
 }
@@ -68,7 +68,7 @@ async fn until_interrupted(
     if signals == SignalHandling::BySubcommand {
         return running.await;
     }
-    // The handlers are in place before the subcommand makes anything that has to be removed.
+    // Install the handlers before the subcommand creates anything that needs cleaning up.
     let mut signal = interrupt::watch(output)?;
     let _deferral =
         (signals == SignalHandling::CancelAtAwait).then(interrupt::defer).transpose()?;

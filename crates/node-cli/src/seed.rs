@@ -7,14 +7,14 @@ use zeroize::Zeroizing;
 
 use crate::{disk::write_secret, fail::Fail};
 
-/// A fresh Ed25519 key.
+/// Generates an Ed25519 key.
 ///
 /// # Errors
-/// The operating system has no randomness to give.
+/// The system's random number generator failed.
 pub fn generate_key() -> Result<SigningKey, Fail> {
     let mut seed = Zeroizing::new([0_u8; 32]);
     getrandom::fill(&mut seed[..])
-        .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
     Ok(SigningKey::from_bytes(&seed))
 }
 

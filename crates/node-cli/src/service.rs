@@ -14,13 +14,14 @@ use tracing_subscriber::{
 
 use crate::{fail::Fail, output::Reply};
 
-/// How long a service may take to close its store and its connections.
-pub const CLOSING: Duration = Duration::from_secs(60);
+/// The time that a service may take to close its store and its connections.
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The units start a service again after every exit code but those of a wrong command line and a wrong file.
+/// Converts the error that stopped a service. The systemd units restart it after every exit code
+/// except `usage` and `invalid`, so `stays_stopped` selects `invalid`.
 pub fn stopped_by(error: &dyn std::error::Error, stays_stopped: bool) -> Fail {
     let fail = if stays_stopped { Fail::invalid(chain(error)) } else { Fail::failed(chain(error)) };
-    fail.hint("`quorate check-config FILE` looks through the configuration and the files it names")
+    fail.hint("`quorate check-config FILE` checks the configuration and the files it names")
 }
 
 /// The reply of a service that was asked to stop.
@@ -29,7 +30,7 @@ pub fn stopped() -> Reply {
     Reply::new("", json!({"stopped": true}))
 }
 
-/// An error with everything that caused it, on one line.
+/// Formats an error and its causes on one line.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -41,25 +42,26 @@ fn chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Reads the filter of a log.
+/// Parses a log filter.
 ///
 /// # Errors
-/// It is none, or a single word that is no level: such a filter would let nothing of the services through.
+/// The filter is invalid, or is a single word that is not a level and would suppress all of the
+/// services' logs.
 pub fn log_filter(text: &str) -> Result<Targets, Fail> {
     let wrong = |why: &str| {
         Fail::invalid(format_args!(
-            "log = \"{text}\": {why}; write error, warn, info, debug or trace"
+            "log = \"{text}\": {why}; use error, warn, info, debug or trace"
         ))
     };
     let filter: Targets = text.parse().map_err(|e| wrong(&format!("{e}")))?;
     let is_word = text.bytes().all(|byte| byte.is_ascii_alphabetic());
     if is_word && text.parse::<LevelFilter>().is_err() && text != "coordinator" {
-        return Err(wrong("this is no level, and nothing would be logged"));
+        return Err(wrong("not a log level, so nothing would be logged"));
     }
     Ok(filter)
 }
 
-/// Structured lines on standard error.
+/// Starts JSON logging to standard error.
 pub fn start_logging(filter: &str) -> Result<(), Fail> {
     let filter = log_filter(filter)?;
     let lines = tracing_subscriber::fmt::layer().json();
@@ -67,15 +69,16 @@ pub fn start_logging(filter: &str) -> Result<(), Fail> {
         .with(filter)
         .with(lines.with_writer(io::stderr))
         .try_init()
-        .map_err(|e| Fail::failed(format_args!("cannot start the log: {e}")))
+        .map_err(|e| Fail::failed(format_args!("failed to start logging: {e}")))
 }
 
-/// What ends a service: a signal or, if asked for, the end of standard input. It may then take as long as `patience`.
+/// Returns a future that completes on SIGINT, SIGTERM or, with `stop_on_eof`, the end of standard
+/// input. It then tells systemd that shutdown may take up to `timeout`.
 pub fn shutdown_signal(
     stop_on_eof: bool,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<impl Future<Output = ()> + Send + 'static, Fail> {
-    let refused = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
+    let refused = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     Ok(async move {
@@ -84,11 +87,12 @@ pub fn shutdown_signal(
             _ = terminate.recv() => {}
             () = end_of_input(), if stop_on_eof => {}
         }
-        systemd::stopping(patience);
+        systemd::stopping(timeout);
     })
 }
 
-/// Returns when standard input has ended. Read on a thread of its own: a blocked read must not hold up the exit.
+/// Waits for the end of standard input. A separate thread reads it, so that a blocked read cannot
+/// delay the exit.
 async fn end_of_input() {
     let (ended, end) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {

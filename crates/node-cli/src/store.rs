@@ -10,18 +10,19 @@ use quorate_signer_node::{
 
 use crate::fail::{Exit, Fail};
 
-/// Before a PIN or a key is in this process beside a vendor's module, which may crash. Few users may lock memory, so that is not asked for.
+/// Disables core dumps. Call it before a PIN or key shares this process with a vendor module, which
+/// may crash. Memory locking is not required, because few users are allowed it.
 pub fn forbid_core_files() -> Result<(), Fail> {
-    // The limit alone would not do: the kernel overlooks it where it pipes cores to a program.
+    // RLIMIT_CORE is not enough: the kernel ignores it when it pipes core dumps to a program.
     if harden().contains(&Missing::NotDumpable) {
         return Err(Fail::failed(Missing::NotDumpable).hint(
-            "a crash would write secrets to a core file; allow this process the system call prctl",
+            "a crash would write secrets to a core file; allow this process to call prctl",
         ));
     }
     Ok(())
 }
 
-/// The exit code for a device that fails.
+/// The exit code for a device error.
 pub(crate) const fn device_exit(cause: Cause) -> Exit {
     match cause {
         _ if cause.may_pass() => Exit::Unavailable,
@@ -37,12 +38,12 @@ impl From<DeviceError> for Fail {
     }
 }
 
-/// Why the store could not be read.
+/// Converts an error from opening the store.
 pub(crate) fn open_failure(error: OpenError) -> Fail {
     match &error {
         OpenError::Store(StoreError::Seal(SealError::WrongSecret(_))) => {
             Fail::new(Exit::NotAuthorised, error)
-                .hint("the [unlock] of node.toml must name what the store was made with")
+                .hint("[unlock] in node.toml must name the secret that the store was created with")
         }
         OpenError::Store(StoreError::Seal(seal @ (SealError::Closed(_) | SealError::Seal(..)))) => {
             Fail::new(device_exit(seal.cause()), seal)

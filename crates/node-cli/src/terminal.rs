@@ -1,4 +1,4 @@
-//! Questions to whoever sits at the terminal, wherever standard error goes.
+//! Prompts on the user's terminal, even if standard error is redirected.
 
 use std::{
     fs::File,
@@ -9,7 +9,7 @@ use std::{
 
 use crate::fail::{Exit, Fail};
 
-/// Whether somebody could answer a question.
+/// Returns whether standard input is a terminal.
 #[must_use]
 pub fn is_attended() -> bool {
     io::stdin().is_terminal()
@@ -19,20 +19,21 @@ fn is_redirected() -> bool {
     is_attended() && !io::stderr().is_terminal()
 }
 
-/// What had to be seen and went into a pipe or a file. A process has one terminal, so it has one of these.
+/// Required output that went to a pipe or file instead of the terminal. Global, because a process
+/// has one terminal.
 fn unseen() -> MutexGuard<'static, String> {
     static UNSEEN: Mutex<String> = Mutex::new(String::new());
     UNSEEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Has a line of standard error stand above the next question, if it did not reach the terminal.
-pub(crate) fn keep_for_question(line: &str) {
+/// Saves a line to repeat above the next prompt, if standard error is redirected.
+pub(crate) fn keep_for_prompt(line: &str) {
     if is_redirected() {
         unseen().extend([line, "\n"]);
     }
 }
 
-/// The terminal that somebody sits at, or else standard error.
+/// Opens the user's terminal, or standard error if there is none.
 pub fn screen() -> io::Result<File> {
     if !is_redirected() {
         return io::stderr().as_fd().try_clone_to_owned().map(File::from);
@@ -42,30 +43,30 @@ pub fn screen() -> io::Result<File> {
     controlling.or_else(|_| io::stdin().as_fd().try_clone_to_owned().map(File::from))
 }
 
-/// The answer without blanks around it; none at the end of input.
+/// Prompts and returns the trimmed answer, or `None` at the end of input.
 pub fn ask_blocking(question: &str) -> Result<Option<String>, Fail> {
     let unseen = std::mem::take(&mut *unseen());
     let answer = screen()
         .and_then(|mut screen| write!(screen, "{unseen}{question}"))
         .and_then(|()| io::stdin().lines().next().transpose())
-        .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("failed to prompt: {e}")))?;
     crate::interrupt::check()?;
     Ok(answer.map(|line| line.trim().to_owned()))
 }
 
-/// Has whoever sits there type a word, unless it is certain already.
+/// Asks the user to type `word`, unless `certain` is set.
 ///
 /// # Errors
-/// Nobody is there, or something else is typed.
+/// There is no terminal, or the user types something else.
 pub fn confirm(certain: bool, word: &str) -> Result<(), Fail> {
     if certain {
         return Ok(());
     }
     if !is_attended() {
-        return Err(Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
+        return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
             .hint("run it on a terminal, or add --yes"));
     }
-    let asked = format!("Type `{word}` to go on: ");
+    let asked = format!("Type `{word}` to continue: ");
     if ask_blocking(&asked)?.as_deref() == Some(word) {
         Ok(())
     } else {

@@ -1,4 +1,5 @@
-//! Whether a user may use files, told by owners and modes: root, who mostly checks, may read what the service cannot.
+//! Checks from owners and modes whether a user can access files. The check usually runs as root,
+//! who can read files that the service cannot.
 
 use std::{
     fmt, fs,
@@ -9,14 +10,14 @@ use std::{
 
 use crate::fail::{Exit, Fail};
 
-/// To read a file.
+/// Permission to read a file.
 pub(crate) const READ: u32 = 0o4;
-/// To find what is in a folder.
+/// Permission to traverse a directory.
 const SEARCH: u32 = 0o1;
-/// To change a file.
-const CHANGE: u32 = 0o6;
-/// To make files in a folder.
-const MAKE: u32 = 0o3;
+/// Permission to read and write a file.
+const READ_WRITE: u32 = 0o6;
+/// Permission to create files in a directory.
+const CREATE: u32 = 0o3;
 
 /// A user of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,10 +34,10 @@ impl fmt::Display for User {
 }
 
 impl User {
-    /// Looks a user up. `id` knows every directory of users that the machine has.
+    /// Looks up a user with `id`, which consults every user database that the system has.
     pub fn named(name: &str) -> Result<Self, Fail> {
         let unknown = || {
-            Fail::new(Exit::Usage, format_args!("this machine has no user {name}"))
+            Fail::new(Exit::Usage, format_args!("no such user: {name}"))
                 .hint("--user takes the `User` of the service's unit")
         };
         let id = numbers(&["-u", "--", name]).and_then(|ids| ids.first().copied());
@@ -47,17 +48,17 @@ impl User {
         })
     }
 
-    /// Whoever runs this.
-    pub(crate) fn present() -> Self {
+    /// The user running this process.
+    pub(crate) fn current() -> Self {
         let id = rustix::process::geteuid().as_raw();
         Self {
-            name: ask(&["-un"]).unwrap_or_else(|| id.to_string()),
+            name: run_id(&["-un"]).unwrap_or_else(|| id.to_string()),
             id,
             groups: numbers(&["-G"]).unwrap_or_default(),
         }
     }
 
-    /// The numbers of the user and of the first group.
+    /// The user id and the primary group id.
     #[must_use]
     pub fn ids(&self) -> (u32, Option<u32>) {
         (self.id, self.groups.first().copied())
@@ -67,32 +68,33 @@ impl User {
         self.id == 0
     }
 
-    /// What stands in the way of a service that reads these files and keeps this store.
+    /// Lists the permission problems of a service that reads `files` and writes `store`.
     #[must_use]
-    pub fn uses(&self, files: &[&PathBuf], store: &Path) -> Vec<String> {
+    pub fn service_problems(&self, files: &[&PathBuf], store: &Path) -> Vec<String> {
         let folder = match store.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => folder,
             _ => Path::new("."),
         };
-        let files = files.iter().map(|file| self.may(file, READ));
+        let files = files.iter().map(|file| self.check_access(file, READ));
         files
-            .chain([self.may(store, CHANGE), self.may(folder, MAKE)])
+            .chain([self.check_access(store, READ_WRITE), self.check_access(folder, CREATE)])
             .filter_map(Result::err)
             .collect()
     }
 
-    /// What stands in the way of reading these files.
+    /// Lists the permission problems with reading `files`.
     #[must_use]
-    pub fn reads(&self, files: Vec<&Path>) -> Vec<String> {
-        let rights = files.into_iter().map(|file| self.may(file, READ));
+    pub fn read_problems(&self, files: Vec<&Path>) -> Vec<String> {
+        let rights = files.into_iter().map(|file| self.check_access(file, READ));
         rights.filter_map(Result::err).collect()
     }
 
-    /// Whether the user has these rights to a file and finds it. A file that is not there is somebody else's matter.
+    /// Checks that the user can reach `path` and has `rights` to it. A missing file is reported
+    /// elsewhere.
     ///
     /// # Errors
-    /// A sentence that says which file or folder is closed, and what opens it.
-    pub(crate) fn may(&self, path: &Path, rights: u32) -> Result<(), String> {
+    /// A message that names the inaccessible file or directory and the fix.
+    pub(crate) fn check_access(&self, path: &Path, rights: u32) -> Result<(), String> {
         let Ok(path) = path.canonicalize() else {
             return Ok(());
         };
@@ -100,16 +102,16 @@ impl User {
             return Ok(());
         }
         for folder in path.ancestors().skip(1) {
-            self.is_granted(folder, SEARCH)?;
+            self.check_mode(folder, SEARCH)?;
         }
-        self.is_granted(&path, rights)
+        self.check_mode(&path, rights)
     }
 
-    fn is_granted(&self, path: &Path, rights: u32) -> Result<(), String> {
+    fn check_mode(&self, path: &Path, rights: u32) -> Result<(), String> {
         let metadata =
             fs::metadata(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let (mode, owner) = (metadata.permissions().mode(), metadata.uid());
-        // Only the first class that the user belongs to counts.
+        // Only the first matching class applies: owner, group, others.
         let granted = if owner == self.id {
             mode.wrapping_shr(6)
         } else if self.groups.contains(&metadata.gid()) {
@@ -122,7 +124,7 @@ impl User {
         }
         let verb = match rights {
             READ => "read",
-            SEARCH => "look into",
+            SEARCH => "search",
             _ => "write to",
         };
         Err(format!(
@@ -133,15 +135,15 @@ impl User {
     }
 }
 
-/// What `id` answers, if it does.
-fn ask(arguments: &[&str]) -> Option<String> {
+/// Runs `id` and returns its output if it succeeds.
+fn run_id(arguments: &[&str]) -> Option<String> {
     let output = Command::new("id").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
 }
 
 fn numbers(arguments: &[&str]) -> Option<Vec<u32>> {
-    let answer = ask(arguments)?;
+    let answer = run_id(arguments)?;
     answer.split(' ').map(|id| id.parse().ok()).collect()
 }
 
@@ -150,39 +152,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn owners_and_modes_decide_as_the_system_would() {
+    fn access_follows_unix_owners_and_modes() {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("store.key");
         fs::write(&file, "x").expect("written");
         let metadata = fs::metadata(&file).expect("a file");
         let user =
             |id, groups: &[u32]| User { name: "quorate".to_owned(), id, groups: groups.to_vec() };
-        // Nobody's number can be root's, who is never refused.
+        // Avoid uid 0, which is never refused.
         let owner = metadata.uid();
         let (other, group) = (owner + 4711, metadata.gid());
         let open = |mode| {
             fs::set_permissions(&file, fs::Permissions::from_mode(mode)).expect("chmod");
         };
         open(0o600);
-        assert_eq!(user(owner, &[]).is_granted(&file, READ), Ok(()));
-        let closed = user(other, &[group]).is_granted(&file, READ).expect_err("closed");
+        assert_eq!(user(owner, &[]).check_mode(&file, READ), Ok(()));
+        let closed = user(other, &[group]).check_mode(&file, READ).expect_err("closed");
         assert!(
             closed.contains("user quorate cannot read") && closed.contains("mode 0600"),
             "{closed}"
         );
         open(0o640);
-        assert_eq!(user(other, &[group]).is_granted(&file, READ), Ok(()));
-        assert!(user(other, &[group]).is_granted(&file, CHANGE).is_err());
-        assert!(user(other, &[]).is_granted(&file, READ).is_err());
+        assert_eq!(user(other, &[group]).check_mode(&file, READ), Ok(()));
+        assert!(user(other, &[group]).check_mode(&file, READ_WRITE).is_err());
+        assert!(user(other, &[]).check_mode(&file, READ).is_err());
         open(0o604);
         assert!(
-            user(other, &[group]).is_granted(&file, READ).is_err(),
-            "the group's rights count, though everybody's are wider"
+            user(other, &[group]).check_mode(&file, READ).is_err(),
+            "the group's permissions apply, although those of others are wider"
         );
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o700)).expect("chmod");
-        let closed = user(other, &[]).may(&file, READ).expect_err("not found");
-        assert!(closed.contains("cannot look into"), "{closed}");
-        assert_eq!(User::present().may(&file, READ), Ok(()));
+        let closed = user(other, &[]).check_access(&file, READ).expect_err("not found");
+        assert!(closed.contains("cannot search"), "{closed}");
+        assert_eq!(User::current().check_access(&file, READ), Ok(()));
         assert!(User::named("no such user").is_err());
         assert!(User::named("root").expect("every machine has it").is_root());
     }

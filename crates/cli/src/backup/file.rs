@@ -1,7 +1,8 @@
-//! The backup file: annotated text with one form only, signed by the node that made it.
+//! The backup file: annotated text in one canonical form, signed by the node that created it.
 //!
-//! Facts stand in words for whoever finds the file in ten years; a program reads the file back, writes it again and
-//! refuses anything that is not the same text. The signature is over everything above it, by the node's identity key.
+//! The fields are readable text for whoever finds the file years later. The parser renders the file
+//! again and rejects any input that differs. The node's identity key signs everything above the
+//! signature.
 
 use quorate_core::{
     identity::{ExchangeKey, IdentityKey},
@@ -14,27 +15,27 @@ use serde::Deserialize;
 
 use super::Problem;
 
-/// Longest file that is read, in bytes: a key of 32 members for many recipients.
+/// The maximum file size in bytes, enough for a key with 32 members and many recipients.
 pub const MAX_FILE: usize = shared::MAX_FILE;
 
-/// A backup file that reads back as it was written. Nothing in it is proved yet: see [`BackupFile::verify`].
+/// A backup file in canonical form. Its content is not verified yet: see [`BackupFile::verify`].
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct BackupFile {
     pub(super) shared: shared::BackupFile,
 }
 
-/// What a verified file is about.
+/// A backup file that passed [`BackupFile::verify`].
 #[derive(Debug)]
 pub struct Verified<'a> {
     shared: shared::Verified<'a>,
 }
 
 impl BackupFile {
-    /// Encrypts a share of a node to recovery keys and signs the file.
+    /// Encrypts a node's share to the recovery keys and signs the file.
     ///
     /// # Errors
-    /// [`Problem::Unproven`] for a recovery key that is not one.
+    /// [`Problem::Unproven`] if a recovery key is invalid.
     pub fn make(
         cluster: &str,
         node: u16,
@@ -47,15 +48,15 @@ impl BackupFile {
         file.map(|shared| Self { shared }).map_err(Problem::from_shared)
     }
 
-    /// Reads a file.
+    /// Parses a file.
     ///
     /// # Errors
-    /// [`Problem::Malformed`] for anything that is not, byte for byte, what [`Self::render`] would write.
+    /// [`Problem::Malformed`] unless the input is exactly what [`Self::render`] would write.
     pub fn parse(bytes: &[u8]) -> Result<Self, Problem> {
         shared::BackupFile::parse(bytes).map(|shared| Self { shared }).map_err(Problem::from_shared)
     }
 
-    /// The text of the file.
+    /// Renders the file.
     #[must_use]
     pub fn render(&self) -> String {
         self.shared.render()
@@ -67,55 +68,57 @@ impl BackupFile {
         self.shared.key()
     }
 
-    /// The key's id, hexadecimal.
+    /// The key's id, in hexadecimal.
     #[must_use]
     pub fn key_id(&self) -> &str {
         self.shared.key_id()
     }
 
-    /// What is larger for a later backup of the same key: epoch, attempt, and when it was made.
+    /// A sort key that is larger for a later backup of the same key: epoch, attempt and creation
+    /// time.
     #[must_use]
     pub fn age(&self) -> (u32, u32, u64) {
         self.shared.age()
     }
 
-    /// The node that made it.
+    /// The index of the node that created the backup.
     #[must_use]
     pub const fn node(&self) -> u16 {
         self.shared.node()
     }
 
-    /// When it was made, in words.
+    /// The creation time, as UTC text.
     #[must_use]
     pub fn made(&self) -> &str {
         self.shared.made()
     }
 
-    /// The recovery keys that open it, hexadecimal.
+    /// The public recovery keys that can decrypt it, in hexadecimal.
     pub fn recovery_keys(&self) -> impl Iterator<Item = &str> {
         self.shared.recovery_keys()
     }
 
-    /// Checks everything that can be checked without opening the file: that this node of this cluster wrote it, that what
-    /// it says agrees with itself, and that every recovery key it names opens the share of the public key package.
+    /// Verifies the file without decrypting it: that the named node of this cluster signed it, that
+    /// its fields are consistent, and that each listed recovery key decrypts the share of the
+    /// public key package.
     ///
-    /// Whether that package is the one of the key that is meant, [`super::compare`] says.
+    /// Use [`super::compare`] to check that the package is the expected one.
     ///
     /// # Errors
-    /// [`Problem`].
+    /// The [`Problem`] of the first check that fails.
     pub fn verify(&self, cluster: &ClusterFile) -> Result<Verified<'_>, Problem> {
         self.shared.verify(cluster).map(|shared| Verified { shared }).map_err(Problem::from_shared)
     }
 }
 
 impl Verified<'_> {
-    /// The public key package that the share is of.
+    /// The public key package that the share belongs to.
     #[must_use]
     pub const fn package(&self) -> &PublicKeyPackage {
         self.shared.package()
     }
 
-    /// Opens the file: the node's own keys, and the share with the history of its key.
+    /// Decrypts the node's identity and exchange keys, and the share with its key's history.
     ///
     /// # Errors
     /// [`Problem::NotFor`], [`Problem::Unopened`].

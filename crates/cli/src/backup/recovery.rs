@@ -1,4 +1,4 @@
-//! The recovery key: a file that only its owner can read, in the clear or under a passphrase.
+//! The recovery key file: readable only by its owner, and optionally encrypted with a passphrase.
 
 use std::path::Path;
 
@@ -7,7 +7,8 @@ use quorate_node_cli::backup::recovery as shared;
 
 use crate::fail::Fail;
 
-/// Writes a recovery key to a new file, under the passphrase that another file holds, if one is named.
+/// Writes a recovery key to a new file, encrypted with the passphrase in the file `passphrase` if
+/// given.
 ///
 /// # Errors
 /// A file cannot be read or written.
@@ -23,7 +24,7 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
     shared::read(path, passphrase).map_err(Fail::from_shared)
 }
 
-/// Puts a recovery key together from printed parts.
+/// Reconstructs a recovery key from printed parts.
 ///
 /// # Errors
 /// A file cannot be read; [`Problem::Part`](super::Problem::Part) with the file and the word.

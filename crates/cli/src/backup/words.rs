@@ -6,35 +6,35 @@ use quorate_core::backup::{PartsError, RecoveryPart};
 use quorate_node_cli::backup::words as shared;
 use zeroize::Zeroizing;
 
-/// Words of one part.
+/// The number of words in a part.
 pub const WORDS: usize = shared::WORDS;
 
-/// Why printed parts do not give a recovery key.
+/// An error in reconstructing a recovery key from printed parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartProblem {
-    /// A word that is not on the list.
+    /// A word is not on the list.
     NotAWord {
-        /// Its number, from 1.
+        /// The word's position, from 1.
         at: usize,
-        /// What was typed.
+        /// The word as typed.
         word: String,
-        /// The word of the list that looks most like it.
+        /// The most similar word on the list.
         nearest: &'static str,
     },
     /// Too few or too many words.
     Count(usize),
-    /// One word is another one of the list.
+    /// One word was replaced by another word on the list.
     OneWrong {
-        /// Its number, from 1.
+        /// The word's position, from 1.
         at: usize,
-        /// What it must be.
+        /// The correct word.
         right: &'static str,
     },
-    /// Two neighbours are exchanged.
+    /// Two neighbouring words are swapped.
     Exchanged(usize),
-    /// More than that is wrong.
+    /// The checksum fails and no single correction fixes it.
     Wrong,
-    /// Not a part that this program knows.
+    /// The checksum is valid, but the bytes are not a known kind of part.
     Foreign(String),
     /// The parts do not belong together, or are too few.
     Parts(PartsError),
@@ -84,18 +84,20 @@ impl From<PartsError> for PartProblem {
     }
 }
 
-/// The words of a part. Secret.
+/// Encodes a part as words. The result is secret.
 #[must_use]
 pub fn print(part: &RecoveryPart) -> Zeroizing<Vec<String>> {
     shared::print(part)
 }
 
-/// Reads a part: its words, or their first four letters, in order; numbers and punctuation between them do not matter.
+/// Parses a part from its words, or their first four letters, in order. Digits and punctuation are
+/// ignored.
 ///
-/// If the text has a line `words:`, only what follows it is read, so that a printed page can be given as it is.
+/// If the text contains `words:`, only the text after it is read, so a printed page can be passed
+/// unchanged.
 ///
 /// # Errors
-/// [`PartProblem`], which says which word is wrong where that can be known.
+/// [`PartProblem`], which names the wrong word where possible.
 pub fn read(text: &str) -> Result<RecoveryPart, PartProblem> {
     shared::read(text).map_err(PartProblem::from_shared)
 }

@@ -1,4 +1,4 @@
-//! The coordinators of a new cluster: where each listens, and its configuration.
+//! The addresses and configurations of a new cluster's coordinators.
 
 use std::{net::SocketAddr, path::Path};
 
@@ -11,13 +11,13 @@ use crate::{
     people::write_secret,
 };
 
-/// The longest URL of a database, in bytes.
+/// The maximum length of a database URL, in bytes.
 const MAX_URL: usize = 1024;
 
-/// Where each coordinator listens: on ports in a row from the first one's.
+/// Returns each coordinator's address: consecutive ports from `first`.
 ///
 /// # Errors
-/// There are no such ports, several coordinators have no database to share, or its URL is none.
+/// The ports are out of range, several coordinators have no database, or its URL is invalid.
 pub(super) fn addresses(
     first: SocketAddr,
     args: &CoordinatorsArgs,
@@ -27,9 +27,9 @@ pub(super) fn addresses(
         None if args.count > 1 => {
             return Err(Fail::new(
                 Exit::Usage,
-                format_args!("{} coordinators have no database to share", args.count),
+                format_args!("{} coordinators need a shared database", args.count),
             )
-            .hint("each must know what the others did: say --postgres URL as well"));
+            .hint("pass --postgres URL"));
         }
         None => {}
     }
@@ -41,32 +41,32 @@ pub(super) fn addresses(
     all.ok_or_else(|| {
         Fail::new(
             Exit::Usage,
-            format_args!("there are no {} ports in a row from {} on", args.count, first.port()),
+            format_args!("{} consecutive ports starting at {} are out of range", args.count, first.port()),
         )
         .hint("choose a lower port with --listen")
     })
 }
 
-/// Nothing of the URL is repeated in an error: it may hold a password.
+/// Checks a database URL. Errors never quote it, because it may contain a password.
 fn check_url(url: &str) -> Result<(), Fail> {
     let wrong = |message: &str| Err(Fail::new(Exit::Usage, format_args!("--postgres {message}")));
     let is_postgres = ["postgres://", "postgresql://"].iter().any(|scheme| url.starts_with(scheme));
     if !is_postgres {
         return wrong("does not begin with postgres://")
-            .map_err(|fail: Fail| fail.hint("say postgres://USER:PASSWORD@HOST/NAME"));
+            .map_err(|fail: Fail| fail.hint("use postgres://USER:PASSWORD@HOST/NAME"));
     }
     if url.len() > MAX_URL {
         return wrong(&format!("is longer than {MAX_URL} bytes"));
     }
     let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'"' && byte != b'\\';
     if !url.bytes().all(is_plain) {
-        return wrong("has a space, a quote, a backslash or a letter that is not ASCII")
-            .map_err(|fail: Fail| fail.hint("write such characters as % and two digits"));
+        return wrong("contains a space, quote, backslash or non-ASCII character")
+            .map_err(|fail: Fail| fail.hint("percent-encode such characters"));
     }
     Ok(())
 }
 
-/// Writes the configuration of a coordinator; only its owner can read one with a password.
+/// Writes a coordinator's configuration. One with a database URL is readable only by its owner.
 pub(super) fn write_config(
     path: &Path,
     listen: SocketAddr,

@@ -1,4 +1,4 @@
-//! A node whose store is made on its own host: only its public keys travel to the authority.
+//! Reads the public keys of a node whose store was created on its own host.
 
 use std::path::Path;
 
@@ -13,7 +13,8 @@ use quorate_proto::{
 
 use crate::fail::Fail;
 
-/// Reads what `quorate node init` wrote, as the entry with this number; refuses keys that the cluster could not start with.
+/// Reads the file from `quorate node init` as the entry for `index`. Refuses keys with which the
+/// cluster could not start.
 pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<NodeEntry, Fail> {
     let wrong = |problems| {
         Fail::invalid(ConfigError::new(path, problems))
@@ -23,7 +24,7 @@ pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<Nod
     let mut reader = Reader::new(&text);
     let id = reader.text("", "cluster_id", None);
     if id.is_some_and(|id| !ClusterId::parse(&id).is_ok_and(|id| id == cluster.cluster_id)) {
-        let message = format!("it is for another cluster than {}", cluster.cluster_id);
+        let message = format!("the file is for another cluster than {}", cluster.cluster_id);
         reader.complain("", "cluster_id", message);
     }
     let [identity, exchange] = ["identity", "exchange"].map(|key| {
@@ -43,7 +44,7 @@ pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<Nod
     let same =
         |node: &&NodeEntry| node.identity == entry.identity || node.exchange == entry.exchange;
     if let Some(node) = cluster.nodes.iter().find(same) {
-        return Err(refused(format!("node {} has these keys already", node.index)));
+        return Err(refused(format!("node {} already has these keys", node.index)));
     }
     let mut larger = cluster.clone();
     larger.nodes.push(entry);

@@ -135,10 +135,10 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json))
 }
 
-/// The public recovery key that was given as digits or as a file of digits.
+/// Parses a public recovery key, given as hexadecimal digits or as a file that contains them.
 ///
 /// # Errors
-/// It is neither.
+/// The text is neither.
 pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
     commands::backup::recipient(text).map_err(Fail::from_shared)
 }

@@ -15,10 +15,10 @@ use crate::{
     output::{self, Reply},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The file cannot be read or has problems; every one of them is in the message.
+/// The file is unreadable or has problems; the message lists all of them.
 pub fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
     let args = shared::CheckConfigArgs { file: args.file.clone(), user: args.user.clone() };
     output::from_shared(check::run(&args, Some(coordinator)))
@@ -38,11 +38,11 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
         let mut files = vec![&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         files.extend(http.iter().flat_map(|http| [&http.cert, &http.key]));
         problems.extend(check_log_filter(path, &config.log).err());
-        problems.extend(user.uses(&files, &config.store));
+        problems.extend(user.service_problems(&files, &config.store));
         match crate::device_key::read(&tls.key) {
             Ok(Some(key)) => {
                 problems.extend(error_of(key.device().check()));
-                problems.extend(user.reads(key.device().files()));
+                problems.extend(user.read_problems(key.device().files()));
             }
             other => problems.extend(error_of(other)),
         }

@@ -194,10 +194,10 @@ fn confirm(args: &OrderArgs, word: &str) -> Result<(), Fail> {
     ask(args.yes || args.ssh_body.is_some(), word)
 }
 
-/// Has whoever sits there type a word, unless it is certain already.
+/// Asks the user to type `word`, unless `certain` is set.
 ///
 /// # Errors
-/// Nobody is there, or something else is typed.
+/// There is no terminal, or the user types something else.
 pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
     quorate_node_cli::terminal::confirm(certain, word).map_err(Fail::from_shared)
 }

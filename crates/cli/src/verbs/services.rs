@@ -42,7 +42,7 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
 async fn run_coordinator(args: &ServiceRunArgs) -> Outcome {
     let config = ConfigFile::trusted(&args.config)?.strict(Config::examine_text)?;
     service::start_logging(&config.log)?;
-    let timeout = service::CLOSING.saturating_add(config.limits.drain);
+    let timeout = service::SHUTDOWN_TIMEOUT.saturating_add(config.limits.drain);
     let stop = service::shutdown_signal(args.stop_on_eof, timeout)?;
     let supervision = Supervision::begin();
     let ended = quorate_coordinator::run(config, stop).await;
@@ -97,10 +97,11 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     ))
 }
 
-/// Reads the filter of a log.
+/// Parses a log filter.
 ///
 /// # Errors
-/// It is none, or a single word that is no level: such a filter would let nothing of the services through.
+/// The filter is invalid, or is a single word that is not a level and would suppress all of the
+/// services' logs.
 pub fn log_filter(text: &str) -> Result<Targets, Fail> {
     service::log_filter(text).map_err(Fail::from_shared)
 }

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::NodeConfig;
 
-/// `quorate node seal`.
+/// `quorate-node seal`: adds, removes, lists and tests the seals of a node's store.
 #[derive(Debug, Subcommand)]
 pub enum SealCommand {
     /// Add a seal: wrap the store's key with the configured [seal.NAME] or with printed parts; stop

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 
 use super::NodeConfig;
 
-/// `quorate node share`.
+/// `quorate-node share`: lists, reactivates and erases the sharings in a node's store.
 #[derive(Debug, Subcommand)]
 pub enum ShareCommand {
     /// List the active sharing and the retained shares of every key; the node may keep running

@@ -1,7 +1,8 @@
-//! The backup file: annotated text with one form only, signed by the node that made it.
+//! The backup file: annotated text in one canonical form, signed by the node that created it.
 //!
-//! Facts stand in words for whoever finds the file in ten years; a program reads the file back, writes it again and
-//! refuses anything that is not the same text. The signature is over everything above it, by the node's identity key.
+//! The fields are readable text for whoever finds the file years later. The parser renders the file
+//! again and rejects any input that differs. The node's identity key signs everything above the
+//! signature.
 
 use std::fmt::Write as _;
 
@@ -25,11 +26,11 @@ const HEADING: &str = "# One share of a threshold key of Quorate, encrypted to t
     # Bring the node back with it:  quorate backup restore FILE --recovery-key KEY --config node.toml\n\
     # Destroy it when the key has a newer epoch: old shares, put together, are still the key.\n";
 
-/// Longest file that is read, in bytes: a key of 32 members for many recipients.
+/// The maximum file size in bytes, enough for a key with 32 members and many recipients.
 pub const MAX_FILE: usize = 4 << 20;
 const COLUMNS: usize = 100;
 
-/// A backup file that reads back as it was written. Nothing in it is proved yet: see [`BackupFile::verify`].
+/// A backup file in canonical form. Its content is not verified yet: see [`BackupFile::verify`].
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFile {
@@ -70,7 +71,7 @@ struct Recipient {
     share: String,
 }
 
-/// What a verified file is about.
+/// A backup file that passed [`BackupFile::verify`].
 #[derive(Debug)]
 pub struct Verified<'a> {
     file: &'a BackupFile,
@@ -81,10 +82,10 @@ pub struct Verified<'a> {
 }
 
 impl BackupFile {
-    /// Encrypts a share of a node to recovery keys and signs the file.
+    /// Encrypts a node's share to the recovery keys and signs the file.
     ///
     /// # Errors
-    /// [`Problem::Unproven`] for a recovery key that is not one.
+    /// [`Problem::Unproven`] if a recovery key is invalid.
     pub fn make(
         cluster: &str,
         node: u16,
@@ -138,21 +139,21 @@ impl BackupFile {
         Ok(file)
     }
 
-    /// Reads a file.
+    /// Parses a file.
     ///
     /// # Errors
-    /// [`Problem::Malformed`] for anything that is not, byte for byte, what [`Self::render`] would write.
+    /// [`Problem::Malformed`] unless the input is exactly what [`Self::render`] would write.
     pub fn parse(bytes: &[u8]) -> Result<Self, Problem> {
         if bytes.len() > MAX_FILE {
-            return Err(Problem::Malformed("it is too large".to_owned()));
+            return Err(Problem::Malformed("the file is too large".to_owned()));
         }
         let text = std::str::from_utf8(bytes)
-            .map_err(|_| Problem::Malformed("it is not text".to_owned()))?;
+            .map_err(|_| Problem::Malformed("the file is not UTF-8 text".to_owned()))?;
         let file: Self =
             toml::from_str(text).map_err(|e| Problem::Malformed(e.message().to_owned()))?;
         if file.schema != 1 {
             return Err(Problem::Malformed(format!(
-                "schema {} is not known to this program",
+                "unsupported schema {}",
                 file.schema
             )));
         }
@@ -160,18 +161,18 @@ impl BackupFile {
             Ok(file)
         } else {
             Err(Problem::Malformed(
-                "it is not written as `quorate backup create` writes it".to_owned(),
+                "the text differs from the form that `quorate backup create` writes".to_owned(),
             ))
         }
     }
 
-    /// The text of the file.
+    /// Renders the file.
     #[must_use]
     pub fn render(&self) -> String {
         format!("{}\n[signature]\nby_node = \"{}\"\n", self.body(), self.signature.by_node)
     }
 
-    /// Everything that is signed: the text before the signature.
+    /// The signed text: everything before the signature.
     fn body(&self) -> String {
         let mut text = String::from(HEADING);
         // Writing to a string cannot fail.
@@ -214,48 +215,50 @@ impl BackupFile {
         &self.key
     }
 
-    /// The key's id, hexadecimal.
+    /// The key's id, in hexadecimal.
     #[must_use]
     pub fn key_id(&self) -> &str {
         &self.key_id
     }
 
-    /// What is larger for a later backup of the same key: epoch, attempt, and when it was made.
+    /// A sort key that is larger for a later backup of the same key: epoch, attempt and creation
+    /// time.
     #[must_use]
     pub fn age(&self) -> (u32, u32, u64) {
         let made_ms = time::parse_utc(&self.made).unwrap_or(0);
         (self.epoch, self.attempt, made_ms)
     }
 
-    /// The node that made it.
+    /// The index of the node that created the backup.
     #[must_use]
     pub const fn node(&self) -> u16 {
         self.node
     }
 
-    /// When it was made, in words.
+    /// The creation time, as UTC text.
     #[must_use]
     pub fn made(&self) -> &str {
         &self.made
     }
 
-    /// The recovery keys that open it, hexadecimal.
+    /// The public recovery keys that can decrypt it, in hexadecimal.
     pub fn recovery_keys(&self) -> impl Iterator<Item = &str> {
         self.recipient.iter().map(|r| r.recovery_key.as_str())
     }
 
-    /// Checks everything that can be checked without opening the file: that this node of this cluster wrote it, that what
-    /// it says agrees with itself, and that every recovery key it names opens the share of the public key package.
+    /// Verifies the file without decrypting it: that the named node of this cluster signed it, that
+    /// its fields are consistent, and that each listed recovery key decrypts the share of the
+    /// public key package.
     ///
-    /// Whether that package is the one of the key that is meant, [`super::compare`] says.
+    /// Use [`super::compare`] to check that the package is the expected one.
     ///
     /// # Errors
-    /// [`Problem`].
+    /// The [`Problem`] of the first check that fails.
     pub fn verify(&self, cluster: &ClusterFile) -> Result<Verified<'_>, Problem> {
         if self.cluster != cluster.cluster_id.as_str() {
             return Err(Problem::ForeignCluster(self.cluster.clone()));
         }
-        let malformed = |what: &str| Problem::Malformed(format!("{what} does not read"));
+        let malformed = |what: &str| Problem::Malformed(format!("invalid {what}"));
         let identity: [u8; 32] = fixed(&self.identity).ok_or_else(|| malformed("identity"))?;
         let exchange: [u8; 32] = fixed(&self.exchange).ok_or_else(|| malformed("exchange"))?;
         let is_node = cluster
@@ -273,14 +276,14 @@ impl BackupFile {
         let package = unwrap(&self.package).ok_or_else(|| malformed("package"))?;
         let package = PublicKeyPackage::decode(&package).map_err(|_| malformed("package"))?;
         let index = PartyIndex::new(self.index).map_err(|_| malformed("index"))?;
-        self.agrees(&package, index, &identity)?;
+        self.check_fields(&package, index, &identity)?;
         let recipients = self
             .recipient
             .iter()
             .map(|recipient| recipient.verify(&package, index))
             .collect::<Result<Vec<_>, _>>()?;
         if recipients.is_empty() {
-            return Err(malformed("the list of recovery keys"));
+            return Err(malformed("list of recovery keys"));
         }
         Ok(Verified {
             file: self,
@@ -291,8 +294,8 @@ impl BackupFile {
         })
     }
 
-    /// The words of the file against its package.
-    fn agrees(
+    /// Checks the file's readable fields against its public key package.
+    fn check_fields(
         &self,
         package: &PublicKeyPackage,
         index: PartyIndex,
@@ -309,7 +312,7 @@ impl BackupFile {
             ("threshold", self.threshold == package.params().threshold()),
             ("members", self.members == package.members().len()),
         ];
-        match lines.into_iter().find(|(_, agrees)| !agrees) {
+        match lines.into_iter().find(|(_, check_fields)| !check_fields) {
             Some((line, _)) => Err(Problem::Contradiction(line)),
             None => Ok(()),
         }
@@ -323,7 +326,7 @@ impl Recipient {
         index: PartyIndex,
     ) -> Result<([u8; 32], Vec<u8>, Backup), Problem> {
         let unproven = |why| Problem::Unproven { recovery: self.recovery_key.clone(), why };
-        let malformed = |what: &str| Problem::Malformed(format!("{what} does not read"));
+        let malformed = |what: &str| Problem::Malformed(format!("invalid {what}"));
         let recovery = fixed(&self.recovery_key).ok_or_else(|| malformed("recovery_key"))?;
         let keys = unwrap(&self.node_keys).ok_or_else(|| malformed("node_keys"))?;
         let share = unwrap(&self.share).ok_or_else(|| malformed("share"))?;
@@ -334,13 +337,13 @@ impl Recipient {
 }
 
 impl Verified<'_> {
-    /// The public key package that the share is of.
+    /// The public key package that the share belongs to.
     #[must_use]
     pub const fn package(&self) -> &PublicKeyPackage {
         &self.package
     }
 
-    /// Opens the file: the node's own keys, and the share with the history of its key.
+    /// Decrypts the node's identity and exchange keys, and the share with its key's history.
     ///
     /// # Errors
     /// [`Problem::NotFor`], [`Problem::Unopened`].
@@ -353,13 +356,13 @@ impl Verified<'_> {
         let share: KeyShare =
             backup.restore(&self.package, self.index, key).map_err(Problem::Unopened)?;
         let history = unwrap(&self.file.history)
-            .ok_or_else(|| Problem::Malformed("history does not read".to_owned()))?;
+            .ok_or_else(|| Problem::Malformed("invalid history".to_owned()))?;
         let held = Held { name: self.file.key.clone(), history, share };
         Ok((identity, exchange, held))
     }
 }
 
-/// What the node signs: no message of a protocol is hashed like this.
+/// The digest that the node signs. Its tag separates it from all protocol messages.
 fn digest(body: &str) -> [u8; 32] {
     let mut hash = Sha256::new();
     hash.update(b"quorate/backup-file/v1\n");
@@ -372,7 +375,7 @@ fn fixed<const N: usize>(text: &str) -> Option<[u8; N]> {
     hex::decode_to_slice(text, &mut bytes).ok().map(|()| bytes)
 }
 
-/// Base64 in lines that fit a page.
+/// Encodes as base64 in lines that fit a printed page.
 fn wrap(bytes: &[u8]) -> String {
     let text = STANDARD.encode(bytes);
     let mut lines = String::with_capacity(text.len().saturating_add(text.len() / COLUMNS));

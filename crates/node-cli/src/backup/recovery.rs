@@ -1,4 +1,4 @@
-//! The recovery key: a file that only its owner can read, in the clear or under a passphrase.
+//! The recovery key file: readable only by its owner, and optionally encrypted with a passphrase.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ use crate::{
     fail::Fail,
 };
 
-/// What a wrapped recovery key says it is, in place of a cluster's name.
+/// The owner name bound into a wrapped recovery key, in place of a cluster id.
 const OWNER: &str = "recovery key";
 
 #[derive(Deserialize)]
@@ -35,7 +35,8 @@ impl Drop for File {
     }
 }
 
-/// Writes a recovery key to a new file, under the passphrase that another file holds, if one is named.
+/// Writes a recovery key to a new file, encrypted with the passphrase in the file `passphrase` if
+/// given.
 ///
 /// # Errors
 /// A file cannot be read or written.
@@ -54,7 +55,7 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
         }
     };
     let text = Zeroizing::new(format!(
-        "# Recovery key of Quorate. Whoever has it opens the backups that were made for it: keep it offline.\n\
+        "# Quorate recovery key. Anyone who has it can decrypt the backups made for it: keep it offline.\n\
          schema = 1\npublic = \"{}\"\n{}",
         hex::encode(public),
         *secret
@@ -76,17 +77,17 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
     let bad = |what: &str| Problem::NoRecoveryKey(format!("{}: {what}", path.display()));
     let file: File = toml::from_str(&text).map_err(|e| bad(e.message()))?;
     if file.schema != 1 {
-        return Err(bad("its schema is not known").into());
+        return Err(bad("unsupported schema").into());
     }
     let mut public = [0; 32];
-    hex::decode_to_slice(&file.public, &mut public).map_err(|_| bad("public does not read"))?;
+    hex::decode_to_slice(&file.public, &mut public).map_err(|_| bad("invalid `public`"))?;
     let mut secret = Zeroizing::new([0; 32]);
     match (&file.secret, &file.wrapped) {
         (Some(text), None) => hex::decode_to_slice(text, secret.as_mut_slice())
-            .map_err(|_| bad("secret does not read"))?,
+            .map_err(|_| bad("invalid `secret`"))?,
         (None, Some(wrapped)) => {
             let passphrase = passphrase.ok_or(Problem::PassphraseMissing)?;
-            let wrapped = STANDARD.decode(wrapped).map_err(|_| bad("wrapped does not read"))?;
+            let wrapped = STANDARD.decode(wrapped).map_err(|_| bad("invalid `wrapped`"))?;
             let opened = unwrap_key(&secret_of(passphrase)?, &Owner::new(OWNER, public), &wrapped)
                 .map_err(|error| match error {
                     SealError::WrongSecret(_) => Problem::WrongPassphrase,
@@ -94,17 +95,17 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
                 })?;
             secret.copy_from_slice(opened.as_slice());
         }
-        _ => return Err(bad("it holds no key, or two").into()),
+        _ => return Err(bad("expected exactly one of `secret` and `wrapped`").into()),
     }
-    let key = ExchangeKey::dangerous_from_bytes(&secret).map_err(|_| bad("not a key"))?;
+    let key = ExchangeKey::dangerous_from_bytes(&secret).map_err(|_| bad("invalid secret key"))?;
     if key.public() == public {
         Ok(key)
     } else {
-        Err(bad("the secret is not that of the public key").into())
+        Err(bad("the secret key does not match the public key").into())
     }
 }
 
-/// Puts a recovery key together from printed parts.
+/// Reconstructs a recovery key from printed parts.
 ///
 /// # Errors
 /// A file cannot be read; [`Problem::Part`] with the file and the word.

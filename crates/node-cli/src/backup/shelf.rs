@@ -1,4 +1,5 @@
-//! The folder that a nightly job fills: names with a date, whole files, and the newest backup of each key.
+//! The backup directory: dated file names, atomic writes, and selection of the newest backup per
+//! key.
 
 use std::{
     cmp::Reverse,
@@ -15,7 +16,8 @@ use crate::{disk, fail::Fail};
 
 const END: &str = ".backup";
 
-/// A file name that no earlier backup has. It ends with the date, without the colons that mean another machine to `scp`.
+/// Returns a unique file name that ends with the date. It has no colons, which `scp` reads as a
+/// host.
 #[must_use]
 pub fn name(key: &str, (epoch, attempt): (u32, u32), node: u16, made_ms: u64) -> String {
     let mut date = time::format_utc(made_ms);
@@ -23,10 +25,10 @@ pub fn name(key: &str, (epoch, attempt): (u32, u32), node: u16, made_ms: u64) ->
     format!("{key}-e{epoch}.{attempt}-node{node}-{date}{END}")
 }
 
-/// Writes a whole file or none, and nothing over another one.
+/// Writes a file atomically and never overwrites one.
 ///
 /// # Errors
-/// The name is taken, or the folder cannot be written.
+/// The file exists, or the directory is not writable.
 pub fn put(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Fail> {
     use std::os::unix::fs::PermissionsExt as _;
     let path = folder.join(name);
@@ -43,20 +45,21 @@ pub fn put(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Fail> {
     Ok(path)
 }
 
-/// Backups that were named, and what has to be said about the choice.
+/// The selected backups, with notes on the selection.
 #[derive(Debug, Default)]
 pub struct Taken {
     /// The files.
     pub files: Vec<(PathBuf, BackupFile)>,
-    /// Which were taken out of folders, and which do not read.
+    /// Notes on the files that were selected from directories or skipped.
     pub notes: Vec<String>,
 }
 
-/// Reads the backups that are meant. A folder stands for the newest good one of each key and node in it, a name without its date for the
-/// newest with that name; with `node`, only its own are looked for in folders.
+/// Reads the backups at `paths`. A directory selects the newest valid backup of each key and node
+/// in it, only of `node` if given. A file name without its date selects the newest file with that
+/// name.
 ///
 /// # Errors
-/// A file cannot be read or is no backup, or a folder has none.
+/// A file is unreadable or not a backup, or a directory contains none.
 pub fn take(paths: &[PathBuf], node: Option<u16>, cluster: &ClusterFile) -> Result<Taken, Fail> {
     let mut taken = Taken::default();
     for path in paths {
@@ -76,7 +79,7 @@ pub fn take(paths: &[PathBuf], node: Option<u16>, cluster: &ClusterFile) -> Resu
 }
 
 impl Taken {
-    /// Adds the newest of these for each key and node.
+    /// Adds the newest valid backup among `files` for each key and node.
     fn newest(
         &mut self,
         of: &Path,
@@ -89,7 +92,7 @@ impl Taken {
             let file = match BackupFile::parse(&disk::read(&path)?) {
                 Ok(file) => file,
                 Err(problem) => {
-                    self.pass_over(&path, &problem);
+                    self.skip(&path, &problem);
                     continue;
                 }
             };
@@ -102,25 +105,25 @@ impl Taken {
         if found.is_empty() {
             let whose = node.map_or_else(String::new, |node| format!(" of node {node}"));
             return Err(Fail::invalid(format_args!(
-                "there is no backup{whose} at {}",
+                "no backup{whose} found at {}",
                 of.display()
             ))
-            .hint("name a file that `quorate backup create` wrote, or the folder with them"));
+            .hint("pass a file that `quorate backup create` wrote, or its directory"));
         }
         for mut backups in found.into_values() {
             let count = backups.len();
             backups.sort_by_key(|(_, file)| Reverse(file.age()));
             let mut last = None;
             for (path, file) in backups {
-                // Whoever changed a file can have it say that it is newer than all others.
+                // A tampered file can claim to be the newest, so verify before selecting.
                 if let Err(problem) = file.verify(cluster).map(drop) {
-                    self.pass_over(&path, &problem);
+                    self.skip(&path, &problem);
                     last = Some(named(&path, problem));
                     continue;
                 }
                 last = None;
                 self.notes.push(format!(
-                    "taking {}, of {count} for key {} of node {}",
+                    "selected {}, out of {count} for key {} of node {}",
                     path.display(),
                     file.key(),
                     file.node()
@@ -135,8 +138,8 @@ impl Taken {
         Ok(())
     }
 
-    fn pass_over(&mut self, path: &Path, problem: &Problem) {
-        self.notes.push(format!("passed over {}: {problem}", path.display()));
+    fn skip(&mut self, path: &Path, problem: &Problem) {
+        self.notes.push(format!("skipped {}: {problem}", path.display()));
     }
 }
 
@@ -144,7 +147,7 @@ fn is_backup(path: &Path) -> bool {
     path.file_name().and_then(|name| name.to_str()).is_some_and(|name| name.ends_with(END))
 }
 
-/// The files whose names are this one and a date.
+/// Lists the files whose name is that of `path` plus a date.
 fn dated(path: &Path) -> Vec<PathBuf> {
     let name = path.file_name().and_then(|name| name.to_str());
     let Some(stem) = name.and_then(|name| name.strip_suffix(END)) else {
@@ -171,7 +174,7 @@ fn dated(path: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// A problem with the file that has it.
+/// Converts a problem to a failure that names the file.
 #[must_use]
 pub fn named(path: &Path, problem: Problem) -> Fail {
     let mut fail = Fail::from(problem);
@@ -184,14 +187,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_night_has_a_name_of_its_own_and_nothing_is_written_over() {
+    fn backup_names_are_unique_and_files_are_never_overwritten() {
         let at = |text| time::parse_utc(text).expect("an instant");
         let first = name("hot", (3, 1), 2, at("2026-12-22T02:00:00Z"));
         assert_eq!(first, "hot-e3.1-node2-20261222T020000Z.backup");
         let folder = tempfile::tempdir().expect("a temporary directory");
         let path = put(folder.path(), &first, "one").expect("a new file");
         let again = put(folder.path(), &first, "two").expect_err("the name is taken");
-        assert!(again.message.contains("exists already"), "{again}");
+        assert!(again.message.contains("already exists"), "{again}");
         assert_eq!(fs::read(&path).expect("a file"), b"one");
         let second = name("hot", (3, 1), 2, at("2026-12-23T02:00:00.004Z"));
         put(folder.path(), &second, "two").expect("another night");

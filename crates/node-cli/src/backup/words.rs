@@ -1,61 +1,62 @@
-//! Parts of a recovery key as words that can be printed, read aloud and typed again.
+//! Encodes parts of a recovery key as words that can be printed, read aloud and retyped.
 //!
-//! A part is 45 bytes; with 36 bits of a hash they are 36 words of the English list of BIP 39, whose words differ in their
-//! first four letters. One wrong word, or two neighbours exchanged, is not only noticed but named: of all the texts that
-//! differ in so little, only the right one has the right hash. Parts of different keys, or the same part twice, are told
-//! apart by what is in the bytes (see [`quorate_core::backup::RecoveryPart`]).
+//! A part is 45 bytes. With a 36-bit checksum it becomes 36 words of the English BIP 39 list, whose
+//! words differ in their first four letters. One wrong word or two swapped neighbours can be
+//! located, not just detected: among all texts that close to the input, only the correct one has a
+//! valid checksum. The bytes also identify parts of different keys and duplicates (see
+//! [`quorate_core::backup::RecoveryPart`]).
 
 use bip39::Language;
 use quorate_core::backup::{PART_BYTES, PartsError, RecoveryPart};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-/// Words of one part.
+/// The number of words in a part.
 pub const WORDS: usize = 36;
-/// Bits of one word.
+/// The number of bits that a word encodes.
 const BITS: usize = 11;
-/// Bytes of the hash that are looked at; of the last one only the upper half counts.
+/// The length of the checksum in bytes; only the upper half of the last byte counts.
 const CHECK_BYTES: usize = 5;
 
-/// Why printed parts do not give a recovery key.
+/// An error in reconstructing a recovery key from printed parts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartProblem {
-    /// A word that is not on the list.
+    /// A word is not on the list.
     #[error("word {at} ({word:?}) is not on the list; nearest: {nearest}")]
     NotAWord {
-        /// Its number, from 1.
+        /// The word's position, from 1.
         at: usize,
-        /// What was typed.
+        /// The word as typed.
         word: String,
-        /// The word of the list that looks most like it.
+        /// The most similar word on the list.
         nearest: &'static str,
     },
     /// Too few or too many words.
-    #[error("a part has {WORDS} words; here are {0}")]
+    #[error("a part has {WORDS} words, but {0} were given")]
     Count(usize),
-    /// One word is another one of the list.
-    #[error("word {at} is wrong; the part is whole with {right:?} there")]
+    /// One word was replaced by another word on the list.
+    #[error("word {at} is wrong; it should be {right:?}")]
     OneWrong {
-        /// Its number, from 1.
+        /// The word's position, from 1.
         at: usize,
-        /// What it must be.
+        /// The correct word.
         right: &'static str,
     },
-    /// Two neighbours are exchanged.
-    #[error("words {0} and the next one are exchanged")]
+    /// Two neighbouring words are swapped.
+    #[error("word {0} and the next word are swapped")]
     Exchanged(usize),
-    /// More than that is wrong.
-    #[error("the words do not fit together: at least two of them are wrong")]
+    /// The checksum fails and no single correction fixes it.
+    #[error("checksum mismatch: at least two words are wrong")]
     Wrong,
-    /// Not a part that this program knows.
-    #[error("the words read well and are not a part of a recovery key: {0}")]
+    /// The checksum is valid, but the bytes are not a known kind of part.
+    #[error("the checksum is valid, but the words are not a part of a recovery key: {0}")]
     Foreign(String),
     /// The parts do not belong together, or are too few.
     #[error(transparent)]
     Parts(#[from] PartsError),
 }
 
-/// The words of a part. Secret.
+/// Encodes a part as words. The result is secret.
 #[must_use]
 pub fn print(part: &RecoveryPart) -> Zeroizing<Vec<String>> {
     let bytes = part.dangerous_to_bytes();
@@ -70,7 +71,7 @@ pub fn print(part: &RecoveryPart) -> Zeroizing<Vec<String>> {
     )
 }
 
-/// A page to print, which [`read`] takes as it is. Secret.
+/// Renders a printable page that [`read`] accepts unchanged. The result is secret.
 #[must_use]
 pub fn page(heading: &str, part: &RecoveryPart) -> Zeroizing<String> {
     let mut page = Zeroizing::new(format!("{heading}\n\nwords:\n"));
@@ -81,7 +82,7 @@ pub fn page(heading: &str, part: &RecoveryPart) -> Zeroizing<String> {
     page
 }
 
-/// The part's bytes and its check, 11 bits at a time.
+/// Splits the part's bytes and checksum into 11-bit word indexes.
 fn numbers(bytes: &[u8]) -> Zeroizing<Vec<u16>> {
     let check = check(bytes);
     let all = bytes.iter().chain(&check).copied();
@@ -107,7 +108,7 @@ fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
     [a, b, c, d, e & 0xf0]
 }
 
-/// The bytes of the numbers, if their check holds.
+/// Decodes word indexes to bytes, if the checksum is valid.
 fn bytes_of(numbers: &[u16]) -> Option<Zeroizing<Vec<u8>>> {
     let bits =
         numbers.iter().flat_map(|number| (0..BITS).rev().map(move |bit| (number >> bit & 1) as u8));
@@ -121,18 +122,20 @@ fn bytes_of(numbers: &[u16]) -> Option<Zeroizing<Vec<u8>>> {
             (byte, filled) = (0, 0);
         }
     }
-    // 396 bits: four are left, the upper half of the last byte of the check.
+    // Of the 396 bits four remain: the upper half of the checksum's last byte.
     bytes.push(byte << 4);
     let (part, found) = bytes.split_at_checked(PART_BYTES)?;
     (found == check(part)).then(|| Zeroizing::new(part.to_vec()))
 }
 
-/// Reads a part: its words, or their first four letters, in order; numbers and punctuation between them do not matter.
+/// Parses a part from its words, or their first four letters, in order. Digits and punctuation are
+/// ignored.
 ///
-/// If the text has a line `words:`, only what follows it is read, so that a printed page can be given as it is.
+/// If the text contains `words:`, only the text after it is read, so a printed page can be passed
+/// unchanged.
 ///
 /// # Errors
-/// [`PartProblem`], which says which word is wrong where that can be known.
+/// [`PartProblem`], which names the wrong word where possible.
 pub fn read(text: &str) -> Result<RecoveryPart, PartProblem> {
     let words = text.split_once("words:").map_or(text, |(_, words)| words);
     let typed: Vec<Zeroizing<String>> = words
@@ -155,7 +158,7 @@ pub fn read(text: &str) -> Result<RecoveryPart, PartProblem> {
     RecoveryPart::dangerous_from_bytes(&bytes).map_err(|e| PartProblem::Foreign(e.to_string()))
 }
 
-/// The number of a word, given whole or by its first four letters.
+/// Returns the index of a word, given in full or by its first four letters.
 fn number_of(word: &str) -> Option<u16> {
     let list = Language::English.word_list();
     let exact = list.iter().position(|known| *known == word);
@@ -172,7 +175,7 @@ fn number_of(word: &str) -> Option<u16> {
     u16::try_from(exact.or_else(short)?).ok()
 }
 
-/// Tries every part that differs in one word or in two exchanged neighbours.
+/// Locates the error by trying every single-word change and every swap of neighbours.
 fn diagnose(numbers: &[u16]) -> PartProblem {
     let mut tried = Zeroizing::new(numbers.to_vec());
     for at in 1..tried.len() {
@@ -204,7 +207,7 @@ fn nearest(word: &str) -> &'static str {
     list.iter().min_by_key(|known| distance(word, known)).copied().unwrap_or("")
 }
 
-/// How many letters must be changed, added or left out.
+/// The Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let width = b.chars().count();
     let mut above: Vec<usize> = (0..=width).collect();
@@ -246,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn printed_parts_give_the_key_back() {
+    fn printed_parts_reconstruct_the_key() {
         let (key, parts) = parts(2, 3);
         let page = |part: &RecoveryPart| {
             let mut text = String::from("Part 1, of the key abcd\nwords:\n");
@@ -267,14 +270,14 @@ mod tests {
         assert_eq!(join(&read).expect("two are enough").public(), key.public());
     }
 
-    /// A word of the list that is not the one that is there.
+    /// Returns a different word from the list.
     fn another(word: &str) -> String {
         let other = if word == "ability" { "able" } else { "ability" };
         other.to_owned()
     }
 
     #[test]
-    fn what_is_wrong_with_a_part_is_named() {
+    fn errors_in_a_part_are_located() {
         let (_, parts) = parts(2, 3);
         let good = print(&parts[0]);
         assert_eq!(refused(&good[1..]), PartProblem::Count(35));
@@ -305,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_two_keys_and_too_few_parts_are_told() {
+    fn mixed_or_too_few_parts_are_rejected() {
         let ((_, mine), (_, others)) = (parts(3, 5), parts(3, 5));
         let again = |part: &RecoveryPart| read(&print(part).join(" ")).expect("as printed");
         let mixed = [again(&mine[0]), again(&others[1]), again(&mine[2])];

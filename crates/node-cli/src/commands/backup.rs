@@ -36,13 +36,13 @@ use crate::{
 /// `--offline` is given.
 pub type ClusterKeys = Pin<Box<dyn Future<Output = Result<Vec<PublicKeyPackage>, Fail>> + Send>>;
 
-/// Backups with where they are.
+/// Backups with their paths.
 type Files = Vec<(PathBuf, BackupFile)>;
 
-/// The public recovery key that was given as digits or as a file of digits.
+/// Parses a public recovery key, given as hexadecimal digits or as a file that contains them.
 ///
 /// # Errors
-/// It is neither.
+/// The text is neither.
 pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
     let digits = if Path::new(text).is_file() {
         String::from_utf8_lossy(&read(Path::new(text))?).into_owned()
@@ -52,7 +52,7 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(digits.trim(), &mut bytes).map_err(|_| {
         Fail::invalid(format_args!("{text} is not a public recovery key"))
-            .hint("it is 64 hexadecimal digits, printed by `quorate backup keygen`")
+            .hint("expected the 64 hexadecimal digits that `quorate backup keygen` prints")
     })?;
     Ok(bytes)
 }
@@ -88,7 +88,7 @@ pub(super) fn create(output: Output, args: &BackupCreateArgs) -> Result<Reply, F
             &recipients,
             time::format_utc(made_ms),
         )?;
-        // What is written is what a peer will read: it is checked as a peer checks it.
+        // Verify the rendered text exactly as a peer will.
         let text = file.render();
         let file = BackupFile::parse(text.as_bytes())?;
         let package = file.verify(&cluster)?.package().clone();
@@ -100,18 +100,18 @@ pub(super) fn create(output: Output, args: &BackupCreateArgs) -> Result<Reply, F
     }
     if reply.rows.is_empty() {
         return Err(Fail::invalid("this node has no key to back up yet")
-            .hint("`quorate key create` makes one"));
+            .hint("create one with `quorate key create`"));
     }
     if let Err(error) = quorate_signer_node::backup::note(&config.store, &saved, made_ms) {
         output.must_see(&format!(
-            "warning: the node's metrics will not know of this backup: no note could be written beside {}: {error}",
+            "warning: the node's metrics will not show this backup: failed to write the marker next to {}: {error}",
             config.store.display()
         ));
     }
-    Ok(reply.reply("written and checked; give a copy to a peer, who checks it with `quorate backup verify FILE`"))
+    Ok(reply.reply("written and verified; give a copy to a peer, who can check it with `quorate backup verify FILE`"))
 }
 
-/// Files with what they are about.
+/// The description of the processed files, as text and JSON.
 #[derive(Default)]
 struct Listing {
     human: String,
@@ -146,17 +146,17 @@ impl Listing {
     }
 }
 
-/// The packages that files are held against.
-enum Known {
-    /// Nobody was asked.
+/// The public key packages that backups are checked against.
+enum ExpectedKeys {
+    /// None, because of `--offline`.
     Nothing,
-    /// One, from a file.
+    /// The one from `--package`.
     One(Box<PublicKeyPackage>),
-    /// What the cluster reports.
+    /// Those that the cluster reports.
     Cluster(Vec<PublicKeyPackage>),
 }
 
-impl Known {
+impl ExpectedKeys {
     async fn get(
         output: Output,
         against: &Against,
@@ -174,7 +174,7 @@ impl Known {
         }
         if against.offline {
             output.note(
-                "note: held against nothing but the cluster file; whether the epoch is the newest is not checked",
+                "note: checked against the cluster file only; the epoch may be out of date",
             );
             return Ok(Self::Nothing);
         }
@@ -194,7 +194,7 @@ impl Known {
     }
 }
 
-/// Reads the files that are meant, and says which those are.
+/// Reads the selected backups and reports which were chosen.
 fn load(
     output: Output,
     paths: &[PathBuf],
@@ -215,7 +215,7 @@ pub(super) async fn verify(
     cluster_keys: ClusterKeys,
 ) -> Result<Reply, Fail> {
     let cluster = read_cluster(cluster)?;
-    let known = Known::get(output, &args.against, cluster_keys).await?;
+    let known = ExpectedKeys::get(output, &args.against, cluster_keys).await?;
     let files = load(output, &args.files, None, &cluster)?;
     let mut reply = Listing::default();
     let mut packages: Vec<PublicKeyPackage> = Vec::new();
@@ -231,8 +231,7 @@ pub(super) async fn verify(
         reply.add(path, file, package);
     }
     Ok(reply.reply(
-        "verified: each file holds the share it says, for each recovery key it names.\n\
-         Nothing proves that somebody still has the recovery key: only a restore does.",
+        "verified: each file contains its share, encrypted to each recovery key that it lists.\nOnly a restore proves that the recovery key is still available.",
     ))
 }
 
@@ -248,20 +247,20 @@ pub(super) async fn restore(
         Some(path) => recovery::read(path, args.passphrase.as_deref())?,
         None => recovery::join(&args.parts)?,
     };
-    let known = Known::get(output, &args.against, cluster_keys).await?;
+    let known = ExpectedKeys::get(output, &args.against, cluster_keys).await?;
     let files = load(output, &args.files, Some(config.index), &cluster)?;
     let mut reply = Listing::default();
     let mut secrets: Option<Secrets> = None;
     for (path, file) in &files {
         if file.node() != config.index {
             return Err(Fail::invalid(format_args!(
-                "{} is of node {}, and {} is the configuration of node {}",
+                "{} is a backup of node {}, but {} configures node {}",
                 path.display(),
                 file.node(),
                 args.config.display(),
                 config.index
             ))
-            .hint("a share goes back to the node it came from"));
+            .hint("restore a share on the node that it came from"));
         }
         let verified = file.verify(&cluster).map_err(|p| named(path, p))?;
         known.check(verified.package()).map_err(|p| named(path, p))?;
@@ -278,7 +277,7 @@ pub(super) async fn restore(
         return Err(Fail::new(Exit::Usage, "no backup was given"));
     };
     if args.dry_run {
-        return Ok(reply.reply("opened and checked; nothing was written"));
+        return Ok(reply.reply("decrypted and checked; nothing was written"));
     }
     let lost = args.lost.iter().copied().collect();
     let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
@@ -287,14 +286,14 @@ pub(super) async fn restore(
         |error| match error {
             RestoreError::Open(error) => match &error {
                 OpenError::Store(StoreError::Exists(_)) => Fail::invalid(error)
-                    .hint("a store is never overwritten: move it away if it is of no use any more"),
+                    .hint("a store is never overwritten: move it away if it is no longer needed"),
                 _ => open_failure(error),
             },
             other => Fail::invalid(other),
         },
     )?;
     Ok(reply.reply(&format!(
-        "restored to {}\nStart the node: it brings policy, ledger and epoch up to date from its peers before it signs.\n\
+        "restored to {}\nStart the node: it fetches the current policy, ledger and epoch from its peers before it signs.\n\
          Then replace the shares with `quorate key refresh`, and destroy the old backups.",
         config.store.display()
     )))

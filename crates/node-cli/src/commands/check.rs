@@ -1,4 +1,5 @@
-//! `quorate check-config`.
+//! `quorate-node check-config`, and the part of `quorate check-config` that needs no coordinator
+//! code.
 
 use std::{fmt::Display, path::Path};
 
@@ -19,7 +20,7 @@ use crate::{
 /// Lists the problems in a coordinator's configuration. Only `quorate` links the code for this.
 pub type CoordinatorCheck = fn(&Path, &User) -> Vec<String>;
 
-/// What a file is the configuration of, told by the keys that only it has.
+/// The kind of a configuration file, detected from the keys that only that kind has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Cluster,
@@ -39,19 +40,19 @@ impl Kind {
     }
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The file cannot be read or has problems; every one of them is in the message.
+/// The file is unreadable or has problems; the message lists all of them.
 pub fn run(args: &CheckConfigArgs, coordinator: Option<CoordinatorCheck>) -> Result<Reply, Fail> {
     let path = &args.file;
     let user = match &args.user {
         Some(name) => User::named(name)?,
-        None => User::present(),
+        None => User::current(),
     };
     let bytes = disk::read(path)?;
     let kind = kind(&String::from_utf8_lossy(&bytes)).ok_or_else(|| {
-        Fail::invalid(format_args!("cannot tell what {} configures", path.display()))
+        Fail::invalid(format_args!("cannot detect what kind of configuration {} is", path.display()))
             .hint("a node has `index`, a coordinator `listen`, a cluster file [genesis], a policy `policy_id`")
     })?;
     let mut problems = match kind {
@@ -66,25 +67,25 @@ pub fn run(args: &CheckConfigArgs, coordinator: Option<CoordinatorCheck>) -> Res
         Kind::Node => node(path, &user),
         Kind::Policy => error_of(Document::parse(&bytes)),
     };
-    problems.extend(user.may(path, user::READ).err());
+    problems.extend(user.check_access(path, user::READ).err());
     if !problems.is_empty() {
         return Err(Fail::new(Exit::CheckFailed, problems.join("\n"))
-            .hint("every problem is listed; correct them together"));
+            .hint("all problems are listed above; fix them and check again"));
     }
     let mut human = format!(
-        "{} is a good {} configuration, checked as user {user}",
+        "{} is a valid {} configuration, checked as user {user}",
         path.display(),
         kind.as_str()
     );
     if user.is_root() && matches!(kind, Kind::Coordinator | Kind::Node) {
         human.push_str(
-            ", who may read everything\n--user NAME checks it for the user that the service runs as",
+            ", who can read everything\npass --user NAME to check it for the user that the service runs as",
         );
     }
     let mut warnings = Vec::new();
     if kind == Kind::Node && !quorate_signer_node::harden::may_lock_all() {
         warnings.push(format!(
-            "a node that is started with the limits of this shell cannot lock all of its memory: {}",
+            "a node started with this shell's limits cannot lock all of its memory: {}",
             Missing::LaterMemory
         ));
     }
@@ -110,14 +111,14 @@ fn node(path: &Path, user: &User) -> Vec<String> {
         let tls = &config.tls;
         let files = [&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         problems.extend(check_log_filter(path, &config.log).err());
-        problems.extend(member(path, &config).err());
+        problems.extend(check_membership(path, &config).err());
         for seal in quorate_signer_node::seal::Seal::all(&config) {
             if !config.seals.is_empty() {
                 problems.extend(error_of(seal.check()));
             }
-            problems.extend(user.reads(seal.files()));
+            problems.extend(user.read_problems(seal.files()));
         }
-        problems.extend(user.uses(&files, &config.store));
+        problems.extend(user.service_problems(&files, &config.store));
     }
     problems
 }
@@ -134,10 +135,10 @@ pub fn check_log_filter(path: &Path, filter: &str) -> Result<(), String> {
     read.map_err(|e| format!("{}: {e}", path.display()))
 }
 
-/// Whether the cluster has the node that this is the configuration of.
-fn member(path: &Path, config: &quorate_signer_node::Config) -> Result<(), String> {
+/// Checks that the cluster file lists the configured node.
+fn check_membership(path: &Path, config: &quorate_signer_node::Config) -> Result<(), String> {
     let Ok(cluster) = disk::read(&config.cluster) else {
-        return Ok(()); // said already
+        return Ok(()); // already reported
     };
     let cluster =
         ClusterFile::parse(&cluster).map_err(|e| format!("{}: {e}", config.cluster.display()))?;
@@ -152,7 +153,7 @@ fn member(path: &Path, config: &quorate_signer_node::Config) -> Result<(), Strin
     ))
 }
 
-/// Looks at the keys only, so that a file with problems still gets the report of its own kind.
+/// Detects the kind from the keys alone, so that an invalid file still gets the right report.
 fn kind(text: &str) -> Option<Kind> {
     let has = |key: &str| {
         text.lines().any(|line| {
@@ -166,7 +167,7 @@ fn kind(text: &str) -> Option<Kind> {
     } else if has("policy_id") {
         Some(Kind::Policy)
     } else if has("index") || text.contains("[unlock]") {
-        // First, because a node listens too: for its metrics.
+        // Checked before `listen`, which a node also has for its metrics.
         Some(Kind::Node)
     } else if has("listen") {
         Some(Kind::Coordinator)

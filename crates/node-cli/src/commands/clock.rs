@@ -29,35 +29,35 @@ pub(super) async fn run(output: Output, args: &ClockArgs, spinner: Spinner) -> R
     let reading = read()?;
     let (node, clock) = look(&config, reading).map_err(open_failure)?;
     if !args.settle {
-        return Ok(belief(&config, &clock, &reading));
+        return Ok(clock_status(&config, &clock, &reading));
     }
     output.must_see(&format!(
-        "The clock of this host says {}. Compare it with another source: from now on requests and signatures end by it. No delay, window or lock gets shorter.",
+        "This host's clock shows {}. Compare it with another source: from now on, requests and signatures expire by this clock. No delay, window or lock is shortened.",
         format_utc(reading.wall_ms)
     ));
     terminal::confirm(args.yes, "settle")?;
-    let said = Settlement { node, reading: read()? };
-    let answer = deliver(spinner, &args.config, Settlement::ENDING, &said.encode()).await?;
+    let settlement = Settlement { node, reading: read()? };
+    let answer = deliver(spinner, &args.config, Settlement::ENDING, &settlement.encode()).await?;
     let settled = !answer.starts_with("refused");
     let exit = if settled { Exit::Done } else { Exit::Denied };
     let json = json!({
-        "index": config.index, "clock_ms": said.reading.wall_ms, "settled": settled, "answer": answer.trim_end(),
+        "index": config.index, "clock_ms": settlement.reading.wall_ms, "settled": settled, "answer": answer.trim_end(),
     });
     Ok(Reply::new(answer, json).exit(exit))
 }
 
-fn belief(config: &Config, clock: &Clock, reading: &Reading) -> Reply {
+fn clock_status(config: &Config, clock: &Clock, reading: &Reading) -> Reply {
     let (certain_ms, wait) = (clock.mark().certain_ms, clock.wait());
     let fault = wait.map(|wait| wait.fault.to_string());
     let mut human = format!(
         "clock     {}, {}\ncertain   {}\n",
         format_utc(reading.wall_ms),
-        fault.as_deref().map_or("believed", |_| "NOT believed"),
+        fault.as_deref().map_or("trusted", |_| "NOT trusted"),
         format_utc(certain_ms),
     );
     if let Some(wait) = wait {
         human.push_str(&format!(
-            "why       {}\nuntil     this clock says {}, or is right\nnext      set it right; if it is right, say so: quorate node clock --config FILE --settle\n",
+            "reason    {}\nuntil     this clock reaches {}, or is corrected\nnext      correct the clock; if it is right, confirm it: quorate node clock --config FILE --settle\n",
             wait.fault,
             format_utc(wait.until_ms)
         ));

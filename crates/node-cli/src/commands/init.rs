@@ -14,7 +14,7 @@ use crate::{args::InitArgs, disk, fail::Fail, output::Reply, seed};
 /// Runs the subcommand, with the cluster file at `path`.
 pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
     let bytes = disk::read(path)
-        .map_err(|fail| fail.hint("name a copy of the cluster file with --cluster"))?;
+        .map_err(|fail| fail.hint("pass a copy of the cluster file with --cluster"))?;
     let cluster = ClusterFile::parse(&bytes)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let id = &cluster.cluster_id;
@@ -31,8 +31,8 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
         .as_bytes(),
     )?;
     let human = format!(
-        "a new node of cluster {id} has its store in {dir}\nidentity {identity}\n\
-         Take {file} to where the authority's key is, and run there\n  quorate node enroll --from identity.toml\n\
+        "created the store of a new node of cluster {id} in {dir}\nidentity {identity}\n\
+         Copy {file} to the machine with the CA key, and run there\n  quorate node enroll --from identity.toml\n\
          Then copy the files that it writes into {dir}.",
         dir = args.dir.display(),
         file = file.display(),
@@ -41,7 +41,7 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json))
 }
 
-/// How a store is made.
+/// A function that creates a store.
 pub type CreateStore = fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>;
 
 /// Creates a node's store in `dir`, sealed with a new key file next to it.

@@ -9,7 +9,7 @@ use crate::{Outcome, args::RunArgs, config::ConfigFile, service};
 pub(super) async fn run(args: &RunArgs) -> Outcome {
     let config = ConfigFile::trusted(&args.config)?.node()?;
     service::start_logging(&config.log)?;
-    let stop = service::shutdown_signal(args.stop_on_eof, service::CLOSING)?;
+    let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT)?;
     let supervision = Supervision::begin();
     let ended = quorate_signer_node::run(config, stop).await;
     ended.map_err(|error| {
@@ -36,7 +36,8 @@ fn is_permanent(error: &RunError) -> bool {
 
 fn is_permanent_seal_error(error: &SealError) -> bool {
     match error {
-        // A locked server is unsealed, and an agent renews a token, without a word to the node.
+        // Other causes can clear without a change on the node: an operator unseals the server, or
+        // an agent renews the token.
         SealError::Device(error) => matches!(
             error.cause,
             Cause::NoKey | Cause::NotAdded | Cause::WrongKey | Cause::WrongPin

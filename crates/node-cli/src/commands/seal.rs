@@ -1,4 +1,4 @@
-//! `quorate node seal`.
+//! `quorate-node seal`: adds, removes, lists and tests the seals of a node's store.
 
 use std::path::{Path, PathBuf};
 
@@ -39,7 +39,8 @@ pub(super) fn run(output: Output, command: &SealCommand) -> Result<Reply, Fail> 
     }
 }
 
-/// Whatever is wrong with the files that it names: these verbs are how a node gets a seal whose file is there.
+/// Loads the configuration and ignores problems with the files that it names: these subcommands are
+/// how a missing seal file is fixed.
 fn load(node: &NodeConfig) -> Result<Config, Fail> {
     ConfigFile::trusted(&node.config)?.node_settings()
 }
@@ -49,7 +50,7 @@ impl From<ChangeError> for Fail {
         let (exit, hint) = match error {
             ChangeError::Open(OpenError::Store(StoreError::Busy(_))) => (
                 Exit::Conflict,
-                "stop the node while its seals are changed; the others sign meanwhile",
+                "stop the node before changing its seals; the other nodes keep signing",
             ),
             ChangeError::Open(OpenError::Store(StoreError::Seal(error))) => {
                 return Self::new(device_exit(error.cause()), error);
@@ -58,14 +59,14 @@ impl From<ChangeError> for Fail {
             ChangeError::Exists(_) => {
                 (Exit::Conflict, "add the new seal under another name, then remove this one")
             }
-            ChangeError::Full => (Exit::Conflict, "remove one first"),
+            ChangeError::Full => (Exit::Conflict, "remove a seal first"),
             ChangeError::Needed(..) => (
                 Exit::Denied,
-                "first add a seal that the node opens by itself; printed parts are none, and with seal.stop_after only a token or a transit engine is",
+                "first add a seal that the node can open unattended; printed parts do not count, and with seal.stop_after only a token or a transit engine does",
             ),
             ChangeError::NotConfigured(_) => (
                 Exit::Invalid,
-                "write its table [seal.NAME] first; printed parts are made with --parts and tested with --part",
+                "add its [seal.NAME] table first; printed parts are created with --parts and tested with --part",
             ),
             _ => (Exit::Invalid, "`quorate node seal list` shows the seals"),
         };
@@ -73,36 +74,37 @@ impl From<ChangeError> for Fail {
     }
 }
 
-fn joined(files: &[PathBuf]) -> Result<Option<ExchangeKey>, Fail> {
+fn join_parts(files: &[PathBuf]) -> Result<Option<ExchangeKey>, Fail> {
     (!files.is_empty()).then(|| recovery::join(files)).transpose()
 }
 
 fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
-    let (name, opener) = (&args.name, joined(&args.part)?);
+    let (name, opener) = (&args.name, join_parts(&args.part)?);
     let _whole = interrupt::defer()?;
     let (Some(parts), Some(needed), Some(out)) = (args.parts, args.needed, &args.out) else {
         let done = change::add(config, name, opener.as_ref())?;
         return Ok(changed("added", name, &done));
     };
     let params = Params::new(needed, parts).map_err(|e| {
-        Fail::new(Exit::Usage, e).hint("--needed is between 2 and --parts, which is at most 32")
+        Fail::new(Exit::Usage, e).hint("--needed must be between 2 and --parts, which is at most 32")
     })?;
     disk::new_dir(out)?;
     let files: Vec<PathBuf> = (1..=parts).map(|number| page(out, number)).collect();
-    // The pages come first, and the seal is made of what they say: a seal without its pages would look like a way in.
-    let done = print(config, name, params, out)
+    // Write the pages first and derive the seal from reading them back, so that no seal exists
+    // without usable pages.
+    let done = write_parts(config, name, params, out)
         .and_then(|()| recovery::join(&files))
         .and_then(|key| Ok(change::add_parts(config, name, &key, opener.as_ref())?));
     let done = done.inspect_err(|_| {
         for file in &files {
-            // It opens nothing.
+            // Without the seal, the page is useless.
             let _stays = std::fs::remove_file(file);
         }
     })?;
     let names: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
     let reply = changed("added", name, &done).line(&format!(
-        "{parts} parts are in {}; any {needed} open the store\n\
-         Print each, try what was printed with `quorate node seal test --part`, then destroy the files.",
+        "wrote {parts} parts to {}; any {needed} open the store\n\
+         Print them, test the printouts with `quorate node seal test --part`, then destroy the files.",
         out.display()
     ));
     Ok(reply.field("files", json!(names)).field("needed", json!(needed)))
@@ -112,14 +114,14 @@ fn page(folder: &Path, number: u16) -> PathBuf {
     folder.join(format!("part-{number}.txt"))
 }
 
-fn print(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(), Fail> {
+fn write_parts(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(), Fail> {
     let mut rng = UnwrapErr(getrandom::SysRng);
     let key = ExchangeKey::generate(&mut rng);
     for part in quorate_core::backup::split(&key, params, &mut rng) {
         let number = part.index().get();
         let heading = format!(
-            "Quorate seal \"{name}\" of node {}, part {number} of {}. Any {} parts open the store of that node; fewer say nothing.\n\
-             Print it, put it where no other part is, and destroy this file.\n\
+            "Quorate seal \"{name}\" of node {}, part {number} of {}. Any {} parts open the store of that node; fewer reveal nothing.\n\
+             Print it, store it apart from the other parts, and destroy this file.\n\
              Use it with: quorate node seal add NAME --config node.toml --part FILE --part FILE …",
             config.index,
             params.parties(),
@@ -132,14 +134,14 @@ fn print(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(
 
 fn changed(done: &str, name: &str, change: &Changed) -> Reply {
     let human = format!(
-        "{done} seal {name} ({}); seal {} has opened the store",
+        "{done} seal {name} ({}); the store was opened with seal {}",
         change.kind,
         printable(&change.opened_by)
     );
     let json = json!({"seal": name, "kind": change.kind, "opened_by": change.opened_by, "unrecorded": change.unrecorded});
     let reply = Reply::new(human, json);
     match &change.unrecorded {
-        Some(why) => reply.line(&format!("the node's audit log is not told of it: {why}")),
+        Some(why) => reply.line(&format!("failed to write the entry for the node's audit log: {why}")),
         None => reply,
     }
 }
@@ -148,7 +150,7 @@ fn remove(output: Output, config: &Config, args: &SealRemoveArgs) -> Result<Repl
     let name = &args.name;
     if !args.yes {
         output.must_see(&format!(
-            "Seal {name} is erased from the store of node {}, if another seal opens that now.",
+            "Seal {name} will be erased from the store of node {}, provided that another seal opens the store.",
             config.index
         ));
     }
@@ -157,12 +159,12 @@ fn remove(output: Output, config: &Config, args: &SealRemoveArgs) -> Result<Repl
     let done = change::remove(config, name)?;
     let mut reply = changed("removed", name, &done).field("remains", json!(done.has_remains));
     if done.has_remains {
-        reply = reply.line("somebody reads the store, so the bytes of the seal stay in its files until the node has run again");
+        reply = reply.line("another process is reading the store, so the seal's bytes remain in its files until the node next runs");
     }
     if change::configured(config, name).is_ok() {
         reply = reply.line(&match name.as_str() {
-            UNLOCK => "take [unlock] out of the configuration".to_owned(),
-            _ => format!("take [seal.{name}] out of the configuration"),
+            UNLOCK => "remove [unlock] from the configuration".to_owned(),
+            _ => format!("remove [seal.{name}] from the configuration"),
         });
     }
     Ok(reply
@@ -171,21 +173,22 @@ fn remove(output: Output, config: &Config, args: &SealRemoveArgs) -> Result<Repl
         .line(&advice(&done)))
 }
 
-/// What is to become of the secret of a removed seal. Destroying one that another seal needs can lose the store.
+/// Advises what to do with a removed seal's secret. Destroying one that another seal needs can make
+/// the store unreadable.
 fn advice(done: &Changed) -> String {
     const WHY: &str =
-        "with it an older copy of the store still opens, and gives the key of every later copy";
+        "it still opens older copies of the store, and so reveals the key of every later copy";
     match (done.shared_with.first(), done.maybe_shared_with.as_slice()) {
         (Some(user), _) => format!("keep its secret: seal {} uses it", printable(user)),
         (None, []) => format!("destroy its secret, unless another node or key uses it: {WHY}"),
         (None, maybe) => format!(
-            "the configuration does not tell whether seal {} uses the same secret; destroy it only once you know that nothing does: {WHY}",
+            "the configuration does not show whether seal {} uses the same secret; destroy it only once you know that nothing does: {WHY}",
             printable(&maybe.join(" or "))
         ),
     }
 }
 
-fn described(one: &Listed) -> Value {
+fn to_json(one: &Listed) -> Value {
     json!({
         "seal": one.name, "kind": one.kind, "configured": one.is_configured, "stored": one.is_kept, "starts": one.starts,
     })
@@ -198,7 +201,7 @@ fn line(one: &Listed, state: &str) -> String {
 fn state(one: &Listed) -> &'static str {
     match one {
         Listed { starts: true, .. } => "starts the node",
-        Listed { is_kept: false, .. } => "NOT in the store: add it, or take its table out",
+        Listed { is_kept: false, .. } => "NOT in the store: add it, or remove its table",
         Listed { is_configured: true, .. } => "for commands only, because of seal.stop_after",
         Listed { kind: "parts", .. } => "on paper",
         Listed { .. } => "NOT in the configuration: its secret still opens the store",
@@ -208,14 +211,14 @@ fn state(one: &Listed) -> &'static str {
 fn list(config: &Config) -> Result<Reply, Fail> {
     let all = change::list(config)?;
     let human: String = all.iter().map(|one| line(one, state(one))).collect();
-    let seals: Vec<Value> = all.iter().map(described).collect();
+    let seals: Vec<Value> = all.iter().map(to_json).collect();
     Ok(Reply::new(human, json!({"seals": seals})))
 }
 
 fn test(config: &Config, args: &SealTestArgs) -> Result<Reply, Fail> {
     let mut all = change::list(config)?;
     let mut by_parts = None;
-    if let Some(key) = joined(&args.part)? {
+    if let Some(key) = join_parts(&args.part)? {
         by_parts = Some(change::test_parts(config, &key)?);
     } else if let Some(name) = &args.name {
         let seal = change::configured(config, name)?;
@@ -241,7 +244,7 @@ fn test(config: &Config, args: &SealTestArgs) -> Result<Reply, Fail> {
             Some(Err(error)) => line(one, &format!("FAILS: {error}")),
             None => line(one, &format!("not tested; {}", state(one))),
         });
-        let mut row = described(one);
+        let mut row = to_json(one);
         if let Some(row) = row.as_object_mut() {
             row.extend([
                 ("opens".to_owned(), json!(end.as_ref().map(Result::is_ok))),

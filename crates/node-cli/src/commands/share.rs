@@ -1,4 +1,4 @@
-//! `quorate node share`.
+//! `quorate-node share`: lists, reactivates and erases the sharings in a node's store.
 
 use quorate_signer_node::{
     Config, OpenError,
@@ -30,14 +30,14 @@ pub(super) async fn run(output: Output, command: &ShareCommand) -> Result<Reply,
         ShareCommand::List(node) => list(&load(node)?),
         ShareCommand::Resume(args) => {
             let config = load(&args.node)?;
-            let effect = "This node will sign with this sharing and forget every certificate above it. If one of those is genuine, this undoes a reshare.";
+            let effect = "This node will sign with this sharing and discard all later certificates. If one of those is genuine, this undoes a reshare.";
             let (key, id) = confirm(output, &config, args, "resume", effect)?;
             let change = retained::resume(&config, &id).await?;
             Ok(changed("resumed", &key, &change))
         }
         ShareCommand::Erase(args) => {
             let config = load(&args.node)?;
-            let effect = "This share will be erased for good. If the active sharing is forged, the key may be lost.";
+            let effect = "This share will be erased permanently. If the active sharing is forged, the key may be lost.";
             let (key, id) = confirm(output, &config, args, "erase", effect)?;
             let change = retained::erase(&config, &id).await?;
             Ok(changed("erased the share of", &key, &change))
@@ -85,7 +85,7 @@ fn line(key: &KeySharings, summary: &SharingSummary) -> String {
     )
 }
 
-fn described(key: &KeySharings) -> Value {
+fn to_json(key: &KeySharings) -> Value {
     let sharing = |summary: &SharingSummary| {
         json!({
             "id": id_of(summary), "epoch": summary.sharing.epoch.0, "attempt": summary.sharing.attempt.0, "active": summary.is_active,
@@ -103,7 +103,7 @@ fn sharings(keys: &[KeySharings]) -> impl Iterator<Item = (&KeySharings, &Sharin
 fn list(config: &Config) -> Result<Reply, Fail> {
     let keys = retained::list(config).map_err(open_failure)?;
     let human: String = sharings(&keys).map(|(key, summary)| line(key, summary)).collect();
-    let keys: Vec<Value> = keys.iter().map(described).collect();
+    let keys: Vec<Value> = keys.iter().map(to_json).collect();
     Ok(Reply::new(human, json!({"keys": keys})))
 }
 
