@@ -153,15 +153,15 @@ fn line(to: &mut impl Write, text: &str) {
 
 /// Escapes control characters, because much of the text comes from untrusted services.
 fn escape_controls(text: &str) -> String {
-    let mut escape_controls = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() && c != '\n' && c != '\t' {
-            escape_controls.extend(c.escape_unicode());
+            escaped.extend(c.escape_unicode());
         } else {
-            escape_controls.push(c);
+            escaped.push(c);
         }
     }
-    escape_controls
+    escaped
 }
 
 /// The maximum row length in bytes. No character is wider than its byte length, so a row fits 80

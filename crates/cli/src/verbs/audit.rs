@@ -1,4 +1,5 @@
-//! `quorate audit`. Its verbs only read files, so they work on a copy, and while the service is down.
+//! `quorate audit`. Its subcommands only read files, so they work on a copy and while the service
+//! is down.
 
 mod export;
 mod show;
@@ -21,10 +22,11 @@ use crate::{
     output::{Output, Reply},
 };
 
-/// How often a log that is followed is asked for a new checkpoint.
+/// The polling interval for `--follow`.
 const POLL: Duration = Duration::from_millis(200);
 
-/// Runs the verb on a thread that nobody waits for after a signal: a large log takes minutes.
+/// Runs the subcommand on a detached thread, so that a signal need not wait for it: a large log
+/// takes minutes.
 pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply, Fail> {
     let (tell, end) = tokio::sync::oneshot::channel();
     let verb = move || {
@@ -55,10 +57,10 @@ fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
     query.kinds = filter.kind.iter().map(|word| Kind::new(word)).collect();
     query.actor.clone_from(&filter.actor);
     query.text.clone_from(&filter.text);
-    // No error: a later version may have written it.
+    // Not an error: a later version may write this kind.
     if let Some(kind) = query.kinds.iter().find(|kind| !Kind::ALL.contains(kind)) {
         let known: Vec<_> = Kind::ALL.iter().map(Kind::as_str).collect();
-        output.note(&format!("this version knows no kind {kind}, only {}", known.join(", ")));
+        output.note(&format!("unknown entry kind {kind}; this version knows {}", known.join(", ")));
     }
     Ok(query)
 }
@@ -77,7 +79,7 @@ fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
         std::thread::sleep(POLL);
         reader.refresh().map_err(|error| match error {
             Error::OtherLog => {
-                source::broken("the log was replaced, cut or rewritten while it was read")
+                source::broken("the log was replaced, truncated or rewritten while it was being read")
             }
             other => fail(other),
         })?;
@@ -109,7 +111,7 @@ fn prove(args: &AuditProveArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json))
 }
 
-/// JSON has no place for a name that is not UTF-8.
+/// Converts a path lossily, because JSON cannot represent one that is not UTF-8.
 fn shown_path(path: Option<&std::path::Path>) -> Option<String> {
     path.map(|path| path.display().to_string())
 }

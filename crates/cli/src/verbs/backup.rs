@@ -20,10 +20,11 @@ use crate::{
     people::write_secret,
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// A file is wrong or cannot be written; [`Problem`](crate::backup::Problem) for backups and recovery keys.
+/// A file is invalid or cannot be written, or a [`Problem`](crate::backup::Problem) with a backup
+/// or recovery key.
 pub async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fail> {
     let against = |Against { package, offline }| shared::Against { package, offline };
     let command = match command {
@@ -106,7 +107,7 @@ fn join(args: &BackupJoinArgs) -> Result<Reply, Fail> {
 fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     let key = recovery::read(&args.recovery_key, args.passphrase.as_deref())?;
     let params = Params::new(args.needed, args.parts).map_err(|e| {
-        Fail::new(Exit::Usage, e).hint("--needed is between 2 and --parts, which is at most 32")
+        Fail::new(Exit::Usage, e).hint("--needed must be between 2 and --parts, which is at most 32")
     })?;
     crate::init::new_dir(&args.out)?;
     let public = hex::encode(key.public());
@@ -115,9 +116,9 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
         let number = part.index().get();
         let path = args.out.join(format!("part-{number}.txt"));
         let heading = format!(
-            "Quorate recovery key, part {number} of {}. Any {} parts give the key back; fewer say nothing.\n\
+            "Quorate recovery key, part {number} of {}. Any {} parts reconstruct the key; fewer reveal nothing.\n\
              Public key {public}\n\
-             Print it, put it where no other part is, and destroy this file.\n\
+             Print it, store it apart from the other parts, and destroy this file.\n\
              Read it back with: quorate backup join FILE FILE … --out recovery.key",
             args.parts, args.needed
         );
@@ -125,8 +126,7 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
         files.push(path);
     }
     let human = format!(
-        "{} parts of recovery key {public} are in {}; any {} give it back\n\
-         Print each, try `quorate backup join` with what was printed, then destroy the files and the key.",
+        "wrote {} parts of recovery key {public} to {}; any {} reconstruct it\nPrint them, test the printouts with `quorate backup join`, then destroy the files and the key.",
         args.parts,
         args.out.display(),
         args.needed
@@ -145,7 +145,7 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
 
 fn offline_hint(fail: Fail) -> Fail {
     if fail.exit == Exit::Unavailable {
-        return fail.hint("if no coordinator is left to ask, give --package FILE or --offline");
+        return fail.hint("if no coordinator is available, pass --package FILE or --offline");
     }
     fail
 }

@@ -1,4 +1,4 @@
-//! `quorate cert`: the certificates of a cluster, from the directory that holds its authority.
+//! `quorate cert`: manages a cluster's certificates from the directory that holds its CA.
 
 pub(crate) mod files;
 pub(super) mod holders;
@@ -10,7 +10,7 @@ use quorate_proto::channel::{
 };
 use serde_json::{Value, json};
 
-use self::{files::Place, holders::Holder};
+use self::{files::ClusterDir, holders::Holder};
 use crate::{
     args::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey},
     clock::now_ms,
@@ -22,26 +22,27 @@ use crate::{
 
 const DAY: u64 = 86_400;
 
-/// Where a public file of the cluster goes. The folders of services that lie beside it have it already.
-const EVERYWHERE: &str = "to every other host, into the folder of its service";
+/// The destination of an updated public file. Service directories next to it already have the
+/// update.
+const EVERYWHERE: &str = "to every other host, into its service's directory";
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// A file is missing, wrong or cannot be written.
+/// A file is missing, invalid or cannot be written.
 pub fn run(context: &Context, command: &CertCommand) -> Result<Reply, Fail> {
     match command {
         CertCommand::Status(args) => status(context, args),
         CertCommand::Rotate(args) => rotate(context, args),
         CertCommand::Revoke(args) => revoke(context, args),
         CertCommand::Crl(args) => {
-            let place = Place::open(context, &args.place)?;
+            let place = ClusterDir::open(context, &args.place)?;
             crl(&place, args)
         }
     }
 }
 
-/// Seconds since 1970.
+/// The current Unix time in seconds.
 fn now() -> Result<u64, Fail> {
     Ok(now_ms()? / 1000)
 }
@@ -50,10 +51,10 @@ fn day(seconds: u64) -> String {
     time::format_utc(seconds.saturating_mul(1000))
 }
 
-/// What one line of the status says.
+/// One line of `cert status`.
 struct Row {
     who: String,
-    /// Of somebody who was given a certificate by name.
+    /// The holder's kind, for a certificate issued by name.
     kind: Option<&'static str>,
     serial: String,
     until: u64,
@@ -82,7 +83,7 @@ impl Row {
 }
 
 fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
-    let place = Place::open(context, &args.place)?;
+    let place = ClusterDir::open(context, &args.place)?;
     let list = place.revocations()?;
     let now = now()?;
     let at = (now, u64::from(args.warn_days).saturating_mul(DAY));
@@ -93,7 +94,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         false,
         at,
     )];
-    for (who, role) in place.everybody() {
+    for (who, role) in place.default_holders() {
         let Some(leaf) = place.leaf(&who, role)? else {
             continue;
         };
@@ -107,7 +108,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
             ..Row::new(holder.name, serial.to_string(), not_after, holder.is_revoked, at)
         });
     }
-    // Somebody who has left needs no care.
+    // A revoked holder needs no action.
     let good =
         rows.iter().all(|row| row.state == "good" || row.kind.is_some() && row.state == "revoked");
     let mut human = String::new();
@@ -123,7 +124,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         ));
     }
     if !good {
-        human.push_str("renew with `quorate cert rotate WHO`, the list with `quorate cert crl`\n");
+        human.push_str("renew certificates with `quorate cert rotate WHO`, and the revocation list with `quorate cert crl`\n");
     }
     let certificates: Vec<Value> = rows
         .iter()
@@ -138,25 +139,25 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
     Ok(if good { reply } else { reply.exit(Exit::CheckFailed) })
 }
 
-/// Whom some names stand for.
-struct Named {
-    /// Those that `cluster init` made, by their folders.
+/// The certificate holders that the command line selects.
+struct Selection {
+    /// Those that `cluster init` created, by directory.
     folders: Vec<(String, Role)>,
     holders: Vec<Holder>,
 }
 
-/// `all` leaves out holders who were revoked: a rotation must not let them in again.
-fn named(place: &Place, names: &[String]) -> Result<Named, Fail> {
-    // A revocation by number depends on no record.
+/// Resolves names. `all` omits revoked holders, so that a rotation cannot readmit them.
+fn named(place: &ClusterDir, names: &[String]) -> Result<Selection, Fail> {
+    // Revoking by serial number must work even if a record is damaged.
     let mut holders = if names.is_empty() { Vec::new() } else { holders::all(place)? };
     holders.retain(|one| names.contains(&one.name) || names == ["all"] && !one.is_revoked);
     let mut others = names.to_vec();
     others.retain(|name| holders.iter().all(|one| one.name != *name));
-    Ok(Named { folders: place.named(&others)?, holders })
+    Ok(Selection { folders: place.named(&others)?, holders })
 }
 
 fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
-    let place = Place::open(context, &args.place)?;
+    let place = ClusterDir::open(context, &args.place)?;
     if let Some(step) = args.new_key {
         return new_key(&place, args, step);
     }
@@ -185,7 +186,7 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     for (who, role) in &whom.folders {
         let old = place.leaf(who, *role)?;
         let issued = match role {
-            // Everybody has pinned this key; a new one goes another way.
+            // This key is pinned everywhere; `--new-key` replaces it.
             Role::Coordinator => {
                 let names = [place.cluster.coordinator.server_name.as_str()];
                 let key = place.key(who)?;
@@ -205,7 +206,7 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     for holder in whom.holders {
         let issued = authority.issue_client(&holder.name, validity).map_err(Fail::failed)?;
         if !args.dry_run {
-            let folder = holders::hand_over(&place, holder.kind, &holder.name, &issued)?;
+            let folder = holders::write_holder_dir(&place, holder.kind, &holder.name, &issued)?;
             handed.push_str(&format!("the files of {} are in {}\n", holder.name, folder.display()));
         }
         tell(&holder.name, &issued, Some(&holder.present));
@@ -214,12 +215,12 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     human.push_str(&handed);
     if args.revoke_old && !args.dry_run {
         let number = sign_list(&place, &authority, &replaced, validity)?;
-        human.push_str(&format!("the certificates they replace are revoked by list {number}\n"));
+        human.push_str(&format!("the replaced certificates are revoked by list {number}\n"));
     }
     human.push_str(if args.dry_run {
         "nothing was written"
     } else {
-        "copy `tls.pem` and `tls.key` of each to its host; services take them up within a second, connections that are up stay up"
+        "copy each `tls.pem` and `tls.key` to its host; services reload them within a second and keep their open connections"
     });
     Ok(Reply::new(
         human,
@@ -227,9 +228,9 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     ))
 }
 
-/// Signs a list that also names these certificates; returns its number.
+/// Signs a revocation list that adds these certificates, and returns its number.
 fn sign_list(
-    place: &Place,
+    place: &ClusterDir,
     authority: &Authority,
     also: &[Serial],
     validity: Validity,
@@ -247,7 +248,7 @@ fn sign_list(
     Ok(number)
 }
 
-fn crl(place: &Place, args: &CertCrlArgs) -> Result<Reply, Fail> {
+fn crl(place: &ClusterDir, args: &CertCrlArgs) -> Result<Reply, Fail> {
     let validity = Validity::days(now()?, u32::from(args.days));
     let authority = place.authority()?;
     let _alone = place.lock()?;
@@ -262,7 +263,7 @@ fn crl(place: &Place, args: &CertCrlArgs) -> Result<Reply, Fail> {
 }
 
 fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
-    let place = Place::open(context, &args.place)?;
+    let place = ClusterDir::open(context, &args.place)?;
     let mut serials = args
         .serials
         .iter()
@@ -283,8 +284,8 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
     }
     for (who, role) in whom.folders {
         let leaf = place.leaf(&who, role)?.ok_or_else(|| {
-            Fail::invalid(format_args!("{who} has no certificate here"))
-                .hint("name the certificate by its number, with --serial")
+            Fail::invalid(format_args!("no certificate of {who} found here"))
+                .hint("select the certificate with --serial")
         })?;
         serials.push(leaf.serial);
     }
@@ -297,27 +298,28 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
         place.crl().display()
     );
     if !whom.holders.is_empty() {
-        human.push_str("\nkeys and passkeys in the policy still count, also over HTTP: `quorate suspend` ends that");
+        human.push_str("\nkeys and passkeys in the policy remain valid, also over HTTP: disable them with `quorate suspend`");
     }
     Ok(Reply::new(human, json!({"number": number, "revoked": revoked})))
 }
 
-/// A new key for a coordinator: pinned beside the old one, then presented, then in its place.
-fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, Fail> {
+/// Runs one step of replacing a coordinator's key: pin the new key, switch to it, unpin the old
+/// one.
+fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Reply, Fail> {
     let whom = named(place, &args.who)?;
     let ([(who, Role::Coordinator)], []) = (whom.folders.as_slice(), whom.holders.as_slice())
     else {
         return Err(Fail::new(
             Exit::Usage,
-            "--new-key is for one coordinator; everybody else gets a new key with every certificate",
+            "--new-key applies to exactly one coordinator; all other holders get a new key with every certificate",
         )
-        .hint("leave --new-key out, or name one coordinator alone"));
+        .hint("omit --new-key, or name only one coordinator"));
     };
     let mut cluster: ClusterFile = place.cluster.clone();
     let pins = cluster.coordinator.pins.clone();
     let present = place.leaf(who, Role::Coordinator)?.ok_or_else(|| {
-        Fail::invalid(format_args!("the {who} has no certificate here"))
-            .hint("run this where its folder is, with --dir")
+        Fail::invalid(format_args!("no certificate of the {who} found here"))
+            .hint("run this on the machine with its directory, with --dir")
     })?;
     let mut new_pins = place.pins_of_others(who)?;
     new_pins.push(*present.pin.as_bytes());
@@ -334,7 +336,7 @@ fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, 
             place.install_next(who, &issued)?;
             place.write_cluster(&cluster)?;
             format!(
-                "{} now pins the key of the {who} and the next one: copy it {EVERYWHERE}, restart or reconnect clients, then\n  \
+                "{} now pins the current and the next key of the {who}: copy it {EVERYWHERE}, restart or reconnect clients, then\n  \
                  quorate cert rotate {who} --new-key activate",
                 place.cluster_path().display()
             )
@@ -342,7 +344,7 @@ fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, 
         NewKey::Activate => {
             let next: Leaf = place.activate_next(who, &pins)?;
             format!(
-                "the {who} presents its new key (certificate {}) to whoever connects from now on; when all have, then\n  \
+                "the {who} presents its new key (certificate {}) on new connections; once everyone has reconnected, run\n  \
                  quorate cert rotate {who} --new-key finish",
                 next.serial
             )
@@ -352,13 +354,13 @@ fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, 
                 return Err(Fail::invalid(format_args!(
                     "the cluster file does not pin the key of the {who}"
                 ))
-                .hint("begin again with --new-key prepare"));
+                .hint("start again with --new-key prepare"));
             }
             cluster.coordinator.pins = new_pins;
             place.write_cluster(&cluster)?;
-            place.forget_old(who)?;
+            place.remove_old_certificate(who)?;
             format!(
-                "{} pins the old key no more: copy it {EVERYWHERE}",
+                "{} no longer pins the old key: copy it {EVERYWHERE}",
                 place.cluster_path().display()
             )
         }

@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 pub use crate::output::printable;
 use crate::{args::ClusterCommand, context::Context, fail::Fail, init, output::Reply};
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The directory cannot be written, or the coordinator is not there.
+/// The directory cannot be written, or the coordinator is unreachable.
 pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
     match command {
         ClusterCommand::Init(args) => {
-            let progress = context.output.spinner("making certificates and sealed stores");
+            let progress = context.output.spinner("creating certificates and sealed stores");
             let made = init::for_hosts(&args.cluster, &args.coordinators)?;
             drop(progress);
             Ok(made.reply())
@@ -88,12 +88,12 @@ fn pair(pair: &v1::PairState) -> Value {
     })
 }
 
-/// What stands in the way of signatures until somebody decides.
+/// Lists the conditions that block signing until an operator acts.
 fn alarms(info: &v1::ClusterInfo) -> String {
     let mut lines = String::new();
     if let Some(clock) = &info.clock {
         lines.push_str(&format!(
-            "CLOCK     the coordinator: {}\n          set the clock of its host right\n",
+            "CLOCK     the coordinator: {}\n          correct the clock of its host\n",
             super::node::clock::words(clock)
         ));
     }
@@ -101,26 +101,26 @@ fn alarms(info: &v1::ClusterInfo) -> String {
         let pairs = node.status.iter().flat_map(|status| &status.pairs);
         for pair in pairs.filter(|pair| pair.status == "poisoned") {
             lines.push_str(&format!(
-                "POISONED  nodes {} and {} since {}: node {} says: {}\n          they sign nothing together; find out which of the two lies, then replace it, or quorate pair renew {} {}\n",
+                "POISONED  nodes {} and {} since {}: node {} reports: {}\n          they cannot sign together; find out which one is faulty, then replace it, or run quorate pair renew {} {}\n",
                 node.index, pair.peer, format_utc(pair.at_ms), node.index, printable(&pair.why), node.index, pair.peer,
             ));
         }
     }
     for set in &info.stopped {
         lines.push_str(&format!(
-            "STOPPED   nodes {:?}: {} signatures did not verify, the last at {}\n          one of them lies; see forgive_failures_before in coordinator.toml\n",
+            "STOPPED   nodes {:?}: {} signatures did not verify, the last at {}\n          one of them is faulty; see forgive_failures_before in coordinator.toml\n",
             set.signers, set.failures, format_utc(set.at_ms),
         ));
     }
     for one in &info.suspended {
         lines.push_str(&format!(
-            "SUSPENDED credential {} of {}, by {} since {}\n          take its key out of the policy, or end it there with reinstate = [\"{}\"]\n",
+            "SUSPENDED credential {} of {}, by {} since {}\n          remove its key from the policy, or lift the suspension there with reinstate = [\"{}\"]\n",
             one.credential, one.person, one.by, format_utc(one.since_ms), hex::encode(&one.record),
         ));
     }
     for node in &info.convicted {
         lines.push_str(&format!(
-            "CONVICTED node {node}: `quorate evidence verify` reads the files in evidence/ beside the stores; give its shares to another with `quorate node replace {node} --with …`\n"
+            "CONVICTED node {node}: check the files in evidence/ next to the stores with `quorate evidence verify`; replace the node with `quorate node replace {node} --with …`\n"
         ));
     }
     lines

@@ -1,4 +1,5 @@
-//! `quorate approve` and `quorate reject`: fetch, decode here, compare with the nodes, show, then sign.
+//! `quorate approve` and `quorate reject`: fetch a request, decode it locally, compare with the
+//! nodes, show it, then sign.
 
 mod readings;
 
@@ -23,7 +24,8 @@ use crate::{
 /// `quorate approve`.
 ///
 /// # Errors
-/// The request does not decode here, a node reads something else, the person says no, or the statement is refused.
+/// The request cannot be decoded locally, a node decodes it differently, the approver declines, or
+/// the statement is refused.
 pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Approve).await
 }
@@ -31,7 +33,7 @@ pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail
 /// `quorate reject`.
 ///
 /// # Errors
-/// As [`approve`], but no node is asked what it reads.
+/// As for [`approve`], but the nodes' summaries are not fetched.
 pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Reject).await
 }
@@ -41,7 +43,7 @@ async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Res
     let client = context.connect("client").await?;
     let review = match decision {
         Decision::Approve => client.review_with_readings(id).await?,
-        // Stopping a payment must neither wait for readings nor fail with them.
+        // A rejection must neither wait for the nodes' summaries nor fail with them.
         Decision::Reject => client.review(id).await?,
     };
     show(context, &review, decision);
@@ -69,11 +71,11 @@ async fn sign(
     let check = |statement: &Statement| match statement {
         Statement::Approval(approval) if approval.decision == decision => {
             review.matches(approval).map_err(|e| {
-                Fail::invalid(format_args!("the signed body is not about what is shown: {e}"))
+                Fail::invalid(format_args!("the signed body does not match what is shown: {e}"))
                     .hint("write a new body with --ssh-body and sign that one")
             })
         }
-        _ => Err(Fail::invalid(format_args!("the signed body is no {}", decision.as_str()))),
+        _ => Err(Fail::invalid(format_args!("the signed body is not a decision to {}", decision.as_str()))),
     };
     let signed = match people::sign(&args.person, fresh, check)? {
         Signing::Done(signed) => signed,
@@ -112,7 +114,7 @@ pub(super) async fn send(
     Ok(Reply::new(human, request::object(&status)))
 }
 
-/// What this machine decoded, on standard error, so that it is seen with `--json` too.
+/// Shows the locally decoded request on standard error, so that it is visible with `--json` too.
 fn show(context: &Context, review: &Review, decision: Decision) {
     let output = context.output;
     output.must_see(&format!(
@@ -127,12 +129,12 @@ fn show(context: &Context, review: &Review, decision: Decision) {
 }
 
 fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
-    // Writing a body, and handing in a signature over one, are not yet or no longer the act of signing.
+    // With --ssh-body the signing happens in ssh-keygen, between two runs of this command.
     if args.yes || args.person.ssh_body.is_some() {
         return Ok(());
     }
     if !terminal::is_attended() {
-        return Err(Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
+        return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
             .hint("run it on a terminal, or add --yes"));
     }
     let asked = format!("Type `{}` to sign it: ", decision.as_str());

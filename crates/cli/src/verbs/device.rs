@@ -17,22 +17,22 @@ use crate::{
     people,
 };
 
-pub(super) fn run(verb: &DeviceCommand) -> Result<Reply, Fail> {
+pub(super) fn run(command: &DeviceCommand) -> Result<Reply, Fail> {
     device_key::forbid_core_files()?;
-    match verb {
+    match command {
         DeviceCommand::Keygen(args) => write(&args.to, |file| file.generate(args.curve)),
         DeviceCommand::Import(args) => {
             let key = secret(&args.key)?;
             let (from, out) = (args.key.display(), args.to.out.display());
             Ok(write(&args.to, |file| file.import(&key))?.line(&format!(
-                "put {out} in the place of {from}; the key stays in every copy of that file, which a new key would not"
+                "replace {from} with {out}; unlike a newly generated key, this one remains in every copy of the old file"
             )))
         }
         DeviceCommand::Test(args) => {
-            let file = stands_for(&args.file)?;
+            let file = read_reference(&args.file)?;
             allow(file.trusted_device()?, &args.pin)?;
             file.open()?;
-            Ok(shown(&args.file, &file))
+            Ok(describe(&args.file, &file))
         }
     }
 }
@@ -44,23 +44,23 @@ fn allow(device: &Device, pin: &Pin) -> Result<(), DeviceError> {
     Ok(())
 }
 
-fn stands_for(path: &Path) -> Result<KeyFile, Fail> {
+fn read_reference(path: &Path) -> Result<KeyFile, Fail> {
     KeyFile::read(path)?.ok_or_else(|| {
-        Fail::invalid(format_args!("{} names no device", path.display()))
-            .hint("`quorate device import` puts a key into one")
+        Fail::invalid(format_args!("{} does not reference a device", path.display()))
+            .hint("`quorate device import` moves a key into a device")
     })
 }
 
-/// The key in a seed file, or in a key file of the authority.
+/// Reads the key in a seed file, or in a key file that the CA wrote.
 fn secret(path: &Path) -> Result<SigningKey, Fail> {
     let bytes = Zeroizing::new(disk::read(path)?);
     match seed_of_pem(&bytes) {
         Some(seed) => Ok(SigningKey::from_bytes(&seed)),
         None if bytes.contains(&b'-') => Err(Fail::invalid(format_args!(
-            "{} is neither a seed file nor an Ed25519 key as `quorate cert` writes it",
+            "{} is neither a seed file nor an Ed25519 key from `quorate cert`",
             path.display()
         ))
-        .hint("put other keys into a token with its own tools; `quorate device keygen` takes them there")),
+        .hint("import other keys with the token's own tools; `quorate device keygen` then uses them")),
         None => people::read_key(path),
     }
 }
@@ -69,21 +69,21 @@ fn write(
     to: &Destination,
     make: impl FnOnce(&DeviceFile) -> Result<String, DeviceError>,
 ) -> Result<Reply, Fail> {
-    // Before anything is made in the device.
+    // Check before anything is created in the device.
     if to.out.exists() {
         return Err(Fail::write(&to.out, &ErrorKind::AlreadyExists.into()));
     }
     let file = DeviceFile::read(&to.device)?;
     allow(file.device(), &to.pin)?;
     quorate_keystore::write_private(&to.out, make(&file)?.as_bytes())?;
-    Ok(shown(&to.out, &stands_for(&to.out)?))
+    Ok(describe(&to.out, &read_reference(&to.out)?))
 }
 
-fn shown(path: &Path, file: &KeyFile) -> Reply {
+fn describe(path: &Path, file: &KeyFile) -> Reply {
     let (kind, public) = (file.device().kind(), file.public());
     let pin = SpkiPin::of_spki(&public.spki()).to_string();
     let mut human = format!(
-        "{} stands for a key that has just signed ({kind}, {})\npin, as a TLS key   {pin}",
+        "{} references a key that passed a test signature ({kind}, {})\npin, as a TLS key   {pin}",
         path.display(),
         public.curve()
     );

@@ -17,10 +17,10 @@ use crate::{
     output::Reply,
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// A file cannot be read, or the evidence does not hold.
+/// A file cannot be read, or the evidence is invalid.
 pub fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> {
     let EvidenceCommand::Verify(args) = command;
     let path = &context.common.cluster;
@@ -33,13 +33,13 @@ pub fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> 
     let (node, fault) = evidence::verify(&roster, &bytes).map_err(|e| {
         Fail::new(
             Exit::CheckFailed,
-            format_args!("{}: the evidence does not hold: {e}", args.file.display()),
+            format_args!("{}: the evidence is invalid: {e}", args.file.display()),
         )
-        .hint("accuse nobody on the ground of it")
+        .hint("do not blame any node on the basis of it")
     })?;
     let index = roster.get(&node).map(|member| member.index.get());
     let human = format!(
-        "the evidence holds\nnode   {} ({node})\nfault  {fault:?}",
+        "the evidence is valid\nnode   {} ({node})\nfault  {fault:?}",
         index.map_or_else(|| "?".to_owned(), |i| i.to_string())
     );
     let json = json!({"holds": true, "node": index, "node_id": node.to_string(), "fault": format!("{fault:?}")});
@@ -58,5 +58,5 @@ fn roster(cluster: &ClusterFile) -> Result<Roster, Fail> {
             exchange: node.exchange,
         });
     }
-    Roster::new(members).map_err(|e| Fail::invalid(format_args!("the roster is refused: {e:?}")))
+    Roster::new(members).map_err(|e| Fail::invalid(format_args!("invalid roster: {e:?}")))
 }

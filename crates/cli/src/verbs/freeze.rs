@@ -23,7 +23,7 @@ use crate::{
 /// `quorate freeze`.
 ///
 /// # Errors
-/// The statement is refused, or the coordinator is not there.
+/// The statement is refused, or the coordinator is unreachable.
 pub async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail> {
     match sign_freeze(context, &args.person)? {
         Signing::Done(signed) => send(context, &signed).await,
@@ -35,18 +35,18 @@ fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> 
     let fresh = || Ok(Statement::Freeze(Freeze { common: common_of(context, person)? }));
     let check = |statement: &Statement| match statement {
         Statement::Freeze(_) => Ok(()),
-        _ => Err(Fail::invalid("the statement is no freeze")),
+        _ => Err(Fail::invalid("the statement is not a freeze")),
     };
     people::sign(person, fresh, check)
 }
 
 pub(super) async fn send(context: &Context, signed: &SignedStatement) -> Result<Reply, Fail> {
     let sent = async { Ok(context.connect("client").await?.freeze(signed).await?) };
-    Ok(told(&sent.await.map_err(past_the_coordinator)?))
+    Ok(state_reply(&sent.await.map_err(hint_bypass)?))
 }
 
-/// Adds the way around an unavailable coordinator to a failed freeze or suspension.
-pub(super) fn past_the_coordinator(fail: Fail) -> Fail {
+/// Adds a hint on bypassing an unavailable coordinator to a failed freeze or suspension.
+pub(super) fn hint_bypass(fail: Fail) -> Fail {
     match fail.exit {
         Exit::Unavailable => fail.hint(
             "try again; or sign with --out FILE, and on each node's host run `quorate node order --config node.toml --statement FILE`",
@@ -59,12 +59,12 @@ pub(super) fn past_the_coordinator(fail: Fail) -> Fail {
 pub(super) fn write(context: &Context, args: &FreezeArgs, out: &Path) -> Result<Reply, Fail> {
     Ok(match sign_freeze(context, &args.person)? {
         Signing::Done(signed) => write_order(out, &signed, "freeze")?
-            .line("signing stops when fewer nodes than a key's threshold are not frozen"),
+            .line("a key stops signing once the number of unfrozen nodes is below its threshold"),
         Signing::Written => written(&args.person),
     })
 }
 
-/// Writes a freeze or suspension to a file, and says how to deliver it.
+/// Writes a freeze or suspension to a file, and explains how to deliver it.
 pub(super) fn write_order(
     out: &Path,
     signed: &SignedStatement,
@@ -90,7 +90,7 @@ fn record_of(signed: &SignedStatement) -> RecordId {
 /// `quorate unfreeze`.
 ///
 /// # Errors
-/// The quorum is not complete, a statement is refused, or the coordinator is not there.
+/// The quorum is incomplete, a statement is refused, or the coordinator is unreachable.
 pub async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
     lift(context, args, &[]).await
 }
@@ -122,7 +122,7 @@ pub(super) async fn lift(
             (Statement::Unfreeze(_) | Statement::Lift(_), None) => Ok(()),
             (Statement::Lift(lift), Some(named)) if lift.freezes == *named => Ok(()),
             (_, Some(_)) => Err(Fail::invalid("the statement does not lift these freezes")),
-            (_, None) => Err(Fail::invalid("the statement is no unfreeze")),
+            (_, None) => Err(Fail::invalid("the statement is not an unfreeze")),
         };
         match people::sign(person, fresh, check)? {
             Signing::Done(signed) => statements.push(*signed),
@@ -134,7 +134,7 @@ pub(super) async fn lift(
     }
     let client = context.connect("client").await?;
     match client.unfreeze(&statements).await {
-        Ok(state) => Ok(told(&state)),
+        Ok(state) => Ok(state_reply(&state)),
         Err(error) => Err(refused(&client, error).await),
     }
 }
@@ -146,7 +146,7 @@ fn write_unfreeze(path: &Path, signed: &SignedStatement) -> Result<Reply, Fail> 
         _ => Vec::new(),
     };
     let lifts = match freezes.as_slice() {
-        [] => "it names no freeze, so it lifts only those that a node accepted before it was signed; --freeze names them".to_owned(),
+        [] => "it lists no freeze, so it lifts only those that a node accepted before it was signed; list them with --freeze".to_owned(),
         all => format!("it lifts freeze {}", all.join(", ")),
     };
     let human = format!(
@@ -158,14 +158,14 @@ fn write_unfreeze(path: &Path, signed: &SignedStatement) -> Result<Reply, Fail> 
     Ok(Reply::new(human, json!({"statement": path.to_string_lossy(), "freezes": freezes})))
 }
 
-/// The freezes of `--freeze`, sorted; `None` if there are none.
+/// Parses the values of `--freeze` into sorted record ids; `None` if there are none.
 fn named_freezes(named: &[String]) -> Result<Option<Vec<RecordId>>, Fail> {
     let record = |name: &String| {
         let mut bytes = [0; 32];
         if hex::decode_to_slice(name, &mut bytes).is_ok() {
             return Ok(RecordId::from_bytes(bytes));
         }
-        let hint = "--freeze takes all 64 digits of a record, as `node order` prints it, or the file of `freeze --out`";
+        let hint = "--freeze takes a full 64-digit record id, as printed by `node order`, or the file from `freeze --out`";
         let signed = people::read_statement(Path::new(name)).map_err(|fail| fail.hint(hint))?;
         match signed.statement() {
             Statement::Freeze(_) => Ok(record_of(&signed)),
@@ -174,18 +174,19 @@ fn named_freezes(named: &[String]) -> Result<Option<Vec<RecordId>>, Fail> {
     };
     let records: BTreeSet<RecordId> = named.iter().map(record).collect::<Result<_, _>>()?;
     if records.len() > MAX_LIFTED {
-        let message = format!("one unfreeze names at most {MAX_LIFTED} freezes");
+        let message = format!("one unfreeze can list at most {MAX_LIFTED} freezes");
         return Err(Fail::invalid(message).hint("lift the rest with another unfreeze"));
     }
     Ok((!records.is_empty()).then(|| records.into_iter().collect()))
 }
 
-/// The freezes that the coordinator or `--state` names. A statement that only goes into a file does without an unavailable coordinator.
+/// Returns the freezes that the coordinator or `--state` lists. If the statement is only written to
+/// a file, an unavailable coordinator is not an error.
 async fn freezes_to_lift(
     context: &Context,
     args: &UnfreezeArgs,
 ) -> Result<Option<Vec<RecordId>>, Fail> {
-    let asked = async { Ok(standing(&context.connect("client").await?).await) };
+    let asked = async { Ok(active_freezes(&context.connect("client").await?).await) };
     let is_sent = args.out.is_none() && args.ssh_body.is_none();
     if is_sent || matches!(Source::current(), Source::File(_)) {
         return asked.await;
@@ -194,9 +195,9 @@ async fn freezes_to_lift(
     Ok(answer.ok().and_then(Result::ok).flatten())
 }
 
-/// The freezes that stop signing now, which an unfreeze names. `None` where a node of an earlier build would not understand that, or more
-/// stand than can be named.
-async fn standing(client: &Client) -> Option<Vec<RecordId>> {
+/// Returns the active freezes for an unfreeze to list. Returns `None` if a node runs an older build
+/// that would not understand the list, or if there are too many.
+async fn active_freezes(client: &Client) -> Option<Vec<RecordId>> {
     let info = client.cluster_info().await.ok()?;
     let mut connected = info.nodes.iter().filter(|node| node.connected);
     let knows = |node: &NodeInfo| node.status.as_ref().is_some_and(|it| !it.records.is_empty());
@@ -211,15 +212,16 @@ async fn standing(client: &Client) -> Option<Vec<RecordId>> {
     Some(names)
 }
 
-/// A refusal with what people do about it: the coordinator keeps no statement of a quorum that is not complete.
+/// Adds a hint to a refused unfreeze. The coordinator does not keep the statements of an incomplete
+/// quorum.
 async fn refused(client: &Client, error: Error) -> Fail {
     let fail = Fail::from(error);
     match fail.exit {
         Exit::Waiting => fail.hint(
-            "have each sign with `quorate unfreeze --person … --out FILE`, then send all files at once with --statement",
+            "have each approver sign with `quorate unfreeze --person … --out FILE`, then send all files together with --statement",
         ),
         Exit::NotAuthorised => fail.hint(
-            "whose statement does not count signs a new one: `quorate unfreeze --person … --out FILE`",
+            "an approver whose statement is not valid must sign a new one: `quorate unfreeze --person … --out FILE`",
         ),
         Exit::Conflict => match client.cluster_info().await {
             Ok(info) => {
@@ -249,14 +251,14 @@ pub(super) fn written(person: &PersonArgs) -> Reply {
     )
 }
 
-fn told(state: &FreezeState) -> Reply {
+fn state_reply(state: &FreezeState) -> Reply {
     let json = json!({
         "frozen": state.frozen, "by": state.by, "since_ms": state.since_ms, "lifts_ms": state.lifts_ms,
     });
     Reply::new(words(state), json)
 }
 
-/// Whether signing is stopped, by whom, and what ends it.
+/// Describes whether signing is frozen, by whom, and how the freeze ends.
 #[must_use]
 pub fn words(state: &FreezeState) -> String {
     match (state.frozen, state.lifts_ms) {

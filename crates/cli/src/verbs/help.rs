@@ -10,7 +10,7 @@ use crate::{
     output::Reply,
 };
 
-/// What can be read beside the verbs.
+/// The help topics that are not subcommands.
 const TOPICS: [(&str, &str); 2] = [
     ("exit-codes", include_str!("../../help/exit-codes.md")),
     ("json", include_str!("../../help/json.md")),
@@ -19,7 +19,7 @@ const TOPICS: [(&str, &str); 2] = [
 /// `quorate help`.
 ///
 /// # Errors
-/// There is no such topic and no such verb.
+/// There is no such topic or subcommand.
 pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     let topic = args.topic.join(" ");
     if let Some((_, text)) = TOPICS.into_iter().find(|(name, _)| *name == topic) {
@@ -30,8 +30,8 @@ pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     let mut found = &mut command;
     for word in &args.topic {
         found = found.find_subcommand_mut(word).ok_or_else(|| {
-            Fail::new(Exit::Usage, format_args!("no verb and no topic `{topic}`"))
-                .hint("`quorate help` lists the verbs; the topics are exit-codes and json")
+            Fail::new(Exit::Usage, format_args!("unknown subcommand or topic `{topic}`"))
+                .hint("`quorate help` lists the subcommands; the topics are exit-codes and json")
         })?;
     }
     let text = found.render_long_help().to_string();

@@ -37,12 +37,12 @@ use crate::{
     receipt::{Receipt, Roster, as_text},
 };
 
-/// How many of the things that are missing are printed; `bundle.json` has all.
+/// The number of missing items that are printed; `bundle.json` lists all.
 const MISSING_SHOWN: usize = 40;
-/// How many characters of a value a timeline prints.
+/// The number of characters of a value that a timeline prints.
 const VALUE_SHOWN: usize = 200;
-/// Details that are for programs.
-const UNSHOWN: [&str; 9] = [
+/// Machine-oriented details that the text timeline omits.
+const HIDDEN_DETAILS: [&str; 9] = [
     "event",
     "lines",
     "lines_sha256",
@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, command: IncidentCommand) -> Result<R
         IncidentCommand::Start(args) => start(args),
         IncidentCommand::Bundle(args) => bundle(context, &args).await,
         IncidentCommand::Verify(args) => verify(context, &args),
-        IncidentCommand::Timeline(args) => merged(context, &args),
+        IncidentCommand::Timeline(args) => show_timeline(context, &args),
     }
 }
 
@@ -70,10 +70,10 @@ fn start(args: IncidentStartArgs) -> Result<Reply, Fail> {
     let incident = Incident::new(args.by, args.reason, args.contacts, (since_ms, now_ms));
     incident.write(&args.dir)?;
     let human = format!(
-        "opened {} at {}; the tasks and their times are in {}\n\n\
-         This has frozen nothing. One person can stop all signing now, and it takes a quorum to go on:\n  \
+        "opened {} at {}; the tasks and their deadlines are in {}\n\n\
+         Signing is not frozen. One approver can stop all signing now; resuming takes a quorum:\n  \
          quorate freeze --person NAME --credential NAME --key FILE\n\n\
-         Then keep the evidence with `quorate incident bundle`.",
+         Then preserve the evidence with `quorate incident bundle`.",
         args.dir.display(),
         format_utc(now_ms),
         args.dir.join(TASKS).display(),
@@ -87,7 +87,7 @@ fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Fail> {
         return Ok(());
     }
     let (since, until) = (format_utc(since_ms), format_utc(until_ms));
-    Err(Fail::invalid(format_args!("the time begins at {since}, after its end at {until}"))
+    Err(Fail::invalid(format_args!("the period starts at {since}, after its end at {until}"))
         .hint("times are in UTC"))
 }
 
@@ -101,10 +101,11 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
     let roster = Roster::read(cluster)?;
     let signer = (args.person.to_string(), args.credential.to_string());
     let about = About::new(&roster, signer, now_ms, (since_ms, until_ms));
-    let progress = context.output.spinner("having the logs cosigned");
+    let progress = context.output.spinner("getting the logs cosigned");
     let client = context.connect("operator").await;
     if let Ok(client) = &client {
-        // Asking about any request has all logs published and cosigned as they are now, which the proofs of their last entries need.
+        // A proof request for any id makes all logs publish and get cosigned now, which the proofs
+        // of their latest entries need.
         let _unknown = client.prove_request(RequestId::from_bytes([0; 32])).await;
     }
     progress.message("reading the logs on this machine");
@@ -115,7 +116,7 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
     for dir in &args.hosts.logs {
         bundle.add_log(dir)?;
     }
-    progress.message("asking the cluster");
+    progress.message("querying the cluster");
     match client {
         Ok(client) => {
             add_status(context, &mut bundle).await?;
@@ -134,17 +135,17 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
     let signed = match &key {
         Some(_) => format!("signed by {} with {}", about.person, about.credential),
         None => format!(
-            "NOT SIGNED yet; in that folder, run: {}",
+            "NOT SIGNED yet; in that directory, run: {}",
             people::ssh_command(Path::new(MANIFEST))
         ),
     };
     let first = format!("wrote {}\n{signed}", path.display());
-    Ok(told(&first, &about, hash)?
+    Ok(summary(&first, &about, hash)?
         .field("dir", path.display().to_string().into())
         .field("signed", key.is_some().into()))
 }
 
-/// What these verbs print with `--json`.
+/// Adds the `--json` output of the status subcommands to the bundle.
 async fn add_status(context: &Context, bundle: &mut Bundle) -> Result<(), Fail> {
     let nodes = NodeCommand::Status(NodeStatusArgs { index: None });
     let orders = OrderCommand::List(OrderListArgs { ended: true, limit: 1000 });
@@ -160,18 +161,18 @@ async fn add_status(context: &Context, bundle: &mut Bundle) -> Result<(), Fail> 
     Ok(())
 }
 
-fn told(first: &str, about: &About, hash: [u8; 32]) -> Result<Reply, Fail> {
+fn summary(first: &str, about: &About, hash: [u8; 32]) -> Result<Reply, Fail> {
     let (since, until) = (about.since_ms, about.until_ms.unwrap_or(about.made_ms));
     let mut rows = vec![
         first.to_owned(),
         format!("time      {} to {}", format_utc(since), format_utc(until)),
-        format!("holds     {} entries of logs, {} receipts", about.entries, about.receipts),
+        format!("contains  {} log entries, {} receipts", about.entries, about.receipts),
         format!("manifest  {}", hex::encode(hash)),
     ];
     let missing = about.missing.iter().take(MISSING_SHOWN);
     rows.extend(missing.map(|what| format!("MISSING   {}", as_text(what))));
     if about.missing.len() > MISSING_SHOWN {
-        rows.push(format!("MISSING   {} things in all: see bundle.json", about.missing.len()));
+        rows.push(format!("MISSING   {} items in total: see bundle.json", about.missing.len()));
     }
     let json = serde_json::to_value(about).map_err(Fail::failed)?;
     Ok(Reply::new(rows.join("\n"), json).field("manifest_sha256", hex::encode(hash).into()))
@@ -179,7 +180,7 @@ fn told(first: &str, about: &About, hash: [u8; 32]) -> Result<Reply, Fail> {
 
 fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     let (dir, path) = (&args.dir, &context.common.cluster);
-    let hint = "a bundle is checked against a cluster file of your own, never the one in it: name it with --cluster";
+    let hint = "a bundle is verified against your own cluster file, never the one inside it: pass yours with --cluster";
     let cluster = ClusterFile::parse(&disk::read(path).map_err(|fail| fail.hint(hint))?)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let (roster, manifest) = (Roster::from(&cluster), Manifest::check(dir)?);
@@ -190,9 +191,9 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     if let Some(file) =
         [Some(path), args.policy.as_ref()].into_iter().flatten().find(|file| inside(file))
     {
-        return Err(Fail::invalid(format_args!("{} is a part of the bundle", file.display()))
+        return Err(Fail::invalid(format_args!("{} is part of the bundle", file.display()))
             .hint(
-                "a bundle cannot vouch for itself: name a cluster file and a policy of your own",
+                "a bundle cannot verify itself: use your own cluster file and policy",
             ));
     }
     let about = About::read(dir)?;
@@ -200,21 +201,21 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     let mut doubts = Vec::new();
     match signer(&about, &cluster, args.policy.as_deref())? {
         _ if !dir.join(SIGNATURE).exists() => {
-            doubts.push(format!("nobody has signed it: there is no {SIGNATURE}"));
+            doubts.push(format!("it is unsigned: {SIGNATURE} is missing"));
         }
         Some(key) => manifest.check_signature(dir, &key)?,
         None => doubts.push(format!(
-            "the signature of {who} was not checked: name a policy that has that key with --policy"
+            "the signature of {who} was not checked: pass a policy that contains that key with --policy"
         )),
     }
     if about.cluster_id != roster.id {
-        doubts.push(format!("it is of another cluster than {}", roster.id));
+        doubts.push(format!("it is from another cluster than {}", roster.id));
     }
     for name in manifest.files.keys().filter(|name| name.starts_with(RECEIPTS)) {
         let file = dir.join(name);
         let receipt = Receipt::read(&file)?;
         if !receipt.cluster.is_within(&roster) {
-            doubts.push(format!("{} names other nodes than your cluster file", as_text(name)));
+            doubts.push(format!("{} lists other nodes than your cluster file", as_text(name)));
         } else if let Err(flaw) = receipt.check_without(&args.distrust.nodes) {
             receipt.check().map_err(|flaw| flaw.in_file(&file))?;
             doubts.push(format!("{}: {flaw}", as_text(name)));
@@ -227,15 +228,15 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     })?;
     let first = if doubts.is_empty() {
         format!(
-            "VERIFIED: signed by {who}; {} files have their hashes, and every receipt holds",
+            "VERIFIED: signed by {who}; {} files match their hashes, and every receipt is valid",
             manifest.files.len()
         )
     } else {
-        format!("NOT VERIFIED: the files have their hashes, but\n  {}", doubts.join("\n  "))
+        format!("NOT VERIFIED: the files match their hashes, but\n  {}", doubts.join("\n  "))
     };
-    let mut reply = told(&first, &about, manifest.hash())?;
+    let mut reply = summary(&first, &about, manifest.hash())?;
     if unproven > 0 {
-        reply = reply.line(&format!("UNPROVEN  {unproven} entries have no proof that holds under your cluster file; the timeline marks them"));
+        reply = reply.line(&format!("UNPROVEN  {unproven} entries have no valid proof under your cluster file; the timeline marks them"));
     }
     let exit = if doubts.is_empty() { Exit::Done } else { Exit::CheckFailed };
     Ok(reply
@@ -245,7 +246,7 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
         .exit(exit))
 }
 
-/// The key of whom the bundle names, by the verifier's own files.
+/// Looks up the key of the bundle's signer in the verifier's own files.
 fn signer(
     about: &About,
     cluster: &ClusterFile,
@@ -264,7 +265,7 @@ fn signer(
     Ok(document.enrolled(&about.person, &about.credential).map(|(_, key)| key))
 }
 
-fn merged(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail> {
+fn show_timeline(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail> {
     let (trust, now_ms) = (Roster::read(&context.common.cluster)?.trust(), now_ms()?);
     let mut query = Query::default();
     query.since_ms = args.since.map(|since| since.ms(now_ms));
@@ -281,7 +282,7 @@ fn merged(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail>
     }
     let unproven = all.iter().filter(|found| !found.is_proven).count();
     let human = format!(
-        "{} entries, each at the time of its party's own clock; {unproven} marked ? have no proof that holds",
+        "{} entries, each timed by its own service's clock; {unproven} marked ? have no valid proof",
         all.len()
     );
     Ok(Reply::new(human, Value::Null))
@@ -301,7 +302,7 @@ fn row(found: &Found) -> String {
     let mut words = vec![format!("{} {}", entry.kind, entry.text("event").unwrap_or_default())];
     words.extend(entry.request.iter().map(|id| format!("request={:.12}", hex::encode(id))));
     words.extend(entry.actor.iter().map(|actor| format!("by={}", json!(actor))));
-    let details = entry.details.iter().filter(|(name, _)| !UNSHOWN.contains(&name.as_str()));
+    let details = entry.details.iter().filter(|(name, _)| !HIDDEN_DETAILS.contains(&name.as_str()));
     words.extend(details.map(|(name, value)| {
         let hash = value.as_str().filter(|text| text.len() == 64 && hex::decode(text).is_ok());
         let text = hash.map_or_else(|| value.to_string(), |hash| format!("{hash:.12}"));

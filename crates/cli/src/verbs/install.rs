@@ -1,7 +1,7 @@
-//! `quorate install`: from the folder of a service to where its unit looks.
+//! `quorate install`: moves a service's directory to the locations that its unit uses.
 //!
-//! Settings are copied, and the service cannot change them. The store is moved, with all that lies beside it: of a node there must never
-//! be two.
+//! The configuration is copied and is read-only for the service. The store and its companion files
+//! are moved, because a node must never have two stores.
 
 mod copy;
 mod plan;
@@ -19,20 +19,20 @@ use rustix::fs::OFlags;
 use serde_json::json;
 use tempfile::TempDir;
 
-use self::{copy::Rights, plan::Plan};
+use self::{copy::Ownership, plan::Plan};
 use crate::{
     args::install::InstallArgs,
     fail::{Exit, Fail},
     output::{Reply, printable},
 };
 
-/// The two folders of an installed service.
-struct Places {
+/// The two directories of an installed service.
+struct Destinations {
     settings: PathBuf,
     state: PathBuf,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
     let mut plan = Plan::of(&args.folder)?;
     let role = plan.role.word();
@@ -41,14 +41,14 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
         let dir = std::path::absolute(dir).map_err(|e| Fail::read(dir, &e))?;
         let place = dir.join(format!("{role}-{instance}"));
         if place.symlink_metadata().is_ok() {
-            return Err(Fail::invalid(format_args!("{} exists already", place.display()))
-                .hint("nothing is ever overwritten: --name gives the service another name"));
+            return Err(Fail::invalid(format_args!("{} already exists", place.display()))
+                .hint("nothing is ever overwritten: choose another instance name with --name"));
         }
         Ok(place)
     };
-    let places = Places { settings: within(&args.config_dir)?, state: within(&args.state_dir)? };
+    let places = Destinations { settings: within(&args.config_dir)?, state: within(&args.state_dir)? };
     if places.settings == places.state {
-        let message = "--config-dir and --state-dir are the same folder";
+        let message = "--config-dir and --state-dir are the same directory";
         return Err(Fail::new(Exit::Usage, message));
     }
     let text = plan.configuration(&places.state)?;
@@ -57,40 +57,41 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
     if !args.dry_run {
         let owner = User::named(&user).map_err(|fail| {
             Fail::from_shared(fail)
-                .hint("the package makes the users; after the tarball, run systemd-sysusers")
+                .hint("the package creates the users; after installing the tarball, run systemd-sysusers")
         })?;
         let _held = lock(&plan.store)?;
-        // The service may have run until now.
+        // Plan again under the lock: the service may have been running until now.
         plan = Plan::of(&args.folder)?;
         place(&plan, &places, &text, &owner)?;
-        take_away(&plan, &places)?;
+        remove_old_state(&plan, &places)?;
     }
     let unit = format!("quorate-{role}@{instance}");
     Ok(reply(args, &plan, &places, &unit, &user))
 }
 
-/// Keeps the service from running out of its old folder meanwhile.
+/// Keeps the service from running in its old directory during the installation.
 fn lock(store: &Path) -> Result<File, Fail> {
     let path = store.with_added_extension("lock");
     let mut options = File::options();
     options.write(true).create(true).truncate(false).mode(0o600);
-    // Root must not be led to make a file elsewhere.
+    // A link must not make root create a file elsewhere.
     options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
     let file = options.open(&path).map_err(|e| Fail::write(&path, &e))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {
             Err(Fail::new(Exit::Conflict, format_args!("{} is in use", store.display()))
-                .hint("stop the service that runs from this folder first"))
+                .hint("first stop the service that runs from this directory"))
         }
         Err(TryLockError::Error(error)) => Err(Fail::write(&path, &error)),
     }
 }
 
-/// Both folders get their names only when they are whole and on disk, and the configuration has been read from there.
-fn place(plan: &Plan, places: &Places, text: &str, owner: &User) -> Result<(), Fail> {
+/// Builds both directories under temporary names, and renames them only once they are complete,
+/// synced, and the configuration loads from there.
+fn place(plan: &Plan, places: &Destinations, text: &str, owner: &User) -> Result<(), Fail> {
     let (settings, state) = (draft(&places.settings)?, draft(&places.state)?);
-    let (kept, own) = (Rights::settings(owner), Rights::state(owner));
+    let (kept, own) = (Ownership::settings(owner), Ownership::state(owner));
     for (name, from) in &plan.settings {
         copy::tree(from, &settings.path().join(name), kept)?;
     }
@@ -112,11 +113,11 @@ fn place(plan: &Plan, places: &Places, text: &str, owner: &User) -> Result<(), F
 
 fn draft(place: &Path) -> Result<TempDir, Fail> {
     let above = place.parent().unwrap_or(place);
-    let made = copy::open_folder(above).and_then(|()| copy::closed_folder_in(above));
-    made.map_err(|e| Fail::write(above, &e).hint("this takes root"))
+    let made = copy::create_public_dir(above).and_then(|()| copy::private_temp_dir_in(above));
+    made.map_err(|e| Fail::write(above, &e).hint("run this as root"))
 }
 
-fn take_away(plan: &Plan, places: &Places) -> Result<(), Fail> {
+fn remove_old_state(plan: &Plan, places: &Destinations) -> Result<(), Fail> {
     let remove = |path: &Path| {
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
     };
@@ -129,11 +130,11 @@ fn take_away(plan: &Plan, places: &Places) -> Result<(), Fail> {
             places.state.display(),
             plan.folder.display()
         ))
-        .hint("delete that folder before you start the service: a store must never be used twice")
+        .hint("delete that directory before you start the service: a store must never be used twice")
     })
 }
 
-fn reply(args: &InstallArgs, plan: &Plan, places: &Places, unit: &str, user: &str) -> Reply {
+fn reply(args: &InstallArgs, plan: &Plan, places: &Destinations, unit: &str, user: &str) -> Reply {
     let config = places.settings.join(plan.role.file());
     let mut settings: Vec<&str> = plan.settings.keys().map(String::as_str).collect();
     settings.insert(0, plan.role.file());
@@ -152,12 +153,12 @@ fn reply(args: &InstallArgs, plan: &Plan, places: &Places, unit: &str, user: &st
         human.push_str("nothing was changed");
     } else {
         human.push_str(&format!(
-            "{} has no store any more, but still its keys: delete it, unless it is the original beside the authority.\n",
+            "{} no longer has a store, but still has its keys: delete it, unless it is the original next to the CA.\n",
             args.folder.display()
         ));
         human.push_str(&if plan.lacks_store {
             format!(
-                "This node has no store: bring it back with `quorate backup restore`, as user {user}. Then start it:\n"
+                "This node has no store: restore it with `quorate backup restore`, as user {user}. Then start it:\n"
             )
         } else {
             "Start the service:\n".to_owned()

@@ -16,7 +16,7 @@ use quorate_policy::{cluster::ClusterFile, governance::Matter};
 use quorate_proto::v1::KeyInfo;
 use serde_json::{Value, json};
 
-use self::watch::Watched;
+use self::watch::WatchOnlyWallet;
 use super::order;
 use crate::{
     args::{Dealing, KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyShowArgs, OrderArgs},
@@ -27,10 +27,10 @@ use crate::{
     output::Reply,
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The coordinator is not there, refuses, or key generation fails.
+/// The coordinator is unreachable or refuses the request, or key generation fails.
 pub async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> {
     match command {
         KeyCommand::Create(args) => create(context, &args).await,
@@ -90,13 +90,13 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         Some(threshold) => threshold,
         None => client.cluster_info().await?.threshold,
     };
-    let progress = context.output.spinner("generating a key over its nodes");
+    let progress = context.output.spinner("generating the key on its nodes");
     let end = client
         .create_key_on(&args.nodes, &args.name, &args.scheme, threshold, |told| {
             progress.message(&format!("key generation: {}", told.stage));
         })
         .await?;
-    let info = made(&client, &args.name).await?;
+    let info = wait_for_confirmations(&client, &args.name).await?;
     drop(progress);
     let key = PublicKey::decode(&end.public_package)?;
     if key.bytes() != end.public_key
@@ -106,7 +106,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
     {
         return Err(Fail::new(
             Exit::Security,
-            "the public key package is not the one of the key that was announced",
+            "the public key package does not match the announced key",
         ));
     }
     let confirmed = confirmed(context, client.cluster(), &info);
@@ -115,7 +115,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
     let public_key = hex::encode(&end.public_key);
     let human = format!(
         "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {public_key}\n{}{}\n\
-         To use it, name it in a [[wallet]] of the policy: key_id = \"{key_id}\"",
+         To use it, reference it in a [[wallet]] of the policy: key_id = \"{key_id}\"",
         args.name,
         args.scheme,
         lines(&child),
@@ -147,7 +147,7 @@ fn object_of(child: &Child) -> Value {
         .collect()
 }
 
-/// The address that a key of this scheme is mostly used with.
+/// The address on the scheme's most common chain.
 fn first(child: &Child) -> Option<String> {
     child.addresses().into_iter().next_back().map(|(_, address)| address)
 }
@@ -170,44 +170,43 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
         ));
     }
     if keys.is_empty() {
-        human.push_str("no keys yet; make one with `quorate key create NAME`");
+        human.push_str("no keys yet; create one with `quorate key create NAME`");
     }
     let json = json!({"keys": keys.iter().map(|key| object(key, now_ms)).collect::<Vec<_>>()});
     Ok(Reply::new(human, json))
 }
 
-/// How long the nodes have to confirm a key that was just made.
+/// The time that the nodes get to confirm a new key.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Which nodes have signed that the key has this name, for people and for machines.
-struct Confirmed {
+/// The nodes that signed that the key has this name, as text and JSON.
+struct Confirmations {
     line: String,
     json: Value,
     enough: bool,
 }
 
-/// Says on standard error what a key is worth that too few nodes confirm.
-fn confirmed(context: &Context, cluster: &ClusterFile, info: &KeyInfo) -> Confirmed {
+/// Collects the confirmations, and warns on standard error if there are too few.
+fn confirmed(context: &Context, cluster: &ClusterFile, info: &KeyInfo) -> Confirmations {
     let nodes = keys::confirmed_by(cluster, info);
     let enough = nodes.len() >= usize::from(cluster.threshold);
     if !enough && !info.public_package.is_empty() {
         context.output.must_see(&format!(
-            "WARNING: {} of the {} nodes that it takes confirm that this is the key {}. Pay nothing to it: start the nodes, ask again, \
-             and if it stays so, suspect the coordinator.",
+            "WARNING: only {} of the {} required nodes confirm that this is the key {}. Pay nothing to it: start the nodes and ask again; if this persists, suspect the coordinator.",
             nodes.len(),
             cluster.threshold,
             info.name
         ));
     }
-    Confirmed {
+    Confirmations {
         line: format!("confirmed   by the signatures of nodes {nodes:?}\n"),
         json: json!(nodes),
         enough,
     }
 }
 
-/// A key that was just made, with what its nodes say about it.
-async fn made(client: &Client, name: &str) -> Result<KeyInfo, Fail> {
+/// Fetches a new key, waiting for its nodes' confirmations.
+async fn wait_for_confirmations(client: &Client, name: &str) -> Result<KeyInfo, Fail> {
     let waited = std::time::Instant::now();
     loop {
         let info = client.key(name).await?;
@@ -221,19 +220,20 @@ async fn made(client: &Client, name: &str) -> Result<KeyInfo, Fail> {
     }
 }
 
-/// The one key of this name, id, or beginning of an id.
+/// Finds the single key with this name, id or id prefix.
 async fn find(client: &Client, wanted: &str) -> Result<KeyInfo, Fail> {
     let keys = client.keys().await?;
     let mut found =
         keys.into_iter().filter(|k| k.name == wanted || hex::encode(&k.key_id).starts_with(wanted));
     match (found.next(), found.next()) {
         (Some(key), None) => Ok(key),
-        _ => Err(Fail::invalid(format_args!("no key, or more than one, is called {wanted}"))
+        _ => Err(Fail::invalid(format_args!("{wanted} does not select exactly one key"))
             .hint("`quorate key list` shows names and ids")),
     }
 }
 
-/// The key itself, once it is active, held against what the coordinator says beside it.
+/// Decodes an active key's package, and checks it against the id and public key that the
+/// coordinator reports.
 fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
     if info.public_package.is_empty() {
         return Ok(None);
@@ -242,7 +242,7 @@ fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
     if key.id()[..] != info.key_id[..] || key.bytes() != info.public_key {
         return Err(Fail::new(
             Exit::Security,
-            format_args!("the public key package of {} is of another key", info.name),
+            format_args!("the public key package of {} belongs to another key", info.name),
         ));
     }
     Ok(Some(key))
@@ -278,7 +278,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let mut json = object(&info, now_ms);
     if let (Some((key, child)), Value::Object(fields)) = (child, &mut json) {
         let chain_code = hex::encode(key.chain_code());
-        let watched = Watched::new(key, watch::MAIN, &path);
+        let watched = WatchOnlyWallet::new(key, watch::MAIN, &path);
         human.push_str(&confirmed.line);
         fields.insert("confirmed_by".to_owned(), confirmed.json);
         fields.insert("confirmed".to_owned(), confirmed.enough.into());
@@ -312,7 +312,7 @@ async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail
     })?;
     let confirmed = confirmed(context, client.cluster(), &info);
     let chain = args.chain.as_deref().unwrap_or(watch::MAIN);
-    let watched = Watched::new(&key, chain, &path);
+    let watched = WatchOnlyWallet::new(&key, chain, &path);
     let paths = match args.count {
         Some(count) => (0..count)
             .map(|index| keys::path(&format!("{path}/{index}")))
@@ -335,7 +335,7 @@ async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail
             }));
         }
     }
-    // Beside the addresses: whoever reads standard output line by line finds one on each.
+    // On standard error, so that every line of standard output is an address.
     let how = watched.lines();
     if !how.is_empty() && !context.output.is_json() {
         context.output.note(how.trim_end());
@@ -347,7 +347,7 @@ async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail
     Ok(Reply::new(human, json))
 }
 
-/// Who holds a share, by number in the cluster file, and who of them does not answer.
+/// Lists the holders by their index in the cluster file, and marks those that cannot sign.
 fn holders(key: &KeyInfo) -> String {
     let members: Vec<String> = key
         .holders
@@ -355,7 +355,7 @@ fn holders(key: &KeyInfo) -> String {
         .filter(|holder| holder.member)
         .map(|holder| match &holder.state {
             _ if !holder.connected => format!("{} (away)", holder.node),
-            // One that has just been made is pending until its holder's next status.
+            // A new key is pending until its holder's next status report.
             Some(told) if !matches!(told.state.as_str(), "active" | "pending") => {
                 format!("{} ({})", holder.node, told.state)
             }

@@ -1,4 +1,4 @@
-//! `quorate node`, besides running it.
+//! `quorate node`: status and administration. [`services`] runs the node.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use quorate_proto::{
 use serde_json::{Value, json};
 
 pub(crate) use self::records::order_despite_suspension;
-use super::{cert::files::Place, order, services};
+use super::{cert::files::ClusterDir, order, services};
 pub use crate::committee::committee;
 use crate::{
     args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs, install::NodeEnrollFlags},
@@ -32,13 +32,13 @@ use crate::{
 pub mod clock;
 mod records;
 
-/// Certificates that expire within this many days are warned of.
+/// A certificate that expires within this many days causes a warning.
 pub const WARN_DAYS: i64 = 14;
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The service stops, or the coordinator is not there or refuses.
+/// The service fails, or the coordinator is unreachable or refuses the request.
 pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
     match command {
         NodeCommand::Run(args) => services::node(&args).await,
@@ -47,8 +47,8 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
             let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
             let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
             if nodes.is_empty() {
-                return Err(Fail::invalid("there is no such node")
-                    .hint("numbers are those of the cluster file"));
+                return Err(Fail::invalid("no such node")
+                    .hint("use the node's index in the cluster file"));
             }
             let human: String = nodes.iter().map(|node| line(node)).collect();
             let nodes: Vec<Value> = nodes.into_iter().map(object).collect();
@@ -74,7 +74,7 @@ async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
     let stuck = stuck_without(&client, index).await?;
     let mut human: String = stuck
         .iter()
-        .map(|key| format!("key {key} has too few other nodes that are up: it signs nothing until this one is resumed\n"))
+        .map(|key| format!("key {key} has too few other available nodes: it cannot sign until this one is resumed\n"))
         .collect();
     if args.dry_run {
         human.push_str("nothing was changed");
@@ -90,7 +90,7 @@ async fn drain(context: &Context, args: &NodeDrainArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json))
 }
 
-/// The keys that cannot sign while a node is not chosen, by name.
+/// Returns the names of the keys that cannot sign while a node is drained.
 async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail> {
     let info = client.cluster_info().await?;
     if !info.nodes.iter().any(|node| node.index == index) {
@@ -106,7 +106,7 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
     let mut keys = client.keys().await?;
     keys.retain(|key| {
         let members = key.holders.iter().filter(|holder| holder.member);
-        // Of a key that has just been made a node may not have told yet.
+        // A node may not have reported a new key yet.
         let signs = |holder: &&KeyHolder| {
             let told = holder.state.as_ref();
             let holds = |state: &str| matches!(state, "active" | "pending");
@@ -120,7 +120,7 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
     Ok(keys.into_iter().map(|key| key.name).collect())
 }
 
-/// One node for people.
+/// Formats a node's status as text.
 #[must_use]
 pub fn line(node: &NodeInfo) -> String {
     let mut words = vec![if node.connected { "connected" } else { "away" }];
@@ -147,7 +147,7 @@ pub fn line(node: &NodeInfo) -> String {
     text
 }
 
-/// What an operator must look after at a node.
+/// Lists the problems at a node that need an operator's attention.
 #[must_use]
 pub fn warnings(node: &NodeInfo) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -160,7 +160,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
     };
     if let Some(clock) = status.clock.as_ref().filter(|clock| !clock.fault.is_empty()) {
         warnings.push(format!(
-            "it waits for its clock: {}; set the clock of its host right, or settle it there if it is right: quorate node clock --config FILE --settle",
+            "it does not trust its clock: {}; correct the host's clock, or confirm it there if it is right: quorate node clock --config FILE --settle",
             clock::words(clock)
         ));
     }
@@ -171,7 +171,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
     if node.connected && status.certificate_days < WARN_DAYS {
         let ends = match status.certificate_days {
             ..0 => "has expired".to_owned(),
-            // A node says the same of a certificate that it cannot read.
+            // A node also reports 0 for a certificate that it cannot read.
             0 => "expires within a day, or cannot be read".to_owned(),
             days => format!("expires in {days} days"),
         };
@@ -182,14 +182,14 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
         warnings.push(warning.to_owned());
     } else if status.free_bytes < status.free_bytes_least {
         warnings.push(format!(
-            "its disk has {} bytes left and it takes no new work below {}",
+            "its disk has {} bytes free, and it accepts no new work below {}",
             status.free_bytes, status.free_bytes_least
         ));
     }
     warnings
 }
 
-/// One node for a program.
+/// Formats a node's status as JSON.
 #[must_use]
 pub fn object(node: &NodeInfo) -> Value {
     let status = node.status.clone().unwrap_or_default();
@@ -213,25 +213,25 @@ pub fn object(node: &NodeInfo) -> Value {
     })
 }
 
-/// Writes the directory of one more node and adds it to the cluster file.
+/// Writes the directory of a new node and adds the node to the cluster file.
 pub(crate) fn enroll(
     context: &Context,
     args: &NodeEnrollArgs,
     flags: &NodeEnrollFlags,
 ) -> Result<Reply, Fail> {
-    let place = Place::open(context, &args.place)?;
+    let place = ClusterDir::open(context, &args.place)?;
     let mut cluster: ClusterFile = place.cluster.clone();
     let count = cluster.nodes.len().saturating_add(1);
-    // A number is not given twice, also where one before it has gone.
+    // Take the index after the highest, so that a removed node's index is not reused.
     let last = cluster.nodes.iter().map(|node| node.index).max();
     let index = last.unwrap_or(0).saturating_add(1);
     if usize::from(index) > MAX_NODES {
         return Err(Fail::invalid(format_args!(
-            "the numbers of nodes end at {MAX_NODES}, and {} is taken",
+            "node indexes end at {MAX_NODES}, and {} is in use",
             last.unwrap_or(0)
         ))
         .hint(
-            "`quorate node replace` gives the shares of a lost node to another one that is there",
+            "`quorate node replace` moves the shares of a lost node to another existing node",
         ));
     }
     if !cluster.minority_threshold && !is_majority(cluster.threshold, count) {
@@ -239,11 +239,11 @@ pub(crate) fn enroll(
             return Err(Fail::new(
                 Exit::Usage,
                 format_args!(
-                    "{} of {count} nodes is not a majority; every key has its own committee and threshold, but the cluster's least threshold would allow keys of a minority",
+                    "{} of {count} nodes is not a majority; each key has its own committee and threshold, but the cluster's minimum threshold would allow minority keys",
                     cluster.threshold
                 ),
             )
-            .hint("say --minority-threshold if that is meant"));
+            .hint("pass --minority-threshold if this is intended"));
         }
         cluster.minority_threshold = true;
     }
@@ -259,16 +259,16 @@ pub(crate) fn enroll(
     let then = if flags.from.is_some() {
         format!(
             "Its identity must be the one that `node init` printed on its host: {identity}\n\
-         Then copy the files of the node's folder into the one that `node init` wrote, and run `quorate install` with that."
+         Then copy the files of the node's directory into the one that `node init` wrote, and run `quorate install` with that."
         )
     } else {
         format!(
-            "Then move the node's folder to its host and run `quorate install` with it, or start\n  quorate node run --config {}",
+            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}",
             layout.node_config(index).display()
         )
     };
     let human = format!(
-        "node {index} is in {} and in {}\nCopy the cluster file to every other host, into the folder of its service, and restart coordinator and nodes, one after the other.\n{then}",
+        "wrote node {index} to {} and added it to {}\nCopy the cluster file into the service directory on every other host, and restart the coordinator and the nodes one at a time.\n{then}",
         layout.node(index).display(),
         place.cluster_path().display(),
     );
@@ -304,23 +304,23 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
     let (held, keys) = match committees.as_slice() {
         [] => {
             return Err(Fail::invalid(format_args!(
-                "node {} holds no key that was asked for",
+                "node {} holds none of the selected keys",
                 args.old
             ))
-            .hint("nothing has to be replaced; `quorate node status` shows who holds what"));
+            .hint("there is nothing to replace; `quorate node status` shows which node holds which key"));
         }
         [one] => one,
         _ => {
-            return Err(Fail::new(Exit::Usage, "its keys are held by different committees")
-                .hint("one order is about one committee: name the keys with --key"));
+            return Err(Fail::new(Exit::Usage, "the node's keys are held by different committees")
+                .hint("an order covers one committee: select the keys with --key"));
         }
     };
     if held.contains(&args.new) {
         return Err(Fail::new(
             Exit::Usage,
-            format_args!("node {} holds a share already", args.new),
+            format_args!("node {} already holds a share", args.new),
         )
-        .hint("name one that holds none, or make one with `quorate node enroll`"));
+        .hint("choose a node without one, or add one with `quorate node enroll`"));
     }
     let here: BTreeSet<u16> = client
         .cluster_info()
@@ -330,7 +330,7 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
         .filter(|node| node.connected)
         .filter_map(|node| u16::try_from(node.index).ok())
         .collect();
-    // Whoever goes does not deal: it is lost, or it is not trusted.
+    // The outgoing node does not deal: it is lost or not trusted.
     let dealers: BTreeSet<u16> =
         held.iter().copied().filter(|node| *node != args.old && here.contains(node)).collect();
     let mut members = held.clone();

@@ -65,9 +65,9 @@ pub(super) async fn send(
     suspended: (&str, &str),
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
-    let client = context.connect("client").await.map_err(freeze::past_the_coordinator)?;
+    let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
     let list = client.suspend(signed).await;
-    let list = list.map_err(|error| freeze::past_the_coordinator(error.into()))?;
+    let list = list.map_err(|error| freeze::hint_bypass(error.into()))?;
     let lines = list.suspended.iter().map(|one| {
         let since = format_utc(one.since_ms);
         format!(

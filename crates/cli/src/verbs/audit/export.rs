@@ -24,16 +24,16 @@ use crate::{
     output::{Output, Reply},
 };
 
-/// Why an export has stopped.
-enum Stop {
+/// The reason that an export stopped.
+enum ExportError {
     Write(io::Error),
     Other(Fail),
 }
 
 pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail> {
     if output.is_json() && args.out.is_none() {
-        return Err(Fail::new(Exit::Usage, "with --json the entries need a file").hint(
-            "add --out FILE, or leave --json out: --format says what the entries look like",
+        return Err(Fail::new(Exit::Usage, "--json requires an output file for the entries").hint(
+            "add --out FILE, or omit --json; --format selects the format of the entries",
         ));
     }
     let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
@@ -57,41 +57,42 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
         query,
         count: 0,
     };
-    // A cursor file counts on what was written, and a signal is how --follow ends.
+    // Keep a partial file if a cursor file refers to it, or with --follow, which only a signal
+    // ends.
     let partial = args.out.as_deref().filter(|_| args.cursor_file.is_none() && !args.follow);
     let _unfinished = partial.map(Unfinished::new);
-    // On standard output a resumed export is added to one that has its header.
+    // A resumed export on standard output is appended to one that already has a header.
     let header = args.out.is_some() || after.is_none();
     let cursor = match export.all(header) {
         Ok(cursor) => cursor.map(|cursor| cursor.to_string()),
-        Err(Stop::Write(e)) if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() => {
+        Err(ExportError::Write(e)) if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() => {
             None
         }
-        Err(Stop::Write(e)) => return Err(Fail::write(name, &e)),
-        Err(Stop::Other(fail)) => return Err(fail),
+        Err(ExportError::Write(e)) => return Err(Fail::write(name, &e)),
+        Err(ExportError::Other(fail)) => return Err(fail),
     };
     if args.out.is_none() {
         return Ok(Reply::new("", Value::Null));
     }
     let (log, count) = (export.reader.origin().to_string(), export.count);
     let mut reply = Reply::new(
-        format!("{} has {count} entries of {log}", name.display()),
+        format!("{} contains {count} entries of {log}", name.display()),
         json!({"log": log, "file": shown_path(args.out.as_deref()), "entries": count, "cursor": cursor}),
     );
     if let (Some(cursor), None) = (&cursor, &args.cursor_file) {
-        reply = reply.line(&format!("the next export goes on with --after {cursor}"));
+        reply = reply.line(&format!("continue the next export with --after {cursor}"));
     }
     Ok(reply)
 }
 
-/// `None` before the first export.
+/// Reads a cursor file; returns `None` before the first export.
 fn read_cursor(path: &Path) -> Result<Option<Cursor>, Fail> {
     if !path.try_exists().map_err(|e| Fail::read(path, &e))? {
         return Ok(None);
     }
     let cursor = read_saved(path)?.trim_end().parse().map_err(|e| {
         Fail::invalid(format_args!("{}: {e}", path.display()))
-            .hint("for a first export name a file that does not exist yet")
+            .hint("for a first export, name a file that does not exist yet")
     })?;
     Ok(Some(cursor))
 }
@@ -105,36 +106,37 @@ struct Export<'a> {
 }
 
 impl Export<'_> {
-    fn all(&mut self, header: bool) -> Result<Option<Cursor>, Stop> {
+    fn all(&mut self, header: bool) -> Result<Option<Cursor>, ExportError> {
         let format = self.args.format;
         let end = if format == Format::Csv { "\r\n" } else { "\n" };
         if let Some(header) = format.header().filter(|_| header) {
-            write!(self.to, "{header}{end}").map_err(Stop::Write)?;
+            write!(self.to, "{header}{end}").map_err(ExportError::Write)?;
         }
         loop {
             for record in found(&self.reader, &self.query) {
-                let line = format.line(self.reader.origin(), &record.map_err(Stop::Other)?);
-                self.to.write_all((line + end).as_bytes()).map_err(Stop::Write)?;
+                let line = format.line(self.reader.origin(), &record.map_err(ExportError::Other)?);
+                self.to.write_all((line + end).as_bytes()).map_err(ExportError::Write)?;
                 self.count = self.count.saturating_add(1);
             }
-            self.sync().map_err(Stop::Write)?;
-            let cursor = self.note_cursor().map_err(Stop::Other)?;
+            self.sync().map_err(ExportError::Write)?;
+            let cursor = self.save_cursor().map_err(ExportError::Other)?;
             if !self.args.follow {
                 return Ok(cursor);
             }
-            wait_for_more(&mut self.reader, &mut self.query).map_err(Stop::Other)?;
+            wait_for_more(&mut self.reader, &mut self.query).map_err(ExportError::Other)?;
         }
     }
 
-    /// The lines are on disk before the cursor passes them: a crash may repeat some, and loses none.
+    /// Syncs the lines before the cursor moves past them, so a crash may repeat lines but loses
+    /// none.
     fn sync(&mut self) -> io::Result<()> {
         self.to.flush()?;
         let file = self.to.get_ref();
         if file.metadata()?.is_file() { file.sync_data() } else { Ok(()) }
     }
 
-    /// Behind the last entry that was looked at, whether it fitted or not.
-    fn note_cursor(&self) -> Result<Option<Cursor>, Fail> {
+    /// Saves the cursor after the last entry examined, whether or not it matched.
+    fn save_cursor(&self) -> Result<Option<Cursor>, Fail> {
         let last = self.reader.entries(self.reader.size().saturating_sub(1)).next();
         let last = last.transpose().map_err(fail)?;
         let cursor = last.map(|last| Cursor::after(self.reader.origin(), &last));

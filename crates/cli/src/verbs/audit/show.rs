@@ -19,7 +19,7 @@ use crate::{
 pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> {
     if args.follow && output.is_json() {
         return Err(Fail::new(Exit::Usage, "--json prints one object, and --follow never ends")
-            .hint("`quorate audit export --follow` prints a line of JSON for each entry"));
+            .hint("`quorate audit export --follow` prints one line of JSON per entry"));
     }
     let (mut query, mut reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
     query.from = reader.start_of_last(&query, args.lines.into()).map_err(fail)?;
@@ -47,14 +47,14 @@ pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fa
     let last = records.last().filter(|_| all.next().is_some());
     let next = last.map(|last| Cursor::after(reader.origin(), last).to_string());
     if let Some(next) = &next {
-        output.note(&format!("there are more: --after {next}"));
+        output.note(&format!("more entries match: continue with --after {next}"));
     }
     Ok(listed(&reader, &records, output).field("next", next.into()))
 }
 
 fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
     if records.is_empty() {
-        output.note(&format!("none of the log's {} entries fits", reader.size()));
+        output.note(&format!("none of the log's {} entries matches", reader.size()));
     }
     let lines: Vec<_> = records.iter().map(line).collect();
     let entries = records.iter().map(|record| export::json(reader.origin(), record));
@@ -64,7 +64,8 @@ fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
     Reply::new(lines.join("\n"), json)
 }
 
-/// An entry for people. No text in it can steer a terminal, or pass for another field or entry.
+/// Formats an entry as text. Its content cannot control a terminal or pass for another field or
+/// entry.
 pub(super) fn line(record: &Record) -> String {
     let entry = &record.entry;
     let (index, time, kind) = (record.index, export::time(entry), word(entry.kind.as_str()));
@@ -87,7 +88,7 @@ pub(super) fn line(record: &Record) -> String {
     words.join(" ")
 }
 
-/// Bare if it is plainly one word, otherwise as a string of JSON.
+/// Returns a simple word unquoted, and anything else as a JSON string.
 fn word(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "._:/@+-".contains(c);
     if !text.is_empty() && text.chars().all(plain) {

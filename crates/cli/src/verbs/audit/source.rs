@@ -1,4 +1,4 @@
-//! Where a log is, and what to say when it cannot be read.
+//! Locates an audit log and converts errors from reading it.
 
 use std::{
     fmt::Display,
@@ -31,7 +31,7 @@ impl Source {
 
     fn configured(path: &Path) -> Result<Self, Fail> {
         let service = ServiceFiles::read(path).map_err(|fail| {
-            fail.hint("--log DIR names the log's folder without a configuration")
+            fail.hint("pass --log DIR to read a log without a configuration")
         })?;
         Ok(Self { dir: service.log(), cluster: Some(service.cluster) })
     }
@@ -41,9 +41,10 @@ impl Source {
     }
 }
 
-/// A checkpoint, proof or cursor, as the program that wrote it had it, whatever an editor or a mail program has made of it.
+/// Reads a checkpoint, proof or cursor, and undoes changes to encoding and whitespace by editors or
+/// mail clients.
 pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
-    // Twice for UTF-16, and room for its line ends.
+    // Doubled for UTF-16, and again for longer line endings.
     const MOST: u64 = 4 * MAX_PROOF as u64;
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MOST).read_to_end(&mut bytes));
@@ -54,22 +55,22 @@ pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
 
 pub(super) fn broken(what: impl Display) -> Fail {
     Fail::new(Exit::Security, what)
-        .hint("keep the folder as it is; unless it is a copy that was made badly, treat this as an incident")
+        .hint("preserve the directory unchanged; unless it is a faulty copy, treat this as an incident")
 }
 
 pub(crate) fn fail(error: Error) -> Fail {
     match error {
         Error::Damaged { .. } => broken(error),
         Error::NoLog(_) => Fail::invalid(error)
-            .hint("a log's folder has a file `checkpoint`; a service makes it beside its store at its first start"),
+            .hint("a log directory contains a file `checkpoint`; a service creates the directory next to its store on first start"),
         Error::Io { kind: ErrorKind::PermissionDenied, .. } => {
-            Fail::invalid(error).hint("run this as the service's user, or on a copy of the folder")
+            Fail::invalid(error).hint("run this as the service's user, or on a copy of the directory")
         }
         Error::Io { kind: ErrorKind::NotADirectory, .. } => {
-            Fail::invalid(error).hint("--log takes a folder, --config a file")
+            Fail::invalid(error).hint("--log takes a directory, --config a file")
         }
-        Error::OtherLog => Fail::new(Exit::Conflict, "the cursor is of another log, or this one has been cut or rewritten since")
-            .hint("find out which with `quorate audit verify --against`; without a cursor the log is read from its start"),
+        Error::OtherLog => Fail::new(Exit::Conflict, "the cursor belongs to another log, or this log has since been truncated or rewritten")
+            .hint("find out which with `quorate audit verify --against`; without a cursor the log is read from the start"),
         Error::Beyond { .. } => Fail::invalid(error).hint("entries are numbered from 0; `quorate audit tail` shows the last"),
         other => Fail::failed(other),
     }

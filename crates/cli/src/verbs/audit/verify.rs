@@ -32,8 +32,8 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     let is_unnamed = named == Path::new("cluster.toml") && !named.exists();
     let trust = trust(source.cluster.as_deref().filter(|_| is_unnamed).unwrap_or(named))?;
 
-    // What the log must continue is read first: it goes on growing meanwhile.
-    let kept = args.against.iter().map(|path| Kept::read(path, &source.dir));
+    // Read the references first: the log keeps growing, and must not end up older than they are.
+    let kept = args.against.iter().map(|path| Reference::read(path, &source.dir));
     let kept: Vec<_> = kept.collect::<Result<_, _>>()?;
     let mut reader = source.open()?;
     let cosigned = reader.cosigned().map_err(fail)?;
@@ -50,14 +50,14 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     for held in Held::read_all(&source.dir).map_err(fail)? {
         if held.forked {
             let (log, dir) = (held.checkpoint.origin(), held.dir.display());
-            warnings.push(format!("{dir} holds evidence that the log {log} was cut or rewritten"));
+            warnings.push(format!("{dir} contains evidence that the log {log} was truncated or rewritten"));
         }
     }
     Ok(report(&reader, &cosigners, &against, &warnings))
 }
 
 fn trust(path: &Path) -> Result<Trust, Fail> {
-    let hint = "--cluster FILE names the cluster file, whose nodes' keys a log is checked against";
+    let hint = "pass the cluster file with --cluster FILE; logs are verified against its nodes' keys";
     let cluster = ClusterFile::parse(&disk::read(path).map_err(|fail| fail.hint(hint))?)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let nodes = cluster.nodes.iter().map(|node| (node.index, node.identity));
@@ -67,14 +67,14 @@ fn trust(path: &Path) -> Result<Trust, Fail> {
 fn refused(why: Invalid) -> Fail {
     match why {
         Invalid::Untrusted(_) => Fail::new(Exit::Security, why)
-            .hint("it is forged, or the cluster file is the wrong one: for a node that has been replaced take the file of its time"),
+            .hint("it is forged, or this is the wrong cluster file: for a node that was replaced, use the cluster file from that time"),
         Invalid::Unwitnessed => Fail::new(Exit::CheckFailed, why)
-            .hint("make the proof again when the nodes have cosigned"),
-        _ => Fail::new(Exit::Security, why).hint("it has been changed since it was signed: do not rely on it"),
+            .hint("create the proof again once the nodes have cosigned"),
+        _ => Fail::new(Exit::Security, why).hint("it was modified after it was signed: do not rely on it"),
     }
 }
 
-/// The last cosignature of each node.
+/// Returns the latest cosignature of each node.
 fn cosigners(reader: &Reader, all: &[Cosigned], trust: &Trust) -> Result<Vec<Cosigner>, Fail> {
     let mut last = BTreeMap::new();
     for cosigned in all {
@@ -94,27 +94,27 @@ fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), F
         format!("the log was replaced: {whose} has a checkpoint of {}", earlier.origin())
     } else if size < then {
         format!(
-            "the log was cut, or is an older copy: it has {size} entries, and {whose} has a checkpoint of {then}"
+            "the log was truncated, or is an older copy: it has {size} entries, and {whose} has a checkpoint of {then}"
         )
     } else {
         format!(
-            "the log was rewritten: its first {then} entries are not those of which {whose} has a checkpoint"
+            "the log was rewritten: its first {then} entries do not match the checkpoint in {whose}"
         )
     };
     Err(broken(match earlier.signed_by(reader.key()) {
         Ok(_) => what,
-        Err(_) => format!("{what}, which the log's present key has not signed"),
+        Err(_) => format!("{what}, which the log's current key did not sign"),
     }))
 }
 
-/// What `--against` names.
-struct Kept {
+/// The checkpoints at one `--against` path.
+struct Reference {
     path: PathBuf,
-    /// Each with whether its keeper has seen the log contradict itself.
+    /// Each checkpoint, and whether its holder has seen the log fork.
     checkpoints: Vec<(Checkpoint, bool)>,
 }
 
-impl Kept {
+impl Reference {
     fn read(path: &Path, log: &Path) -> Result<Self, Fail> {
         let real = path.canonicalize().map_err(|e| Fail::read(path, &e))?;
         if log.canonicalize().is_ok_and(|log| real.starts_with(log)) {
@@ -122,7 +122,7 @@ impl Kept {
                 "--against {} is the log itself",
                 path.display()
             ))
-            .hint("name something that whoever could change the log could not change"));
+            .hint("use a copy that nobody with write access to the log could modify"));
         }
         let checkpoints = if path.is_dir() {
             let own = Reader::open(path).map_err(fail)?.checkpoint().clone();
@@ -136,7 +136,7 @@ impl Kept {
                     "{} is neither a checkpoint nor a proof",
                     path.display()
                 ))
-                .hint("a checkpoint is a copy of the file `checkpoint` of a log's folder")
+                .hint("a checkpoint is a copy of the file `checkpoint` in a log's directory")
             })?;
             vec![(checkpoint, false)]
         };
@@ -144,7 +144,7 @@ impl Kept {
         Ok(Self { path, checkpoints })
     }
 
-    /// How many entries it vouches for.
+    /// Checks the log against these checkpoints and returns the number of entries that they cover.
     fn check(&self, reader: &Reader, warnings: &mut Vec<String>) -> Result<u64, Fail> {
         let (origin, path) = (reader.origin(), self.path.display().to_string());
         let (mut size, mut others) = (None, Vec::new());
@@ -154,13 +154,13 @@ impl Kept {
                 continues(reader, checkpoint, &path)?;
                 if *forked {
                     return Err(broken(format_args!(
-                        "{path} holds evidence that this log has signed two histories"
+                        "{path} contains evidence that this log signed two histories"
                     )));
                 }
                 size = size.max(Some(checkpoint.size()));
             } else if (log.cluster(), log.party()) == (origin.cluster(), origin.party()) {
                 others.push(format!(
-                    "{path} knows another log of {}, with {} entries: {log}",
+                    "{path} has a checkpoint of another log of {}, with {} entries: {log}",
                     log.party(),
                     checkpoint.size()
                 ));
@@ -169,7 +169,7 @@ impl Kept {
         let Some(size) = size else {
             others.insert(0, format!("{path} has no checkpoint of {origin}"));
             return Err(Fail::new(Exit::CheckFailed, others.join("\n"))
-                .hint("a log that was begun anew has another name: if it should be older than that path, find the earlier log"));
+                .hint("a restarted log has a new name: if this log should be older than that path, find the earlier log"));
         };
         warnings.append(&mut others);
         Ok(size)
@@ -203,7 +203,7 @@ fn report(
     let verdict = if verified {
         "the log is intact"
     } else {
-        "the log agrees with itself, but no node vouches for it: anybody could have written it"
+        "the log is self-consistent, but no node has cosigned it: anyone could have written it"
     };
     let (cosigned, objects) = cosigned_rows(cosigners);
     let mut rows =
@@ -216,11 +216,11 @@ fn report(
     );
     if verified && witnessed < size {
         rows.push(format!(
-            "for the entries from {witnessed} on there is only the word of the log's keeper"
+            "entries from {witnessed} onwards are signed only by the log's owner"
         ));
     }
     if verified && against.is_empty() {
-        rows.push("whether its end was cut off, or it was begun anew, only --against another party's folder shows".to_owned());
+        rows.push("to detect a truncated or restarted log, verify it with --against another service's log directory".to_owned());
     }
     rows.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
     let against = against

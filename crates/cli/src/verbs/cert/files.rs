@@ -1,4 +1,4 @@
-//! The files of a cluster's directory that certificates are about.
+//! The certificate files in a cluster's directory.
 
 use std::{
     fs,
@@ -26,12 +26,12 @@ use crate::{
 };
 
 /// A cluster's directory.
-pub(crate) struct Place {
+pub(crate) struct ClusterDir {
     layout: Layout,
     pub(crate) cluster: ClusterFile,
 }
 
-/// Puts a file in the place of another in one step.
+/// Replaces a file atomically.
 fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     let new = path.with_extension("new");
     let write = || {
@@ -47,7 +47,8 @@ fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     write().map_err(|e| Fail::write(path, &e))
 }
 
-/// Puts certificate and key in their places; a service that reads between the two keeps what it has and reads again.
+/// Installs a certificate and its key. A service that reloads between the two writes keeps its
+/// current pair and retries.
 pub(super) fn install_in(folder: &Path, issued: &Issued) -> Result<(), Fail> {
     replace(&folder.join("tls.key"), issued.key_pem.as_bytes(), true)?;
     replace(&folder.join("tls.pem"), issued.cert_pem.as_bytes(), false)
@@ -57,7 +58,7 @@ fn text(path: &Path) -> Result<Zeroizing<String>, Fail> {
     fs::read_to_string(path).map(Zeroizing::new).map_err(|e| Fail::read(path, &e))
 }
 
-impl Place {
+impl ClusterDir {
     pub(crate) fn open(context: &Context, place: &args::Place) -> Result<Self, Fail> {
         let beside = || match context.common.cluster.parent() {
             Some(dir) if !dir.as_os_str().is_empty() => dir.to_owned(),
@@ -104,16 +105,16 @@ impl Place {
         let dir = self.layout.ca();
         let (cert, key) = (text(&dir.join("ca.pem"))?, dir.join("ca.key"));
         let key = text(&key).map_err(|fail| {
-            fail.hint("the authority's key is kept offline: run this where it is, with --dir")
+            fail.hint("the CA key is kept offline: run this on the machine that has it, with --dir")
         })?;
         Authority::from_pem(&self.cluster.cluster_id, &cert, &key).map_err(Fail::invalid)
     }
 
-    /// Everybody who may have a certificate, with the directory's name.
-    pub(super) fn everybody(&self) -> Vec<(String, Role)> {
+    /// Lists the services and default identities that may have a certificate, by directory name.
+    pub(super) fn default_holders(&self) -> Vec<(String, Role)> {
         let nodes = self.cluster.nodes.iter();
         let here = self.layout.coordinators();
-        // Without any directory it is the first one that is missed.
+        // If there is no directory, report the first coordinator's as missing.
         let coordinators = if here.is_empty() { vec![1] } else { here };
         nodes
             .map(|node| (format!("node-{}", node.index), Role::Node(node.index)))
@@ -127,17 +128,17 @@ impl Place {
     }
 
     pub(super) fn named(&self, names: &[String]) -> Result<Vec<(String, Role)>, Fail> {
-        let everybody = self.everybody();
+        let default_holders = self.default_holders();
         if names == ["all"] {
-            return Ok(everybody);
+            return Ok(default_holders);
         }
         names
             .iter()
             .map(|name| {
-                let found = everybody.iter().find(|(who, _)| who == name).cloned();
+                let found = default_holders.iter().find(|(who, _)| who == name).cloned();
                 found.ok_or_else(|| {
-                    Fail::invalid(format_args!("nobody is called {name}"))
-                        .hint("say node-1 and so on, coordinator, coordinator-2 and so on, client, operator, another name that `quorate cert status` lists, or all")
+                    Fail::invalid(format_args!("unknown certificate holder {name}"))
+                        .hint("use node-1, node-2, …, coordinator, coordinator-2, …, client, operator, another name that `quorate cert status` lists, or all")
                 })
             })
             .collect()
@@ -147,7 +148,7 @@ impl Place {
         self.layout.root().join(who).join(name)
     }
 
-    /// What somebody's certificate says; none if it is not here.
+    /// Reads a holder's certificate, or returns `None` if the file is absent.
     pub(super) fn leaf(&self, who: &str, role: Role) -> Result<Option<Leaf>, Fail> {
         let path = self.file(who, "tls.pem");
         if !path.exists() {
@@ -176,17 +177,17 @@ impl Place {
         text(&self.file(who, "tls.key"))
     }
 
-    /// What stands for a next key that was made in a device; empty if there is none. A key in a device is not followed by one in a file
-    /// unawares.
+    /// Returns the reference file of a next key that was generated in a device, or an empty string.
+    /// Fails if a device key would silently be replaced by a file key.
     pub(super) fn next_key(&self, who: &str) -> Result<Zeroizing<String>, Fail> {
         let next = self.file(who, "tls.next.key");
         if device_key::read(&next)?.is_some() {
             return text(&next);
         }
         if device_key::read(&self.file(who, "tls.key"))?.is_some() {
-            let message = format_args!("the key of the {who} is in a device, and no next one is");
+            let message = format_args!("the key of the {who} is in a device, but no next key is");
             return Err(Fail::invalid(message).hint(format_args!(
-                "make {} with `quorate device keygen`; for a key in a file, move tls.key away here first",
+                "create {} with `quorate device keygen`; to switch to a key file, first move tls.key away here",
                 next.display()
             )));
         }
@@ -197,14 +198,15 @@ impl Place {
         install_in(&self.layout.identity(who), issued)
     }
 
-    /// Held while the list or a holder's record is read and written again: of two revocations at a time none may be lost.
+    /// Locks the CA directory while the revocation list or a holder's record is updated, so that no
+    /// concurrent revocation is lost.
     pub(super) fn lock(&self) -> Result<fs::File, Fail> {
         let path = self.layout.ca();
         let locked = fs::File::open(&path).and_then(|folder| folder.lock().map(|()| folder));
         locked.map_err(|e| Fail::read(&path, &e))
     }
 
-    /// The pins in the cluster file of all other coordinators.
+    /// Returns the cluster file's pins for all other coordinators.
     pub(super) fn pins_of_others(&self, who: &str) -> Result<Vec<[u8; 32]>, Fail> {
         let coordinator = &self.cluster.coordinator;
         if coordinator.addresses().nth(1).is_none() {
@@ -221,8 +223,8 @@ impl Place {
         Ok(pins.filter(|pin| !own.contains(pin)).collect())
     }
 
-    /// Forgets the certificate that was in use before the present one.
-    pub(super) fn forget_old(&self, who: &str) -> Result<(), Fail> {
+    /// Deletes the previous certificate.
+    pub(super) fn remove_old_certificate(&self, who: &str) -> Result<(), Fail> {
         let old = self.file(who, "tls.old.pem");
         match fs::remove_file(&old) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(Fail::write(&old, &error)),
@@ -235,24 +237,24 @@ impl Place {
         replace(&self.file(who, "tls.next.pem"), issued.cert_pem.as_bytes(), false)
     }
 
-    /// Puts the prepared certificate in place of the present one, if its key is pinned.
+    /// Replaces the current certificate with the prepared one, if its key is pinned.
     pub(super) fn activate_next(&self, who: &str, pins: &[[u8; 32]]) -> Result<Leaf, Fail> {
         let (cert, key) = (self.file(who, "tls.next.pem"), self.file(who, "tls.next.key"));
         if !cert.exists() {
             return Err(Fail::invalid("no next certificate is prepared")
-                .hint("begin with --new-key prepare"));
+                .hint("start with --new-key prepare"));
         }
         let leaf = self.read_leaf(&cert)?;
         if !pins.contains(leaf.pin.as_bytes()) {
             return Err(Fail::invalid("the cluster file does not pin the next key")
-                .hint("begin again with --new-key prepare"));
+                .hint("start again with --new-key prepare"));
         }
         let (cert_text, key_text) = (text(&cert)?, text(&key)?);
         let (cert_pem, key_pem) = (cert_text.as_bytes(), key_text.as_bytes());
         match device_key::read(&key)? {
             Some(_) if !leaf.is_valid_at(now()) => {
                 return Err(Fail::invalid("the next certificate is not valid now")
-                    .hint("begin again with --new-key prepare"));
+                    .hint("start again with --new-key prepare"));
             }
             // The device is on the coordinator's host.
             Some(kept) if SpkiPin::of_spki(&kept.public().spki()) == leaf.pin => {}
@@ -262,7 +264,7 @@ impl Place {
                     .map_err(Fail::invalid)?;
             }
         }
-        // Says which pin is to go when everybody has connected anew.
+        // Records which pin to remove once everyone has reconnected.
         let present = text(&self.file(who, "tls.pem"))?;
         replace(&self.file(who, "tls.old.pem"), present.as_bytes(), false)?;
         replace(&self.file(who, "tls.key"), key_text.as_bytes(), true)?;

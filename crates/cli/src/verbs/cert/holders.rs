@@ -1,7 +1,8 @@
-//! Backends and approvers with certificates of their own.
+//! Backends and approvers with their own certificates.
 //!
-//! The authority keeps every certificate that a holder was given, in `ca/issued/NAME.KIND.pem`. So a name is enough to revoke them all,
-//! after any rotation and wherever the holder's folder has gone.
+//! The CA keeps every certificate issued to a holder in `ca/issued/NAME.KIND.pem`. A name is
+//! therefore enough to revoke all of them, after any rotation and wherever the holder's directory
+//! is.
 
 use std::{fs, io::ErrorKind, os::unix::fs::DirBuilderExt as _, path::PathBuf};
 
@@ -15,7 +16,7 @@ use serde_json::json;
 
 use super::{
     day,
-    files::{Place, install_in},
+    files::{ClusterDir, install_in},
     now,
 };
 use crate::{
@@ -27,28 +28,28 @@ use crate::{
     output::Reply,
 };
 
-/// Somebody who was given a certificate by name.
+/// A backend or approver that was issued a certificate by name.
 pub(super) struct Holder {
     pub(super) name: String,
     /// One of [`HOLDERS`].
     pub(super) kind: &'static str,
-    /// The certificates that still admit it, oldest first.
+    /// Its unexpired and unrevoked certificates, oldest first.
     pub(super) valid: Vec<Leaf>,
-    /// The newest of those, or else the last one that it was given.
+    /// The newest valid certificate, or else the last one issued.
     pub(super) present: Leaf,
     pub(super) is_revoked: bool,
 }
 
-fn register(place: &Place) -> PathBuf {
+fn register(place: &ClusterDir) -> PathBuf {
     place.layout().ca().join("issued")
 }
 
-fn record(place: &Place, kind: &str, name: &str) -> PathBuf {
+fn record(place: &ClusterDir, kind: &str, name: &str) -> PathBuf {
     register(place).join(format!("{name}.{kind}.pem"))
 }
 
-/// All of them, by name.
-pub(super) fn all(place: &Place) -> Result<Vec<Holder>, Fail> {
+/// Lists all holders, sorted by name.
+pub(super) fn all(place: &ClusterDir) -> Result<Vec<Holder>, Fail> {
     let folder = register(place);
     let files = match fs::read_dir(&folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -68,18 +69,18 @@ pub(super) fn all(place: &Place) -> Result<Vec<Holder>, Fail> {
     Ok(holders)
 }
 
-fn read(place: &Place, kind: &'static str, name: &str) -> Result<Holder, Fail> {
+fn read(place: &ClusterDir, kind: &'static str, name: &str) -> Result<Holder, Fail> {
     let path = record(place, kind, name);
     let bad = |why: &dyn std::fmt::Display| {
         Fail::invalid(format_args!("{}: {why}", path.display()))
-            .hint("put it back from a copy of the authority's folder")
+            .hint("restore it from a copy of the CA directory")
     };
     let mut valid = Vec::new();
     for der in CertificateDer::pem_slice_iter(&disk::read(&path)?) {
         let der = der.map_err(|e| bad(&e))?;
         valid.push(Leaf::read(&der, &place.cluster.cluster_id).map_err(|e| bad(&e))?);
     }
-    let last = valid.last().cloned().ok_or_else(|| bad(&"it holds no certificate"))?;
+    let last = valid.last().cloned().ok_or_else(|| bad(&"the file contains no certificate"))?;
     let (list, now) = (place.revocations()?, now()?);
     valid.retain(|leaf| leaf.not_after >= now && !list.names(&leaf.serial));
     let present = valid.last().cloned().unwrap_or(last);
@@ -92,24 +93,26 @@ fn read(place: &Place, kind: &'static str, name: &str) -> Result<Holder, Fail> {
     })
 }
 
-/// A name is that of a folder, and a word of `cert rotate` and `cert revoke`.
+/// Checks that a name is usable as a directory name and as an argument of `cert rotate` and
+/// `cert revoke`.
 fn check_name(name: &str) -> Result<(), Fail> {
     if PrincipalId::parse(name).is_err() || !name.starts_with(char::is_alphanumeric) {
-        return Err(Fail::invalid(format_args!("{name:?} is no name")).hint(
+        return Err(Fail::invalid(format_args!("invalid name {name:?}")).hint(
             "a name has 1 to 64 characters of a-z 0-9 . _ : - and begins with a letter or a digit",
         ));
     }
     let is_service = matches!(name.trim_end_matches(char::is_numeric), "node-" | "coordinator-");
     if is_service || matches!(name, "all" | "client" | "coordinator" | "operator") {
-        return Err(Fail::invalid(format_args!("`quorate cert` means something else by {name}"))
+        return Err(Fail::invalid(format_args!("the name {name} is reserved by `quorate cert`"))
             .hint("choose another name"));
     }
     Ok(())
 }
 
-/// Writes the holder's folder, laid out as every verb expects it. The record comes first: no key leaves that could not be revoked.
-pub(super) fn hand_over(
-    place: &Place,
+/// Writes the holder's directory in the layout that all subcommands expect. The CA's record is
+/// written first, so that every issued key can be revoked.
+pub(super) fn write_holder_dir(
+    place: &ClusterDir,
     kind: &str,
     name: &str,
     issued: &Issued,
@@ -134,33 +137,33 @@ pub(in crate::verbs) fn issue(context: &Context, args: &CertIssueArgs) -> Result
     let mut named = HOLDERS.into_iter().zip([&args.approver, &args.client]);
     let named = named.find_map(|(kind, name)| Some((kind, name.as_ref()?)));
     let (kind, name) =
-        named.ok_or_else(|| Fail::new(Exit::Usage, "name a --client or an --approver"))?;
+        named.ok_or_else(|| Fail::new(Exit::Usage, "pass --client or --approver"))?;
     check_name(name)?;
-    let place = Place::open(context, &args.place)?;
+    let place = ClusterDir::open(context, &args.place)?;
     let _alone = place.lock()?;
     match all(&place)?.iter().find(|holder| holder.name == *name) {
         Some(other) if other.kind != kind => {
-            let message = format!("the name is that of {} {name}", other.kind);
+            let message = format!("the name is already used by {} {name}", other.kind);
             return Err(Fail::new(Exit::Conflict, message).hint("choose another name"));
         }
         Some(same) if !same.valid.is_empty() => {
             let message = format!("{name} has a certificate until {}", day(same.present.not_after));
             return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
-                "`quorate cert rotate {name}` writes the folder anew; a second machine gets a name of its own"
+                "`quorate cert rotate {name}` writes the directory again; give a second machine its own name"
             )));
         }
         _ => {}
     }
     let validity = Validity::days(now()?, u32::from(args.days));
     let issued = place.authority()?.issue_client(name, validity).map_err(Fail::failed)?;
-    let folder = hand_over(&place, kind, name, &issued)?;
+    let folder = write_holder_dir(&place, kind, name, &issued)?;
     let Leaf { serial, not_after, .. } = &issued.leaf;
     let human = format!(
         "{kind} {name} has certificate {serial} until {}\n\
-         move {} to its machine by a safe way: it holds a secret key\n\
-         there, run `quorate` in that folder, or name its cluster.toml in QUORATE_CLUSTER\n\
+         move {} to its machine securely: it contains a secret key\n\
+         there, run `quorate` in that directory, or set QUORATE_CLUSTER to its cluster.toml\n\
          it needs a new copy of ca/crl.pem before {}\n\
-         a certificate only admits; signing takes a key in the policy (`quorate person keygen`)",
+         a certificate only allows connections; signing needs a key in the policy (`quorate person keygen`)",
         day(*not_after),
         folder.display(),
         day(place.revocations()?.next_update),

@@ -1,4 +1,5 @@
-//! `quorate cluster status --nagios`: one line and an exit code as the Monitoring Plugins guidelines have them.
+//! `quorate cluster status --nagios`: one line and an exit code, following the Monitoring Plugins
+//! guidelines.
 
 use quorate_proto::v1;
 use serde_json::json;
@@ -11,10 +12,11 @@ use crate::{
     verbs::node::warnings,
 };
 
-/// So far may a node's clock be from the coordinator's without a word, in milliseconds; as the alert `QuorateClockOff`.
+/// The largest clock offset from the coordinator that causes no warning, in milliseconds. The alert
+/// `QuorateClockOff` uses the same limit.
 const CLOCK_MS: u64 = 30_000;
 
-/// In the order in which they are told.
+/// A severity, in reporting order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
     Critical,
@@ -24,8 +26,8 @@ enum Level {
 }
 
 impl Level {
-    /// The word, and whichever of this program's exits has the number that the convention gives it: 0, 1, 2 and 3.
-    const fn told(self) -> (&'static str, Exit) {
+    /// Returns the label, and the [`Exit`] whose number the convention assigns to it: 0, 1, 2 or 3.
+    const fn label_and_exit(self) -> (&'static str, Exit) {
         match self {
             Self::Ok => ("OK", Exit::Done),
             Self::Warning => ("WARNING", Exit::Failed),
@@ -35,17 +37,18 @@ impl Level {
     }
 }
 
-/// What is wrong, and the figures behind the bar.
+/// The problems found, and the performance data that follows the `|`.
 #[derive(Debug, Default)]
 struct Findings {
     problems: Vec<(Level, String)>,
-    figures: Vec<(&'static str, i64)>,
+    metrics: Vec<(&'static str, i64)>,
 }
 
-/// Looks at the cluster. Nothing is an error: a monitoring system reads standard output alone.
+/// Checks the cluster. Errors become findings, because a monitoring system reads only standard
+/// output.
 pub(crate) async fn check(context: &Context) -> Reply {
     let findings = match readiness::fetch(context).await {
-        Ok((info, readiness)) => judge(&info, &readiness),
+        Ok((info, readiness)) => evaluate(&info, &readiness),
         Err(fail) => {
             let level = match fail.exit {
                 Exit::Unavailable | Exit::Security => Level::Critical,
@@ -57,7 +60,7 @@ pub(crate) async fn check(context: &Context) -> Reply {
     reply(findings)
 }
 
-fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
+fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     let mut problems = Vec::new();
     let mut say = |level, text: String| problems.push((level, text));
     let (blockers, spare) = (&readiness.report.blockers, readiness.report.spare_nodes);
@@ -68,25 +71,25 @@ fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     match spare {
         _ if lacks_quorum => {}
         ..0 => say(Level::Critical, "too few nodes can sign with some key".to_owned()),
-        0 => say(Level::Warning, "no node to spare".to_owned()),
+        0 => say(Level::Warning, "no spare node".to_owned()),
         _ => {}
     }
     if let Some(clock) = &info.clock {
         let text = format!("the coordinator's clock: {}", clock.fault);
         say(Level::Critical, text);
     }
-    let is_of_today = |index: &u32| info.nodes.iter().any(|node| node.index == *index);
-    for node in info.convicted.iter().filter(|node| is_of_today(node)) {
-        say(Level::Critical, format!("node {node} broke the protocol"));
+    let is_member = |index: &u32| info.nodes.iter().any(|node| node.index == *index);
+    for node in info.convicted.iter().filter(|node| is_member(node)) {
+        say(Level::Critical, format!("node {node} violated the protocol"));
     }
-    for set in info.stopped.iter().filter(|set| set.signers.iter().all(is_of_today)) {
+    for set in info.stopped.iter().filter(|set| set.signers.iter().all(is_member)) {
         let text = format!("signatures of nodes {:?} do not verify", set.signers);
         say(Level::Critical, text);
     }
     for node in &info.nodes {
         let index = node.index;
         let pairs = node.status.iter().flat_map(|status| &status.pairs);
-        for pair in pairs.filter(|pair| pair.is_disputed() && is_of_today(&pair.peer)) {
+        for pair in pairs.filter(|pair| pair.is_disputed() && is_member(&pair.peer)) {
             let text = format!("node {index} disputes its pair with node {}", pair.peer);
             say(Level::Critical, text);
         }
@@ -107,7 +110,7 @@ fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
         say(Level::Warning, text);
     }
     let connected = info.nodes.iter().filter(|node| node.connected).count();
-    Findings { problems, figures: vec![("connected", number(connected)), ("spare", spare)] }
+    Findings { problems, metrics: vec![("connected", number(connected)), ("spare", spare)] }
 }
 
 fn number(count: usize) -> i64 {
@@ -115,31 +118,32 @@ fn number(count: usize) -> i64 {
 }
 
 fn reply(findings: Findings) -> Reply {
-    let Findings { mut problems, figures } = findings;
+    let Findings { mut problems, metrics } = findings;
     problems.sort_by_key(|(level, _)| *level);
     let level = problems.first().map_or(Level::Ok, |(level, _)| *level);
-    let (word, exit) = level.told();
-    // What follows a bar is read as figures, and the words come from services that are not trusted.
+    let (word, exit) = level.label_and_exit();
+    // Text after a `|` is parsed as performance data, and the messages come from untrusted
+    // services.
     let plain = |text: &str| printable(text).replace('|', " ");
     let mut lines = problems.iter().map(|(_, text)| plain(text));
     let mut human = match (lines.next(), lines.len()) {
-        (None, _) => format!("QUORATE {word} - signing, with a node to spare"),
+        (None, _) => format!("QUORATE {word} - signing, with a spare node"),
         (Some(first), 0) => format!("QUORATE {word} - {first}"),
         (Some(first), more) => format!("QUORATE {word} - {first} (and {more} more)"),
     };
-    if !figures.is_empty() {
+    if !metrics.is_empty() {
         human.push_str(" |");
-        human.extend(figures.iter().map(|(name, value)| format!(" {name}={value}")));
+        human.extend(metrics.iter().map(|(name, value)| format!(" {name}={value}")));
     }
     human.extend(lines.map(|line| format!("\n{line}")));
     let problems = problems
         .iter()
-        .map(|(level, text)| json!({"level": level.told().0.to_lowercase(), "message": text}));
+        .map(|(level, text)| json!({"level": level.label_and_exit().0.to_lowercase(), "message": text}));
     let mut reply = Reply::new(
         human,
         json!({"level": word.to_lowercase(), "problems": problems.collect::<Vec<_>>()}),
     );
-    for (name, value) in figures {
+    for (name, value) in metrics {
         reply = reply.field(name, json!(value));
     }
     reply.exit(exit)
@@ -149,7 +153,7 @@ fn reply(findings: Findings) -> Reply {
 mod tests {
     use super::*;
 
-    /// The worst about four nodes, three of which hold a key that two must sign with, after a change.
+    /// Returns the worst level after `change`, for four nodes of which three hold a 2-of-3 key.
     fn worst(change: impl FnOnce(&mut v1::ClusterInfo)) -> Level {
         let key = v1::KeyState {
             state: "active".to_owned(),
@@ -175,7 +179,7 @@ mod tests {
             ..Default::default()
         };
         change(&mut info);
-        let levels = judge(&info, &Readiness::estimate(&info)).problems.into_iter();
+        let levels = evaluate(&info, &Readiness::estimate(&info)).problems.into_iter();
         levels.map(|(level, _)| level).min().unwrap_or(Level::Ok)
     }
 
@@ -184,9 +188,9 @@ mod tests {
     }
 
     #[test]
-    fn the_codes_are_those_of_the_convention() {
+    fn exit_codes_follow_the_plugin_convention() {
         let levels = [Level::Ok, Level::Warning, Level::Critical, Level::Unknown];
-        assert_eq!(levels.map(|level| level.told().1.code()), [0, 1, 2, 3]);
+        assert_eq!(levels.map(|level| level.label_and_exit().1.code()), [0, 1, 2, 3]);
     }
 
     #[test]
@@ -208,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_is_critical_until_it_has_left_the_cluster() {
+    fn a_faulty_node_is_critical_until_it_leaves_the_cluster() {
         assert_eq!(worst(|info| info.convicted = vec![2]), Level::Critical);
         assert_eq!(worst(|info| info.convicted = vec![9]), Level::Ok);
         let pair = v1::PairState { peer: 2, status: "poisoned".to_owned(), ..Default::default() };

@@ -1,4 +1,4 @@
-//! Whether a payment could be signed now, for `quorate cluster status`.
+//! Determines whether a payment could be signed now, for `quorate cluster status`.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(super) async fn fetch(context: &Context) -> Result<(v1::ClusterInfo, Readine
 }
 
 impl Readiness {
-    /// Derives a report from what every released coordinator says.
+    /// Derives a report from the status that every released coordinator provides.
     pub(super) fn estimate(info: &v1::ClusterInfo) -> Self {
         let spare_nodes = spare_nodes(info);
         let frozen = info.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
@@ -48,7 +48,7 @@ impl Readiness {
         }
     }
 
-    /// `None` if the coordinator is too old to say.
+    /// Returns `None` if the coordinator is too old to report readiness.
     pub(super) fn is_ready(&self) -> Option<bool> {
         match (self.report.blockers.is_empty(), self.is_estimate) {
             (true, true) => None,
@@ -66,7 +66,7 @@ impl Readiness {
             Some(false) => return self.report.blockers.iter().map(blocked).collect(),
             Some(true) if self.report.spare_nodes < 0 => "ready, but some keys cannot sign",
             Some(true) => "ready",
-            None => "unknown: the coordinator is of an older build and does not check its store",
+            None => "unknown: the coordinator runs an older build that does not check its store",
         };
         format!("payments  {state}\n")
     }
@@ -80,7 +80,8 @@ impl Readiness {
     }
 }
 
-/// How many more nodes may fail before some key cannot sign. By what the connected nodes say: a client may not list the keys.
+/// Returns how many more nodes may fail before some key cannot sign. It uses the connected nodes'
+/// reports, because a client may not list keys.
 fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
     // By key and epoch: the threshold, and the nodes that can sign.
     let mut sharings = BTreeMap::<(&[u8], u32), (u32, usize)>::new();
@@ -103,7 +104,7 @@ fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
         nodes.saturating_sub(threshold.into())
     };
     let spare = |((key, _), (threshold, holders))| (key, beyond(holders, threshold));
-    // The latest epoch of each key comes last, and stays.
+    // The latest epoch of each key comes last and overwrites the others.
     let mut latest = BTreeMap::new();
     latest.extend(sharings.into_iter().map(spare));
     let spare = latest.into_values().min();

@@ -1,7 +1,9 @@
-//! `quorate cluster upgrade-check`: which host may be stopped for an upgrade now, in which order, and what is off until the last one.
+//! `quorate cluster upgrade-check`: the host that may be stopped for an upgrade now, the order of
+//! the rest, and the features that stay disabled until the last one.
 //!
-//! The coordinator comes first, then one node after the other. Builds that follow each other work together in any order; but it is the
-//! coordinator that asks, and a newer one knows what it can ask of an older node. Until then nothing new can be used.
+//! The coordinator comes first, then one node at a time. Consecutive builds interoperate in any
+//! order, but the coordinator initiates all requests and a newer one knows what an older node
+//! supports. No new feature is usable before the coordinator is upgraded.
 
 use std::collections::BTreeSet;
 
@@ -18,49 +20,49 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Orders that are looked at; more are never under way.
+/// The number of orders to fetch; no more are ever in progress.
 const ORDERS: u32 = 1_000;
 
 const COORDINATOR: &str = "coordinator";
 
-/// What a cluster says of itself.
+/// The state that the cluster reports.
 #[derive(Clone, Debug, Default)]
-struct Facts {
+struct ClusterSnapshot {
     info: ClusterInfo,
     keys: Vec<KeyInfo>,
     orders: Vec<OrderStatus>,
 }
 
-/// What follows from it for an upgrade to this program's build.
+/// The plan for upgrading the cluster to this program's build.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Outlook {
-    /// The hosts that run another build, in the order of their upgrade.
+struct UpgradePlan {
+    /// The hosts that run another build, in upgrade order.
     left: Vec<String>,
-    /// The one that may be stopped now.
+    /// The host that may be stopped now.
     next: Option<String>,
-    /// Why none may, each with the next step.
+    /// The reasons that no host may be stopped, each with the next step.
     obstacles: Vec<String>,
-    /// Keys that sign nothing while the next one is stopped.
+    /// The keys that cannot sign while the next host is stopped.
     pauses: Vec<String>,
-    /// What is off until all hosts are upgraded.
+    /// The features that are disabled until all hosts are upgraded.
     off: Vec<&'static str>,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The coordinator is not there or refuses.
+/// The coordinator is unreachable or refuses the request.
 pub(super) async fn check(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
-    let facts = Facts {
+    let facts = ClusterSnapshot {
         info: client.cluster_info().await?,
         keys: client.keys().await?,
         orders: client.orders(false, ORDERS).await?,
     };
-    Ok(reply(&judge(&facts)))
+    Ok(reply(&plan_upgrade(&facts)))
 }
 
-fn reply(outlook: &Outlook) -> Reply {
+fn reply(outlook: &UpgradePlan) -> Reply {
     let mut human = match &outlook.next {
         _ if outlook.left.is_empty() => format!("every host runs {SOFTWARE}\n"),
         Some(next) => format!("{next} may be upgraded now\n"),
@@ -71,14 +73,14 @@ fn reply(outlook: &Outlook) -> Reply {
     }
     for key in &outlook.pauses {
         human.push_str(&format!(
-            "  key {key} has no node to spare: it signs nothing until that host is back, and its requests wait\n"
+            "  key {key} has no spare node: it cannot sign until that host is back, and its requests will wait\n"
         ));
     }
     if !outlook.left.is_empty() {
         human.push_str(&format!("order: {}\n", outlook.left.join(", ")));
     }
     for what in &outlook.off {
-        human.push_str(&format!("off until all are upgraded: {what}\n"));
+        human.push_str(&format!("disabled until all hosts are upgraded: {what}\n"));
     }
     let json = json!({
         "software": SOFTWARE, "next": outlook.next, "left": outlook.left, "obstacles": outlook.obstacles,
@@ -88,35 +90,35 @@ fn reply(outlook: &Outlook) -> Reply {
     if outlook.obstacles.is_empty() { reply } else { reply.exit(Exit::CheckFailed) }
 }
 
-fn judge(facts: &Facts) -> Outlook {
+fn plan_upgrade(facts: &ClusterSnapshot) -> UpgradePlan {
     let nodes = &facts.info.nodes;
     let mut old: Vec<&NodeInfo> = nodes.iter().filter(|node| !is_upgraded(node)).collect();
-    // To upgrade one that is away costs nothing more.
+    // Disconnected nodes first: upgrading them costs no availability.
     old.sort_by_key(|node| (node.connected, node.index));
     let coordinator = (facts.info.software != SOFTWARE).then(|| COORDINATOR.to_owned());
-    let mut outlook = Outlook {
+    let mut outlook = UpgradePlan {
         left: coordinator.iter().cloned().collect(),
-        obstacles: under_way(facts),
-        off: versions::off_at(spoken_by_all(nodes)).collect(),
-        ..Outlook::default()
+        obstacles: operations_in_progress(facts),
+        off: versions::off_at(common_version(nodes)).collect(),
+        ..UpgradePlan::default()
     };
     outlook.left.extend(old.iter().map(|node| host(node)));
     if facts.info.clock.is_some() {
-        let clock = "the coordinator has trouble with its clock: see `quorate cluster status`";
+        let clock = "the coordinator has a clock fault: see `quorate cluster status`";
         outlook.obstacles.push(clock.to_owned());
     }
-    outlook.obstacles.extend(nodes.iter().flat_map(ailments));
+    outlook.obstacles.extend(nodes.iter().flat_map(node_problems));
     if !outlook.obstacles.is_empty() {
         return outlook;
     }
-    let spare = |node: &&&NodeInfo| stuck_without(facts, node).is_empty();
+    let spare = |node: &&&NodeInfo| blockers_without(facts, node).is_empty();
     match (coordinator, old.iter().find(spare), old.first()) {
         (Some(coordinator), ..) => outlook.next = Some(coordinator),
         (None, Some(node), _) => {
             outlook.next = Some(host(node));
             outlook.pauses = paused_without(facts, node);
         }
-        (None, None, Some(first)) => outlook.obstacles = stuck_without(facts, first),
+        (None, None, Some(first)) => outlook.obstacles = blockers_without(facts, first),
         (None, None, None) => {}
     }
     outlook
@@ -126,59 +128,60 @@ fn host(node: &NodeInfo) -> String {
     format!("node-{}", node.index)
 }
 
-/// Whether a node is there and runs this program's build.
+/// Returns whether a node is connected and runs this program's build.
 fn is_upgraded(node: &NodeInfo) -> bool {
     let runs = |status: &NodeStatus| status.software == SOFTWARE;
     node.connected && node.status.as_ref().is_some_and(runs)
 }
 
-/// The highest version that every host speaks. Nobody knows it of a node that is away, and an older coordinator tells none.
-fn spoken_by_all(nodes: &[NodeInfo]) -> u32 {
+/// The highest protocol version that every host supports. It is unknown for a disconnected node,
+/// and an older coordinator reports none.
+fn common_version(nodes: &[NodeInfo]) -> u32 {
     let highest = nodes.iter().map(|node| node.highest_version);
     highest.min().unwrap_or_default().max(versions::GREETING)
 }
 
-/// What must not be interrupted.
-fn under_way(facts: &Facts) -> Vec<String> {
+/// Lists the operations that must not be interrupted.
+fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
     let orders = facts.orders.iter().filter(|order| order.state == "running");
     let orders = orders.map(|order| {
         let id: String = hex::encode(&order.request_id).chars().take(8).collect();
-        format!("order {id} is under way: `quorate order watch {id}` shows its end")
+        format!("order {id} is in progress: follow it with `quorate order watch {id}`")
     });
     let made = |key: &&KeyInfo| matches!(key.state.as_str(), "running" | "pending");
     let keys = facts.keys.iter().filter(made);
     let keys = keys.map(|key| {
         let name = printable(&key.name);
-        format!("key {name} is being made: wait until `quorate key show {name}` calls it active")
+        format!("key {name} is being generated: wait until `quorate key show {name}` reports it active")
     });
     orders.chain(keys).collect()
 }
 
-/// What a node suffers from that a restart would make worse.
-fn ailments(node: &NodeInfo) -> Vec<String> {
+/// Lists a node's problems that a restart would make worse.
+fn node_problems(node: &NodeInfo) -> Vec<String> {
     let (host, mut found) = (host(node), Vec::new());
     let Some(status) = node.status.as_ref().filter(|_| node.connected) else {
         return found;
     };
     let fault = status.clock.as_ref().map(|clock| clock.fault.as_str());
     if status.clock_ms == 0 || fault.is_some_and(|fault| !fault.is_empty()) {
-        found.push(format!("{host} waits for its clock: set the clock right"));
+        found.push(format!("{host} does not trust its clock: correct the clock"));
     } else if node.clock_offset_ms.unsigned_abs() > MAX_SKEW_MS {
         let seconds = node.clock_offset_ms / 1_000;
         found.push(format!(
-            "the clock of {host} is {seconds:+} s off the coordinator's: set the wrong one right"
+            "the clock of {host} is {seconds:+} s off the coordinator's: correct the wrong one"
         ));
     }
     if status.free_bytes < status.free_bytes_least {
         found.push(format!(
-            "the disk of {host} has {} bytes left and it needs {}: make room",
+            "the disk of {host} has {} bytes free but needs {}: free some space",
             status.free_bytes, status.free_bytes_least
         ));
     }
     found
 }
 
-/// Whether a node may be asked for signatures.
+/// Returns whether a node can be asked to sign.
 fn is_ready(info: &ClusterInfo, node: &NodeInfo) -> bool {
     let up = |status: &NodeStatus| status.catching_up.is_empty();
     node.connected
@@ -187,8 +190,9 @@ fn is_ready(info: &ClusterInfo, node: &NodeInfo) -> bool {
         && node.status.as_ref().is_some_and(up)
 }
 
-/// How many holders of a key can sign together while one node is stopped. Of two that do not work together one is left out.
-fn left_without(facts: &Facts, key: &KeyInfo, stopped: u32) -> u32 {
+/// Counts the holders of a key that can sign together while one node is stopped. Of two nodes with
+/// an unusable pair setup, only one counts.
+fn signers_without(facts: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 {
     let ready = |node: &&NodeInfo| {
         node.index != stopped && key.nodes.contains(&node.index) && is_ready(&facts.info, node)
     };
@@ -208,29 +212,29 @@ fn left_without(facts: &Facts, key: &KeyInfo, stopped: u32) -> u32 {
     u32::try_from(able.len()).unwrap_or(u32::MAX)
 }
 
-/// The active keys that a node holds and that sign nothing without it.
-fn held_up<'a>(facts: &'a Facts, node: &'a NodeInfo) -> impl Iterator<Item = &'a KeyInfo> {
+/// The active keys that cannot sign without this node.
+fn dependent_keys<'a>(facts: &'a ClusterSnapshot, node: &'a NodeInfo) -> impl Iterator<Item = &'a KeyInfo> {
     facts.keys.iter().filter(|key| {
         key.state == "active"
             && node.connected
             && key.nodes.contains(&node.index)
-            && left_without(facts, key, node.index) < key.threshold
+            && signers_without(facts, key, node.index) < key.threshold
     })
 }
 
-/// Whether all holders of a key must sign, so that none can ever be spared.
+/// Returns whether all holders of a key must sign, so that there is never a spare one.
 fn needs_all(key: &KeyInfo) -> bool {
     let members = key.holders.iter().filter(|holder| holder.member).count();
     u32::try_from(members).is_ok_and(|members| members <= key.threshold)
 }
 
-/// The keys that stop a node from being upgraded: others of their holders are missing.
-fn stuck_without(facts: &Facts, node: &NodeInfo) -> Vec<String> {
-    let stuck = held_up(facts, node).filter(|key| !needs_all(key));
+/// Describes the keys that block a node's upgrade because other holders are unavailable.
+fn blockers_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
+    let stuck = dependent_keys(facts, node).filter(|key| !needs_all(key));
     stuck
         .map(|key| {
             format!(
-                "key {} would sign nothing without {}: bring back its other holders first, see `quorate node status`",
+                "key {} could not sign without {}: bring back its other holders first, see `quorate node status`",
                 printable(&key.name),
                 host(node)
             )
@@ -238,9 +242,9 @@ fn stuck_without(facts: &Facts, node: &NodeInfo) -> Vec<String> {
         .collect()
 }
 
-/// The keys that sign nothing for as long as a node is stopped, and cannot do better.
-fn paused_without(facts: &Facts, node: &NodeInfo) -> Vec<String> {
-    let paused = held_up(facts, node).filter(|key| needs_all(key));
+/// The keys that unavoidably pause while a node is stopped.
+fn paused_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
+    let paused = dependent_keys(facts, node).filter(|key| needs_all(key));
     paused.map(|key| printable(&key.name)).collect()
 }
 
@@ -279,9 +283,10 @@ mod tests {
         }
     }
 
-    /// Three nodes, of which the first few run this build as the coordinator does, with a key that two of them sign for.
-    fn facts(upgraded: u32) -> Facts {
-        Facts {
+    /// Three nodes with a 2-of-3 key. The coordinator and the first `upgraded` nodes run this
+    /// build.
+    fn facts(upgraded: u32) -> ClusterSnapshot {
+        ClusterSnapshot {
             info: ClusterInfo {
                 nodes: (1..=3).map(|index| node(index, index <= upgraded)).collect(),
                 software: SOFTWARE.to_owned(),
@@ -292,8 +297,8 @@ mod tests {
         }
     }
 
-    /// The first key's holders without one that is away.
-    fn away(facts: &mut Facts, index: u32) {
+    /// Disconnects a node and removes it from the first key's holders.
+    fn away(facts: &mut ClusterSnapshot, index: u32) {
         let mut nodes = facts.info.nodes.iter_mut();
         let gone = nodes.find(|node| node.index == index).unwrap();
         (gone.connected, gone.status) = (false, None);
@@ -304,33 +309,33 @@ mod tests {
     fn the_coordinator_is_upgraded_and_then_one_node_after_the_other() {
         let mut old = facts(0);
         old.info.software = "quorate/0.0.9".to_owned();
-        let outlook = judge(&old);
+        let outlook = plan_upgrade(&old);
         assert_eq!(outlook.left, ["coordinator", "node-1", "node-2", "node-3"]);
         assert_eq!(outlook.next.as_deref(), Some("coordinator"));
         let order = ["node-1", "node-2", "node-3"];
         for upgraded in 0..=3 {
-            let outlook = judge(&facts(upgraded));
+            let outlook = plan_upgrade(&facts(upgraded));
             let left = &order[usize::try_from(upgraded).unwrap()..];
             assert_eq!(outlook.left, left);
             assert_eq!(outlook.next.as_deref(), left.first().copied());
             assert!(outlook.obstacles.is_empty() && outlook.pauses.is_empty());
             assert_eq!(outlook.off.is_empty(), upgraded == 3);
         }
-        assert_eq!(judge(&facts(3)), Outlook::default());
+        assert_eq!(plan_upgrade(&facts(3)), UpgradePlan::default());
     }
 
     #[test]
-    fn a_node_that_is_away_comes_first_and_no_other_one_may_be_stopped() {
+    fn a_disconnected_node_comes_first_and_no_other_may_be_stopped() {
         let mut one = facts(0);
         away(&mut one, 2);
-        let outlook = judge(&one);
+        let outlook = plan_upgrade(&one);
         assert_eq!(outlook.next.as_deref(), Some("node-2"));
         assert_eq!(outlook.left, ["node-2", "node-1", "node-3"]);
 
-        // A node that runs this build already and gives no signatures: the others have to wait for it.
+        // An upgraded node that is drained: the others must wait for it.
         let mut drained = facts(0);
         drained.info.nodes[1] = NodeInfo { drained: true, ..node(2, true) };
-        let outlook = judge(&drained);
+        let outlook = plan_upgrade(&drained);
         assert_eq!(outlook.next, None);
         assert!(outlook.obstacles[0].contains("hot"), "{outlook:?}");
     }
@@ -339,29 +344,29 @@ mod tests {
     fn a_key_that_all_holders_sign_for_pauses() {
         let mut both = facts(0);
         both.keys = vec![key("ed25519", 2, &[1, 2])];
-        let outlook = judge(&both);
+        let outlook = plan_upgrade(&both);
         assert_eq!(outlook.next.as_deref(), Some("node-1"));
         assert_eq!(outlook.pauses, ["hot"]);
     }
 
     #[test]
-    fn two_nodes_that_do_not_work_together_are_one_for_ecdsa() {
+    fn two_nodes_with_an_unusable_pair_count_as_one_for_ecdsa() {
         let mut parted = facts(0);
         let poisoned = PairState { peer: 3, status: "poisoned".to_owned(), ..PairState::default() };
         let status = parted.info.nodes[1].status.as_mut().unwrap();
         status.pairs.push(poisoned);
-        assert_eq!(judge(&parted).next.as_deref(), Some("node-1"));
+        assert_eq!(plan_upgrade(&parted).next.as_deref(), Some("node-1"));
         parted.keys = vec![key("ecdsa", 2, &[1, 2, 3])];
         // Without node 1 only the two are left; without node 2 the others sign.
-        assert_eq!(judge(&parted).next.as_deref(), Some("node-2"));
+        assert_eq!(plan_upgrade(&parted).next.as_deref(), Some("node-2"));
     }
 
     #[test]
     fn nothing_is_stopped_during_a_ceremony_or_with_a_bad_clock_or_a_full_disk() {
-        let bad = |change: fn(&mut Facts)| {
+        let bad = |change: fn(&mut ClusterSnapshot)| {
             let mut facts = facts(0);
             change(&mut facts);
-            let outlook = judge(&facts);
+            let outlook = plan_upgrade(&facts);
             assert_eq!(outlook.next, None);
             assert_eq!(outlook.obstacles.len(), 1, "{outlook:?}");
             outlook.obstacles[0].clone()
@@ -391,6 +396,6 @@ mod tests {
         // An order that waits for signatures interrupts nothing.
         let mut waiting = facts(0);
         waiting.orders.push(OrderStatus { state: "waiting".to_owned(), ..OrderStatus::default() });
-        assert!(judge(&waiting).obstacles.is_empty());
+        assert!(plan_upgrade(&waiting).obstacles.is_empty());
     }
 }

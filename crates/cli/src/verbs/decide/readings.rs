@@ -1,24 +1,25 @@
-//! Which nodes read the same as this machine, for people and for programs.
+//! Reports which nodes' signed transaction summaries (readings) match the local one, as text and
+//! JSON.
 
 use quorate_policy::reading::{NodeReading, Readings, SignedReading, Verdict};
 use serde_json::{Value, json};
 
 use crate::output::Output;
 
-/// How many agree, and a word on each node that does not.
+/// Prints the number of nodes that agree, and a line for each node that does not.
 pub(super) fn show(output: Output, readings: &Readings) {
     output.must_see(&readings.summary());
     for node in readings.nodes() {
         let what = match node.verdict {
             Verdict::Agrees => continue,
-            Verdict::Behind => "has another version of the policy in force",
+            Verdict::Behind => "has a different policy version active",
             Verdict::Differs if readings.allow_approval() => {
                 "DIFFERS from this machine and is outvoted; tell the operators:"
             }
             Verdict::Differs => "DIFFERS from this machine:",
             Verdict::SetAside => "differs, and operators have drained it",
             _ => {
-                "gave no reading: it is away or slow, or it or the coordinator is of an older build"
+                "sent no summary: it is disconnected or slow, or it or the coordinator runs an older build"
             }
         };
         output.must_see(&format!("      node {} {what}", node.node));
@@ -32,7 +33,7 @@ pub(super) fn show(output: Output, readings: &Readings) {
     }
 }
 
-/// With what each node has signed, so that it can be kept and verified again.
+/// The JSON form. It includes each node's signed text, so that it can be stored and verified again.
 pub(super) fn object(readings: &Readings) -> Value {
     let node = |node: &NodeReading| {
         let signed = node.signed.as_ref();

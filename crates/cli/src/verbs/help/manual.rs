@@ -1,4 +1,4 @@
-//! `quorate manual`: the help of every verb as a page for `man`.
+//! `quorate manual`: writes the help of every subcommand as a man page.
 
 use std::{fs, io, path::Path};
 
@@ -16,7 +16,7 @@ use crate::{
     output::Reply,
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(args: &ManualArgs) -> Result<Reply, Fail> {
     fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
     let mut tree = command();
@@ -24,40 +24,40 @@ pub(crate) fn run(args: &ManualArgs) -> Result<Reply, Fail> {
     let mut pages = Vec::new();
     write(&tree, None, &args.out, &mut pages)?;
     Ok(Reply::new(
-        format!("{} pages are in {}", pages.len(), args.out.display()),
+        format!("wrote {} pages to {}", pages.len(), args.out.display()),
         json!({"dir": args.out, "pages": pages}),
     ))
 }
 
-/// Writes the page of a verb and those of the verbs below it.
+/// Writes the page of a command and those of its subcommands.
 fn write(
-    verb: &Command,
+    subcommand: &Command,
     above: Option<&str>,
     folder: &Path,
     pages: &mut Vec<String>,
 ) -> Result<(), Fail> {
-    let name = verb.get_display_name().unwrap_or_else(|| verb.get_name());
+    let name = subcommand.get_display_name().unwrap_or_else(|| subcommand.get_name());
     let file = format!("{name}.1");
     let path = folder.join(&file);
-    let page = page(verb, name, above).map_err(|e| Fail::write(&path, &e))?;
+    let page = page(subcommand, name, above).map_err(|e| Fail::write(&path, &e))?;
     disk::replace(&path, &page)?;
     pages.push(file);
-    let mut below = verb.get_subcommands().filter(|verb| !verb.is_hide_set());
+    let mut below = subcommand.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
     below.try_for_each(|below| write(below, Some(name), folder, pages))
 }
 
-fn page(verb: &Command, name: &str, above: Option<&str>) -> io::Result<Vec<u8>> {
+fn page(subcommand: &Command, name: &str, above: Option<&str>) -> io::Result<Vec<u8>> {
     let mut page = Vec::new();
     // `Man` would run the examples together into one paragraph.
-    Man::new(verb.clone().after_help(None::<&str>))
+    Man::new(subcommand.clone().after_help(None::<&str>))
         .title(name.to_uppercase())
-        // An empty one is left out, and the next argument would take its place.
+        // An empty date would be omitted, and the next argument would take its place.
         .date("\"\"")
         .source(concat!("Quorate ", env!("CARGO_PKG_VERSION")))
         .manual("Quorate Manual")
         .render(&mut page)?;
     let mut rest = Roff::new();
-    let after = verb.get_after_help().map(ToString::to_string);
+    let after = subcommand.get_after_help().map(ToString::to_string);
     let after = after.unwrap_or_default();
     rest.control("SH", ["EXAMPLES"]);
     for line in after.lines().filter(|line| *line != "Examples:") {
@@ -87,6 +87,6 @@ fn exit_status(page: &mut Roff) {
     page.control("PP", []);
     page.text([
         bold("quorate help exit-codes"),
-        roman(" says what each means and what to do next."),
+        roman(" explains each code and what to do next."),
     ]);
 }

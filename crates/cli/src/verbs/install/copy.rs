@@ -1,4 +1,4 @@
-//! Durable copies with the owners and modes that a service needs, whatever the umask.
+//! Copies files durably with the owners and modes that a service needs, regardless of the umask.
 
 use std::{
     fs::{self, File, Permissions},
@@ -13,20 +13,21 @@ use tempfile::TempDir;
 
 use crate::fail::Fail;
 
-/// How many folders may lie in each other.
+/// The maximum nesting depth of directories.
 const MAX_DEPTH: usize = 16;
 
-/// Who gets the copies.
+/// The ownership of copied files.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rights {
+pub(super) struct Ownership {
     user: u32,
     group: Option<u32>,
     /// The service owns everything, not only its secrets.
     writes: bool,
 }
 
-impl Rights {
-    /// They stay the installer's, and the service reads them by its group. A secret must be its reader's own.
+impl Ownership {
+    /// Configuration stays owned by the installer, and the service reads it through its group.
+    /// Secrets are owned by the service.
     pub(super) fn settings(service: &User) -> Self {
         let (user, group) = service.ids();
         Self { user, group, writes: false }
@@ -48,7 +49,7 @@ impl Rights {
         file.sync_all()
     }
 
-    /// Writes a new file, which is a secret if its original is.
+    /// Writes a new file, which is private if the original is.
     fn write(self, mut bytes: impl Read, original: &fs::Metadata, to: &Path) -> Result<(), Fail> {
         let owned = self.writes || original.permissions().mode() & 0o077 == 0;
         let mut options = File::options();
@@ -61,8 +62,8 @@ impl Rights {
     }
 }
 
-/// Makes a folder that everybody may look into, unless it is there.
-pub(super) fn open_folder(path: &Path) -> io::Result<()> {
+/// Creates a world-readable directory if it is missing.
+pub(super) fn create_public_dir(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
@@ -71,25 +72,25 @@ pub(super) fn open_folder(path: &Path) -> io::Result<()> {
     quorate_proto::settings::sync_folder_of(path)
 }
 
-pub(super) fn closed_folder_in(above: &Path) -> io::Result<TempDir> {
+pub(super) fn private_temp_dir_in(above: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new()
         .prefix(".part-")
         .permissions(Permissions::from_mode(0o700))
         .tempdir_in(above)
 }
 
-/// Writes another text in the manner of a copy of `original`.
-pub(super) fn text(text: &str, original: &Path, to: &Path, rights: Rights) -> Result<(), Fail> {
+/// Writes `text` with the ownership and mode that a copy of `original` would get.
+pub(super) fn text(text: &str, original: &Path, to: &Path, rights: Ownership) -> Result<(), Fail> {
     let metadata = original.metadata().map_err(|e| Fail::read(original, &e))?;
     rights.write(text.as_bytes(), &metadata, to)
 }
 
-/// Copies a file, or a folder with all that is in it.
-pub(super) fn tree(from: &Path, to: &Path, rights: Rights) -> Result<(), Fail> {
+/// Copies a file, or a directory recursively.
+pub(super) fn tree(from: &Path, to: &Path, rights: Ownership) -> Result<(), Fail> {
     below(from, to, rights, MAX_DEPTH)
 }
 
-fn below(from: &Path, to: &Path, rights: Rights, depth: usize) -> Result<(), Fail> {
+fn below(from: &Path, to: &Path, rights: Ownership, depth: usize) -> Result<(), Fail> {
     let unread = |error: io::Error| Fail::read(from, &error);
     let wrong = |what| Fail::invalid(format_args!("{} {what}", from.display()));
     let kind = from.symlink_metadata().map_err(unread)?.file_type();
@@ -99,13 +100,13 @@ fn below(from: &Path, to: &Path, rights: Rights, depth: usize) -> Result<(), Fai
         let file = File::from(file.map_err(|error| unread(error.into()))?);
         return rights.write(&file, &file.metadata().map_err(unread)?, to);
     }
-    // Through a link root would hand the service whatever it points to.
+    // Following a link would let root hand any file to the service.
     if !kind.is_dir() {
-        return Err(wrong("is a link, a device or the like")
-            .hint("nothing was changed; put the file itself there, or remove it"));
+        return Err(wrong("is a link, device or other special file")
+            .hint("nothing was changed; replace it with a regular file, or remove it"));
     }
     let depth = depth.checked_sub(1);
-    let depth = depth.ok_or_else(|| wrong("lies too deep in other folders"))?;
+    let depth = depth.ok_or_else(|| wrong("is nested too deeply"))?;
     let made = fs::DirBuilder::new().mode(0o700).create(to);
     made.map_err(|e| Fail::write(to, &e))?;
     for entry in from.read_dir().map_err(unread)? {

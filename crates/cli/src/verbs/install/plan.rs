@@ -1,4 +1,4 @@
-//! Which files of a service's folder are settings, and which the service writes.
+//! Sorts the files in a service's directory into configuration and state.
 
 use std::{
     collections::BTreeMap,
@@ -12,9 +12,9 @@ use zeroize::Zeroizing;
 use super::settings;
 use crate::fail::Fail;
 
-/// The most files and folders at the top of a service's folder.
+/// The maximum number of entries at the top of a service's directory.
 const MAX_ENTRIES: usize = 256;
-/// How the files end in which a node counts tries of a PIN.
+/// The suffix of the files in which a node counts PIN attempts.
 const PIN_TRIES: &str = ".tries";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,18 +39,18 @@ impl Role {
     }
 }
 
-/// A key of the configuration, with dots between its parts, and the path that it stands for.
-type Named = (String, PathBuf);
+/// A dotted configuration key and its path.
+type KeyedPath = (String, PathBuf);
 
-/// What a configuration says of files.
+/// The paths in a configuration.
 struct Paths {
     index: Option<u16>,
     store: PathBuf,
-    /// What else the service writes.
-    written: Vec<Named>,
+    /// The other paths that the service writes.
+    written: Vec<KeyedPath>,
     /// The cluster's public files.
-    public: [Named; 3],
-    /// A folder that the service only reads.
+    public: [KeyedPath; 3],
+    /// A directory that the service only reads.
     read: Option<PathBuf>,
 }
 
@@ -70,7 +70,7 @@ impl Paths {
                 Self {
                     index: Some(config.index),
                     store: config.store,
-                    written: of_log(&config.audit).collect(),
+                    written: audit_paths(&config.audit).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
                     read: Some(config.export_consents),
                 }
@@ -81,7 +81,7 @@ impl Paths {
                 Self {
                     index: None,
                     store: config.store,
-                    written: of_log(&config.audit).chain([archive]).collect(),
+                    written: audit_paths(&config.audit).chain([archive]).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
                     read: None,
                 }
@@ -89,13 +89,14 @@ impl Paths {
         })
     }
 
-    fn all_written(&self) -> Vec<Named> {
+    fn all_written(&self) -> Vec<KeyedPath> {
         let store = ("store".to_owned(), self.store.clone());
         [&[store], self.written.as_slice()].concat()
     }
 }
 
-/// Root copies it to where the service's user reads, and whoever wrote the configuration may have named any file.
+/// Checks that a file is public. Root copies it to where the service's user can read it, and the
+/// configuration's author could have named any file.
 fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
     let text = Zeroizing::new(read_text(path).unwrap_or_default());
     let is_only = |label| text.contains(label) && !text.contains("PRIVATE KEY-----");
@@ -107,33 +108,34 @@ fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
     if is_public {
         return Ok(());
     }
-    Err(Fail::invalid(format_args!("{} is not the public file that {key} stands for", path.display()))
-        .hint("name the cluster file, the authority's certificate and its revocation list, each without any key"))
+    Err(Fail::invalid(format_args!("{} is not the public file that {key} should name", path.display()))
+        .hint("name the cluster file, the CA certificate and the revocation list; none may contain a private key"))
 }
 
-fn of_log(audit: &quorate_service::record::Settings) -> impl Iterator<Item = Named> {
+fn audit_paths(audit: &quorate_service::record::Settings) -> impl Iterator<Item = KeyedPath> {
     let folder = audit.folder.clone();
     let folder = folder.map(|folder| ("audit.folder".to_owned(), folder));
     folder.into_iter().chain(audit.sinks.written())
 }
 
-/// What goes where.
+/// The destination of each file.
 pub(super) struct Plan {
     pub(super) role: Role,
-    /// What the unit is called unless the operator says otherwise.
+    /// The default instance name of the unit.
     pub(super) instance: String,
     pub(super) folder: PathBuf,
     pub(super) config: PathBuf,
     pub(super) store: PathBuf,
-    /// A node cannot make its own.
+    /// The service is a node without a store, which it cannot create itself.
     pub(super) lacks_store: bool,
-    /// The names in the folder for settings, besides the configuration, and where each comes from.
+    /// The files for the configuration directory, apart from the configuration itself, with their
+    /// sources.
     pub(super) settings: BTreeMap<String, PathBuf>,
-    /// The names that move to the folder for the store.
+    /// The names that move to the state directory.
     pub(super) state: Vec<String>,
-    /// Keys that name something in that folder, and what.
-    moved: Vec<Named>,
-    /// Keys that named a neighbour's file, and the name of its copy.
+    /// The keys whose paths move to the state directory, with their relative paths.
+    moved: Vec<KeyedPath>,
+    /// The keys of public files, with the names of their copies.
     copied: Vec<(String, String)>,
 }
 
@@ -150,16 +152,16 @@ impl Plan {
                 paths.store.display(),
                 folder.display()
             ))
-            .hint("move it there with what lies beside it, and name it so in the configuration")
+            .hint("move it there with its companion files, and update the configuration")
         })?;
         let mut moved = Vec::new();
         for (key, path) in paths.all_written() {
-            if leads_out(&path) {
+            if has_parent_component(&path) {
                 return Err(Fail::invalid(format_args!(
-                    "{}: {key} leads out of the folder",
+                    "{}: {key} points outside the directory",
                     config.display()
                 ))
-                .hint("write a name in the folder, or a path that begins with /"));
+                .hint("use a name inside the directory, or an absolute path"));
             }
             if let Ok(inner) = path.strip_prefix(&folder) {
                 moved.push((key, inner.to_owned()));
@@ -169,7 +171,8 @@ impl Plan {
         for name in names_in(&folder)? {
             let path = folder.join(&name);
             let is_read = |read: &PathBuf| read.starts_with(&path);
-            // A folder that is taken for state by mistake is missed at once; the other way round a service would forget something.
+            // When in doubt a directory is state: that mistake is noticed at once, whereas the
+            // opposite one would lose data silently.
             if name.starts_with(&store)
                 || path == quorate_service::record::coordinator_seed_file(&paths.store)
                 || name.ends_with(PIN_TRIES)
@@ -183,8 +186,8 @@ impl Plan {
         }
         let mut copied = Vec::new();
         for (key, path) in paths.public {
-            // Also where the name is a neighbour's and the copy stands in for it.
-            let ours = leads_out(&path) || path.parent() == Some(&folder);
+            // Includes a file outside the directory, which the copy replaces.
+            let ours = has_parent_component(&path) || path.parent() == Some(&folder);
             if let Some(name) = name_of(&path).filter(|_| ours) {
                 check_public(&key, &path)?;
                 settings.insert(name.clone(), path);
@@ -209,7 +212,7 @@ impl Plan {
         })
     }
 
-    /// The configuration for the new places. It may hold a password.
+    /// Returns the configuration rewritten for the new locations. It may contain a password.
     pub(super) fn configuration(&self, state: &Path) -> Result<Zeroizing<String>, Fail> {
         let wrong = |why: &str| Fail::invalid(format_args!("{}: {why}", self.config.display()));
         let text = read_text(&self.config).map_err(|problem| wrong(&problem.message))?;
@@ -221,15 +224,15 @@ impl Plan {
             let path = path.to_str();
             let path = path.ok_or_else(|| Fail::invalid("--state-dir is not UTF-8"))?;
             text = settings::set(&text, key, path).ok_or_else(|| {
-                wrong(&format!("{key} cannot be added")).hint("write that key with its default")
+                wrong(&format!("cannot add {key}")).hint("set that key explicitly to its default")
             })?;
         }
         Ok(text)
     }
 
-    /// Whether the new configuration finds its files, and writes to the new place.
+    /// Checks that the new configuration finds its files and writes to the new location.
     pub(super) fn check(&self, config: &Path, state: &Path) -> Result<(), Fail> {
-        let unchanged = "nothing was changed; put every file that the configuration names at the top of its folder, or name it with a path that begins with /";
+        let unchanged = "nothing was changed; put every file that the configuration names at the top of its directory, or use an absolute path";
         let paths = Paths::load(self.role, config).map_err(|fail| fail.hint(unchanged))?;
         let written = paths.all_written();
         for (key, inner) in &self.moved {
@@ -248,9 +251,9 @@ fn role_of(folder: &Path) -> Result<Role, Fail> {
         (true, false) => Ok(Role::Node),
         (false, true) => Ok(Role::Coordinator),
         (true, true) => Err(wrong("both a node.toml and a coordinator.toml")
-            .hint("give each service a folder of its own")),
+            .hint("give each service its own directory")),
         (false, false) => Err(wrong("neither a node.toml nor a coordinator.toml")
-            .hint("name the folder of one service, such as custody/node-1")),
+            .hint("pass the directory of one service, such as custody/node-1")),
     }
 }
 
@@ -263,7 +266,7 @@ fn names_in(folder: &Path) -> Result<Vec<String>, Fail> {
         names.push(name.map_err(|name| wrong(format!("a name that is not UTF-8: {name:?}")))?);
         if names.len() > MAX_ENTRIES {
             return Err(wrong(format!("more than {MAX_ENTRIES} files"))
-                .hint("give the service a folder of its own"));
+                .hint("give the service its own directory"));
         }
     }
     names.sort();
@@ -274,6 +277,6 @@ fn name_of(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.to_owned())
 }
 
-fn leads_out(path: &Path) -> bool {
+fn has_parent_component(path: &Path) -> bool {
     path.components().any(|part| part == Component::ParentDir)
 }

@@ -1,11 +1,12 @@
-//! Changes one value of a configuration, and leaves comments and order as they are.
+//! Changes one value in a configuration and preserves its comments and order.
 
 use std::ops::Range;
 
 use toml::de::{DeTable, DeValue};
 use zeroize::Zeroizing;
 
-/// The text with this string under a key that has dots between its parts. None if its table is written so that no line can be added.
+/// Sets a dotted key to a string. Returns `None` if the key's table is written in a form that no
+/// line can be added to.
 pub(super) fn set(text: &str, key: &str, value: &str) -> Option<Zeroizing<String>> {
     let text = text.trim_start_matches('\u{feff}');
     let value = toml::Value::from(value).to_string();

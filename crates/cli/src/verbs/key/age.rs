@@ -1,4 +1,4 @@
-//! How old the shares of a key are, and when they are replaced next.
+//! Formats the age of a key's shares and their next refresh.
 
 use quorate_policy::time::format_utc;
 use quorate_proto::v1::KeyInfo;
@@ -9,8 +9,8 @@ const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// A length of time in its largest unit, such as `3 d`; never more than it is.
-fn length(ms: u64) -> String {
+/// Formats a duration in its largest unit, such as `3 d`, rounded down.
+fn format_duration(ms: u64) -> String {
     [(DAY, "d"), (HOUR, "h"), (MINUTE, "min")]
         .into_iter()
         .find(|(unit, _)| ms >= *unit)
@@ -20,7 +20,7 @@ fn length(ms: u64) -> String {
         )
 }
 
-/// How long the active shares have been in use; nothing for a key that is not active.
+/// The age of the active shares; `None` for a key that is not active.
 #[must_use]
 pub(super) fn of(key: &KeyInfo, now_ms: u64) -> Option<u64> {
     (key.since_ms != 0).then(|| now_ms.saturating_sub(key.since_ms))
@@ -37,12 +37,12 @@ pub(super) fn short(key: &KeyInfo, now_ms: u64) -> String {
     } else if key.refresh_overdue || key.refresh_due_ms <= now_ms {
         "refresh OVERDUE".to_owned()
     } else {
-        format!("refresh in {}", length(key.refresh_due_ms.saturating_sub(now_ms)))
+        format!("refresh in {}", format_duration(key.refresh_due_ms.saturating_sub(now_ms)))
     };
-    format!("{} old, {next}", length(age))
+    format!("{} old, {next}", format_duration(age))
 }
 
-/// The same in lines, for one key.
+/// The age and the next refresh as lines, for `key show`.
 #[must_use]
 pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
     let Some(age) = of(key, now_ms) else {
@@ -51,15 +51,15 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
     let next = if key.state == "retired" {
         "never: the key is retired".to_owned()
     } else if key.refresh_due_ms == 0 {
-        "by order only; set refresh_every at a wallet of this key to have it done by itself"
+        "manual only; set refresh_every on a wallet of this key to refresh automatically"
             .to_owned()
     } else {
         let due = format_utc(key.refresh_due_ms);
-        let every = length(key.refresh_every_ms);
+        let every = format_duration(key.refresh_every_ms);
         if key.refresh_overdue || key.refresh_due_ms <= now_ms {
             format!("OVERDUE since {due} (every {every}): see `quorate order list --ended` for why")
         } else {
-            let left = length(key.refresh_due_ms.saturating_sub(now_ms));
+            let left = format_duration(key.refresh_due_ms.saturating_sub(now_ms));
             format!("{due}, in {left} (every {every})")
         }
     };
@@ -67,18 +67,18 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
         "created     {}\nshares from {} ({} old)\nrefresh     {next}\n",
         format_utc(key.created_ms),
         format_utc(key.since_ms),
-        length(age)
+        format_duration(age)
     );
     if key.imported {
-        text.push_str("imported    yes: whoever kept a copy of it can sign alone\n");
+        text.push_str("imported    yes: anyone who kept a copy can sign alone\n");
     }
     if !key.order.is_empty() {
-        text.push_str(&format!("order       {} is under way\n", hex::encode(&key.order)));
+        text.push_str(&format!("order       {} is in progress\n", hex::encode(&key.order)));
     }
     text
 }
 
-/// The same for a program; times are Unix milliseconds, nothing where there is none.
+/// The age and the next refresh as JSON. Times are Unix milliseconds, or null if unset.
 #[must_use]
 pub(super) fn object(key: &KeyInfo, now_ms: u64) -> Value {
     let time = |ms: u64| (ms != 0).then_some(ms);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_says_how_old_and_when_next() {
+    fn the_list_shows_age_and_next_refresh() {
         let (since, now) = (1_000_000, 1_000_000 + 3 * DAY + 5);
         assert_eq!(short(&key(since, 0), now), "3 d old, no refresh set");
         assert_eq!(short(&key(since, 7 * DAY), now), "3 d old, refresh in 3 d");
@@ -116,16 +116,16 @@ mod tests {
     }
 
     #[test]
-    fn units_change_where_they_are_whole() {
-        assert_eq!(length(0), "0 s");
-        assert_eq!(length(59_999), "59 s");
-        assert_eq!(length(MINUTE), "1 min");
-        assert_eq!(length(HOUR - 1), "59 min");
-        assert_eq!(length(47 * HOUR), "1 d");
+    fn durations_round_down_to_their_largest_unit() {
+        assert_eq!(format_duration(0), "0 s");
+        assert_eq!(format_duration(59_999), "59 s");
+        assert_eq!(format_duration(MINUTE), "1 min");
+        assert_eq!(format_duration(HOUR - 1), "59 min");
+        assert_eq!(format_duration(47 * HOUR), "1 d");
     }
 
     #[test]
-    fn one_key_says_what_to_do() {
+    fn key_show_gives_the_next_step() {
         let now = 1_000_000 + 3 * DAY;
         assert!(lines(&key(1_000_000, 0), now).contains("refresh_every"));
         assert!(lines(&key(1_000_000, DAY), now).contains("OVERDUE since 1970-01-02T00:16:40Z"));

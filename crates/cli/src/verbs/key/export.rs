@@ -1,5 +1,5 @@
-//! `quorate key export`: the emergency exit. People order it, two operators of each node let their node take part, and who has the
-//! recovery key puts the key together, on a machine that needs no network.
+//! `quorate key export`, the emergency exit. Approvers order it, two operators of each node
+//! consent, and the holder of the recovery key reconstructs the key offline.
 
 use std::path::Path;
 
@@ -27,21 +27,19 @@ use crate::{
     verbs::{backup, order},
 };
 
-/// What everybody who has a part in it has to read.
-const WARNING: &str = "WARNING: this puts the whole key into one place. Whoever has it signs alone, outside of every policy and limit, for \
-ever, and nothing can take it back. Do it only to move the funds when the nodes no longer can, move everything at once, then destroy \
-every copy. The nodes that give their share sign with the key no more.";
+/// The warning shown to everyone involved.
+const WARNING: &str = "WARNING: this puts the whole key in one place. Anyone who has it can sign alone, outside every policy and limit, permanently; this cannot be undone. Do it only to move the funds when the nodes no longer can, move everything at once, then destroy every copy. Nodes that release their share stop signing with the key.";
 
-/// What the nodes gave, as one public file: only the recovery key opens it.
+/// The file of the nodes' exported shares. It is not secret: only the recovery key decrypts it.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Gifts {
+struct ExportFile {
     schema: u8,
-    /// One of the signed statements of the order, hex.
+    /// One of the order's signed statements, in hex.
     statement: String,
-    /// The public record of the key's sharing, hex.
+    /// The public key package of the sharing, in hex.
     package: String,
-    /// What each node gave, hex.
+    /// Each node's encrypted share, in hex.
     gifts: Vec<String>,
 }
 
@@ -58,11 +56,11 @@ pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Rep
 fn exportation(matter: Matter) -> Result<Exportation, Fail> {
     match matter {
         Matter::Export(matter) => Ok(matter),
-        Matter::Reshare(_) | Matter::Retire(_) => Err(Fail::invalid("the order hands no key out")),
+        Matter::Reshare(_) | Matter::Retire(_) => Err(Fail::invalid("the order is not an export")),
     }
 }
 
-/// One operator's consent, for one node and one order, written into the folder where the node looks for it.
+/// Writes one operator's consent, for one node and one order, to the node's consent directory.
 pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> Result<Reply, Fail> {
     let config = ConfigFile::trusted(&args.config)
         .and_then(|file| file.node())
@@ -76,7 +74,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         .node_id();
     let matter = match &args.statement {
         Some(path) => Matter::of(people::read_statement(path)?.statement())
-            .ok_or_else(|| Fail::invalid("the statement is about no key"))?,
+            .ok_or_else(|| Fail::invalid("the statement is not a key operation"))?,
         None => {
             let client = context.connect("operator").await?;
             let wanted = args.order.as_deref().unwrap_or_default();
@@ -91,11 +89,11 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
     let operator = key.verifying_key().to_bytes();
     if !config.export_operators.iter().any(|known| *known.as_bytes() == operator) {
         return Err(Fail::invalid(format_args!(
-            "{} is none of the operators that {} names",
+            "{} is not one of the operators listed in {}",
             hex::encode(operator),
             args.config.display()
         ))
-        .hint("they stand in `export_operators`"));
+        .hint("operators are listed in `export_operators`"));
     }
     let request = hex::encode(matter.request);
     let path = config.export_consents.join(consent_file(&matter.request, &operator));
@@ -109,23 +107,23 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
     let signature = IdentityKey::from_seed(seed).sign(&digest);
     write_public(&path, format!("{}\n", hex::encode(signature)).as_bytes())?;
     let human = format!(
-        "wrote {}; the node gives its share once two of its operators have done so",
+        "wrote {}; the node releases its share once two of its operators have consented",
         path.display()
     );
     Ok(Reply::new(human, json!({"order": request, "file": path})))
 }
 
-/// Writes what the nodes gave into one file, for the machine with the recovery key.
+/// Writes the nodes' encrypted shares to one file, for the machine with the recovery key.
 pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let found: OrderStatus = order::find(&client, &args.order).await?;
     let matter = exportation(ceremony::matter(&found)?)?;
     let key = client.key(&matter.key.name).await?;
     if found.exported.is_empty() {
-        return Err(Fail::new(Exit::Waiting, "no node has given its share yet")
-            .hint("`quorate order show` says what each waits for"));
+        return Err(Fail::new(Exit::Waiting, "no node has released its share yet")
+            .hint("`quorate order show` shows what each node is waiting for"));
     }
-    let gifts = Gifts {
+    let gifts = ExportFile {
         schema: 1,
         statement: found.statements.first().map(hex::encode).unwrap_or_default(),
         package: hex::encode(&key.public_package),
@@ -133,30 +131,30 @@ pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Resul
     };
     let text = serde_json::to_vec_pretty(&gifts).map_err(Fail::failed)?;
     write_new(&args.out, &text)?;
-    let human = format!("wrote what {} nodes gave to {}", gifts.gifts.len(), args.out.display());
+    let human = format!("wrote the encrypted shares of {} nodes to {}", gifts.gifts.len(), args.out.display());
     let json = json!({"file": args.out, "gifts": gifts.gifts.len(), "state": found.state});
     Ok(Reply::new(human, json))
 }
 
-/// Puts the key together.
+/// Reconstructs the key.
 pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<Reply, Fail> {
     let bad = |what: &str| Fail::invalid(format_args!("{}: {what}", args.file.display()));
-    let file: Gifts =
+    let file: ExportFile =
         serde_json::from_slice(&read(&args.file)?).map_err(|error| bad(&error.to_string()))?;
     if file.schema != 1 {
-        return Err(bad("its schema is not known"));
+        return Err(bad("unsupported schema"));
     }
     let bytes = |text: &str| hex::decode(text).map_err(|_| bad("not hexadecimal"));
     let statement = SignedStatement::decode(&bytes(&file.statement)?)
         .map_err(|error| bad(&error.to_string()))?;
-    let matter = Matter::of(statement.statement()).ok_or_else(|| bad("it has no order"))?;
+    let matter = Matter::of(statement.statement()).ok_or_else(|| bad("the statement is not a key operation"))?;
     let matter = exportation(matter)?;
     let package = PublicKeyPackage::decode(&bytes(&file.package)?)
         .map_err(|error| bad(&error.to_string()))?;
     if *package.key_id().as_bytes() != matter.key.key
         || *package.sharing().as_bytes() != matter.key.sharing
     {
-        return Err(bad("the public record is not that of the sharing in the order"));
+        return Err(bad("the public key package does not match the sharing in the order"));
     }
     let gifts = file.gifts.iter().map(|gift| bytes(gift)).collect::<Result<Vec<_>, Fail>>()?;
     let key = recovery::read(&args.recovery_key, args.passphrase.as_deref())?;
@@ -167,7 +165,7 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
             _ => Vec::new(),
         };
         Fail::new(Exit::Ended, error.to_string()).hint(if refused.is_empty() {
-            "have more nodes give their share, and fetch again".to_owned()
+            "have more nodes release their share, and fetch again".to_owned()
         } else {
             refused.join("; ")
         })
@@ -187,7 +185,7 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
         human.push_str(&format!("refused     {line}\n"));
     }
     human.push_str(&match args.dry_run {
-        true => "nothing was written; the key can be put together".to_owned(),
+        true => "nothing was written; the key can be reconstructed".to_owned(),
         false => format!("the secret is in {}", args.out.display()),
     });
     let file: Option<&Path> = (!args.dry_run).then_some(args.out.as_path());
@@ -198,12 +196,12 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
     Ok(Reply::new(human, json))
 }
 
-/// What was refused, with the member that gave it.
+/// Describes each refused share and the member that sent it.
 fn names(refused: &[RefusedGift], package: &PublicKeyPackage) -> Vec<String> {
     let name = |one: &RefusedGift| {
         let member = one.node.and_then(|node| package.index_of(&node));
-        let who = member.map_or_else(|| "nobody".to_owned(), |index| format!("member {index}"));
-        format!("gift {}, of {who}: {}", one.position.saturating_add(1), one.why)
+        let who = member.map_or_else(|| "an unknown node".to_owned(), |index| format!("member {index}"));
+        format!("share {}, from {who}: {}", one.position.saturating_add(1), one.why)
     };
     refused.iter().map(name).collect()
 }

@@ -1,7 +1,8 @@
-//! `quorate key import`: this process is the dealer.
+//! `quorate key import`, in which this process is the dealer.
 //!
-//! The secret is read, dealt, and wiped. It never leaves this process in the clear: what the members get is encrypted to them, share by
-//! share. The command ends well only if every member has signed that it holds its share of exactly this key.
+//! The secret is read, dealt and wiped. It never leaves this process in the clear: each share is
+//! encrypted to its member. The command succeeds only if every member has signed that it holds a
+//! share of exactly this key.
 
 mod address;
 mod secret;
@@ -27,8 +28,8 @@ use quorate_proto::v1;
 use rand_core::UnwrapErr;
 use serde_json::json;
 
-use self::address::Known;
-use self::secret::{Brought, Form};
+use self::address::ImportedKey;
+use self::secret::{ImportedSecret, Form};
 use crate::{
     args::KeyImportArgs,
     context::Context,
@@ -37,32 +38,29 @@ use crate::{
     output::Reply,
 };
 
-/// How long each round may take.
+/// The timeout of each round.
 const ROUND_MS: u64 = 60_000;
-/// How often deadlines are looked at.
+/// The interval at which deadlines are checked.
 const TICK: Duration = Duration::from_millis(200);
 
-/// What every importer has to read.
-const WARNING: &str = "WARNING: this key has been in one place. Every copy of it that is left - files, backups, the machine it was \
-made on, this terminal's history - can go on signing alone, whatever the policy says. Move the funds to a \
-generated key as soon as you can.";
+/// The warning shown at every import.
+const WARNING: &str = "WARNING: this key has been in one place. Every remaining copy - files, backups, the machine it was created on, this terminal's history - can still sign alone, whatever the policy says. Move the funds to a generated key as soon as you can.";
 
-/// What the owner of a seed may not expect.
-const SCALAR: &str = "What the nodes share is the scalar that SHA-512 makes of the seed, not the seed: an export of the key gives this \
-scalar, which most wallets do not take.";
+/// A note for someone who imports a seed.
+const SCALAR: &str = "The nodes share the scalar that SHA-512 derives from the seed, not the seed itself: an export yields this scalar, which most wallets do not accept.";
 
 pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply, Fail> {
     let purpose = Purpose::parse(&args.key.scheme)
         .ok_or_else(|| Fail::invalid("the scheme must be ed25519, ecdsa or bip340"))?;
-    let brought = secret::read(args, purpose)?;
+    let imported = secret::read(args, purpose)?;
     let public_key = match purpose.suite() {
-        Suite::Ed25519 => public_key::<Ed25519>(&brought.secret)?,
-        Suite::Secp256k1 => public_key::<Secp256k1>(&brought.secret)?,
+        Suite::Ed25519 => public_key::<Ed25519>(&imported.secret)?,
+        Suite::Secp256k1 => public_key::<Secp256k1>(&imported.secret)?,
     };
-    let known = Known { purpose, public_key: &public_key, chain_code: brought.chain_code };
-    expected(args, &known, &brought)?;
+    let known = ImportedKey { purpose, public_key: &public_key, chain_code: imported.chain_code };
+    expected(args, &known, &imported)?;
     if args.dry_run {
-        return Ok(dry_run(args, &known, &brought));
+        return Ok(dry_run(args, &known, &imported));
     }
     let cluster = ClusterFile::parse(&read(&context.common.cluster)?).map_err(Fail::invalid)?;
     let roster = committee(&cluster, &args.key.nodes)?;
@@ -77,7 +75,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         .into_iter()
         .flatten()
         .any(|file| file == Path::new("-"));
-    if args.expect_address.is_none() && !from_stdin && address::somebody_is_there() {
+    if args.expect_address.is_none() && !from_stdin && address::is_interactive() {
         known.confirm()?;
     }
     let client = context.connect("operator").await?;
@@ -85,7 +83,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let announcement = Announcement {
         dealer: identity.public(),
         public_key: public_key.clone(),
-        chain_code: brought.chain_code,
+        chain_code: imported.chain_code,
     };
     let request = v1::CreateKeyRequest {
         name: args.key.name.clone(),
@@ -110,17 +108,17 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         pairs: std::collections::BTreeMap::new(),
     };
     let rng = &mut UnwrapErr(getrandom::SysRng);
-    let Brought { secret, form, .. } = brought;
+    let ImportedSecret { secret, form, .. } = imported;
     let now = std::time::Instant::now();
     let started = Dealer::start(setup, announcement.clone(), secret, identity, rng, 0, ROUND_MS);
     let (mut dealer, step) = started.map_err(|error| Fail::invalid(error.to_string()))?;
-    let mut certificate = follow(&import, step).await?;
+    let mut certificate = send_step(&import, step).await?;
     let end = loop {
         let elapsed = u64::try_from(now.elapsed().as_millis()).unwrap_or(u64::MAX);
         let due = dealer.deadline_ms().is_some_and(|deadline| deadline <= elapsed);
         if certificate.is_none() && due {
             let step = dealer.tick(elapsed).map_err(|error| broken(&error))?;
-            certificate = follow(&import, step).await?;
+            certificate = send_step(&import, step).await?;
         }
         let Ok(told) = tokio::time::timeout(TICK, import.next()).await else {
             continue;
@@ -132,9 +130,9 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
             )
         })?;
         if !told.said.is_empty() {
-            let step = heard(&mut dealer, &roster, told.said.to_vec(), elapsed)?;
+            let step = handle_broadcast(&mut dealer, &roster, told.said.to_vec(), elapsed)?;
             if let Some(step) = step {
-                certificate = follow(&import, step).await?.or(certificate);
+                certificate = send_step(&import, step).await?.or(certificate);
             }
         } else if told.stage == "active" {
             break told;
@@ -142,17 +140,16 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
             progress.message(&format!("import: {}", told.stage));
         }
     };
-    let key = checked(&end, certificate.as_ref(), &announcement)?;
-    progress.message("import: the nodes replace the shares that the dealer knows");
+    let key = verify_outcome(&end, certificate.as_ref(), &announcement)?;
+    progress.message("import: the nodes are replacing the shares that the dealer knows");
     let refreshed = refreshed(&client, &args.key.name).await?;
     drop(progress);
     let next = if refreshed {
-        "The shares that this dealer dealt are replaced. Next: sign a small payment with the key. Keep the secret until the chain has it, and \
-         destroy every copy then."
+        "The dealt shares have been replaced. Next, sign a small payment with the key. Keep the secret until that payment is confirmed on chain, then destroy every copy."
             .to_owned()
     } else {
         format!(
-            "The shares are not replaced yet; the cluster goes on trying. See: quorate key show {}",
+            "The shares have not been replaced yet; the cluster keeps trying. See: quorate key show {}",
             args.key.name
         )
     };
@@ -175,7 +172,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     Ok(Reply::new(human, json))
 }
 
-/// Waits until the nodes have replaced the shares, which they do by themselves; false if they have not done it in time.
+/// Waits for the nodes' automatic refresh of the shares. Returns false on timeout.
 async fn refreshed(client: &quorate_client::Client, name: &str) -> Result<bool, Fail> {
     let until = tokio::time::Instant::now()
         .checked_add(Duration::from_millis(ROUND_MS))
@@ -189,8 +186,9 @@ async fn refreshed(client: &quorate_client::Client, name: &str) -> Result<bool, 
     Ok(false)
 }
 
-/// Every member has signed, and what the coordinator shows is what they signed.
-fn checked(
+/// Checks that every member signed the certificate, and that the coordinator reports the certified
+/// key.
+fn verify_outcome(
     end: &v1::DkgProgress,
     certificate: Option<&DkgCertificate>,
     announced: &Announcement,
@@ -198,12 +196,12 @@ fn checked(
     let security = |why: &str| Fail::new(Exit::Security, why.to_owned());
     let key = PublicKey::decode(&end.public_package)?;
     let certificate =
-        certificate.ok_or_else(|| security("no certificate of all nodes reached this dealer"))?;
+        certificate.ok_or_else(|| security("the dealer received no certificate signed by all nodes"))?;
     if certificate.key_id() != KeyId::from_bytes(key.id()) {
-        return Err(security("the nodes have certified another key"));
+        return Err(security("the nodes certified a different key"));
     }
     if key.bytes() != announced.public_key || *key.chain_code() != announced.chain_code {
-        return Err(security("the public key or the chain code shown is not that of the secret"));
+        return Err(security("the reported public key or chain code does not match the secret"));
     }
     Ok(key)
 }
@@ -212,17 +210,17 @@ fn broken(error: &quorate_core::Error) -> Fail {
     Fail::new(Exit::Unavailable, format!("the import failed: {error}"))
 }
 
-/// Sends what is due; the certificate, once it is complete.
-async fn follow(
+/// Sends a step's messages, and returns the certificate once it is complete.
+async fn send_step(
     import: &Import,
     step: Step<DkgCertificate>,
 ) -> Result<Option<DkgCertificate>, Fail> {
     let Ready::Now(effects) = step.split() else {
-        return Err(Fail::new(Exit::Failed, "a dealer stores nothing"));
+        return Err(Fail::new(Exit::Failed, "internal error: the dealer asked to persist state"));
     };
     for outbound in effects.send {
         match import.say(outbound.bytes).await {
-            // It has ended meanwhile: how, the stream tells.
+            // The import has ended meanwhile; the stream reports how.
             Ok(()) | Err(Error::Fix(Fix::Unknown { .. })) => {}
             Err(error) => return Err(error.into()),
         }
@@ -230,8 +228,8 @@ async fn follow(
     Ok(effects.output)
 }
 
-/// Takes a member's broadcast. Who sent it, its signature says.
-fn heard(
+/// Handles a member's broadcast. Its signature identifies the sender.
+fn handle_broadcast(
     dealer: &mut Dealer,
     roster: &Roster,
     bytes: Vec<u8>,
@@ -248,13 +246,13 @@ fn heard(
     }
 }
 
-/// The nodes that get shares, in the order of their numbers, with the indices 1, 2, and so on.
+/// The nodes that get shares, in cluster order, with party indexes 1, 2 and so on.
 fn committee(cluster: &ClusterFile, nodes: &[u32]) -> Result<Roster, Fail> {
     let all = roster_of(cluster).map_err(|error| Fail::invalid(error.to_string()))?;
     let asked = |index: &PartyIndex| nodes.is_empty() || nodes.contains(&u32::from(index.get()));
     let chosen: Vec<_> = all.by_index().filter(|(index, _)| asked(index)).collect();
     if !nodes.is_empty() && chosen.len() != nodes.len() {
-        return Err(Fail::invalid("the nodes must be distinct numbers of the cluster file"));
+        return Err(Fail::invalid("the nodes must be distinct indexes from the cluster file"));
     }
     let member = |(index, (_, node)): (u16, &(PartyIndex, _))| {
         let index = PartyIndex::new(index).ok()?;
@@ -277,12 +275,12 @@ fn public_key<G: Group>(secret: &SecretBytes<32>) -> Result<Vec<u8>, Fail> {
 
 fn not_a_scalar() -> Fail {
     Fail::invalid("the secret is not a scalar below the order of this curve").hint(
-        "what Ed25519 wallets keep is a seed: give that with --seed-file, or the wallet's whole key file",
+        "Ed25519 wallets store a seed: pass it, or the wallet's whole key file, with --seed-file",
     )
 }
 
-/// Holds the key against the address that its owner knows.
-fn expected(args: &KeyImportArgs, known: &Known<'_>, brought: &Brought) -> Result<(), Fail> {
+/// Checks the key against `--expect-address`.
+fn expected(args: &KeyImportArgs, known: &ImportedKey<'_>, imported: &ImportedSecret) -> Result<(), Fail> {
     let Some(expected) = args.expect_address.as_deref().map(str::trim) else {
         return Ok(());
     };
@@ -292,7 +290,7 @@ fn expected(args: &KeyImportArgs, known: &Known<'_>, brought: &Brought) -> Resul
     let fail = Fail::new(
         Exit::CheckFailed,
         format_args!(
-            "the key does not have the address {expected}, nor has any of the first below it; its own is {}",
+            "neither the key nor its first child keys have the address {expected}; the key's own address is {}",
             known
                 .addresses()
                 .into_iter()
@@ -301,33 +299,33 @@ fn expected(args: &KeyImportArgs, known: &Known<'_>, brought: &Brought) -> Resul
                 .join(" or ")
         ),
     );
-    let is_seed = brought.form == Form::Scalar
+    let is_seed = imported.form == Form::Scalar
         && known.purpose == Purpose::Ed25519
         && secret::as_seed(args).is_some_and(|public_key| {
-            let known = Known { public_key: &public_key, ..*known };
+            let known = ImportedKey { public_key: &public_key, ..*known };
             known.has(expected)
         });
     Err(fail.hint(if is_seed {
-        "it is the address of these digits as a seed: give the file with --seed-file"
+        "the address matches if these digits are a seed: pass the file with --seed-file"
     } else {
         "check the file, the path, the passphrase and the scheme"
     }))
 }
 
-/// What would be dealt.
-fn dry_run(args: &KeyImportArgs, known: &Known<'_>, brought: &Brought) -> Reply {
+/// Describes the key that would be imported.
+fn dry_run(args: &KeyImportArgs, known: &ImportedKey<'_>, imported: &ImportedSecret) -> Reply {
     let public_key = hex::encode(known.public_key);
-    let form = brought.form.as_str();
+    let form = imported.form.as_str();
     let mut human = format!(
         "public key  {public_key}\n{}read as     {form}\n\nTo allow it, write\n  import = \"{} {public_key}\"\ninto node.toml of every node that \
          is to hold it, above the first [section], and restart these nodes.",
         known.lines(),
         args.key.name,
     );
-    match (brought.form, known.purpose) {
+    match (imported.form, known.purpose) {
         (Form::Seed, _) => human.push_str(&format!("\n\n{SCALAR}")),
         (Form::Scalar, Purpose::Ed25519) => human.push_str(
-            "\n\nIf this is not the address that you know, the digits are a seed: give the file with --seed-file.",
+            "\n\nIf this is not the address that you expect, the digits are a seed: pass the file with --seed-file.",
         ),
         _ => {}
     }

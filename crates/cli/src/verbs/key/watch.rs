@@ -1,21 +1,22 @@
-//! How other wallet software watches a Bitcoin wallet of a key; docs/reference/chains/bitcoin.md says what to do with it.
+//! Watch-only descriptors of a key's Bitcoin wallet; docs/reference/chains/bitcoin.md explains
+//! their use.
 
 use quorate_client::PublicKey;
 use quorate_policy::descriptor::Descriptors;
 use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 
-/// The network on which a wallet is watched unless another one is named.
+/// The default network.
 pub(super) const MAIN: &str = "bitcoin:mainnet";
 
-/// A wallet on one network; empty where no other software can watch it.
-pub(super) struct Watched<'a> {
+/// The descriptors of a wallet on one network, if it has any.
+pub(super) struct WatchOnlyWallet<'a> {
     chain: &'a str,
     wallet: &'a DerivationPath,
     descriptors: Option<Descriptors>,
 }
 
-impl<'a> Watched<'a> {
+impl<'a> WatchOnlyWallet<'a> {
     pub(super) fn new(key: &PublicKey, chain: &'a str, wallet: &'a DerivationPath) -> Self {
         Self { chain, wallet, descriptors: key.descriptors(chain, wallet) }
     }

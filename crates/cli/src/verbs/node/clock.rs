@@ -1,4 +1,4 @@
-//! `quorate node clock`: what a node makes of its host's clock, and settling that this clock is right. Also how a status speaks of a clock.
+//! `quorate node clock`, and the formatting of clock faults in status output.
 
 use quorate_node_cli::{args::ClockArgs, commands};
 use quorate_policy::time::format_utc;
@@ -17,7 +17,7 @@ pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply
     output::from_shared(commands::clock(context.output.shared(), args, context.spinner()).await)
 }
 
-/// What is wrong with the clock of a service, since when and until when.
+/// Describes a service's clock fault, with its start and latest end.
 #[must_use]
 pub fn words(clock: &ClockState) -> String {
     let mut text = printable(&clock.fault);
@@ -30,7 +30,7 @@ pub fn words(clock: &ClockState) -> String {
     text
 }
 
-/// The same for a program.
+/// The clock fault as JSON.
 #[must_use]
 pub fn object(clock: Option<&ClockState>) -> Value {
     clock.map_or(Value::Null, |clock| {
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_waited_for_is_told_with_its_times() {
+    fn a_clock_fault_is_described_with_its_times() {
         let mut clock = ClockState {
             fault: "the wall clock is 8 h behind\u{1b}[2K".to_owned(),
             since_ms: 1_796_083_200_000,

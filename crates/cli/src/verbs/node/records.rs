@@ -1,4 +1,5 @@
-//! `quorate node order` and `accept`: records for a node on this host, past every coordinator.
+//! `quorate node order` and `accept`: deliver governance records to the node on this host,
+//! bypassing the coordinator.
 
 use quorate_policy::records::Record;
 use quorate_proto::v1::{self, Records};
@@ -17,7 +18,7 @@ use crate::{
 };
 
 pub(super) async fn order(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
-    hand_in(context, args, host::JUDGED).await
+    deliver(context, args, host::JUDGED).await
 }
 
 pub(crate) async fn order_despite_suspension(
@@ -31,7 +32,7 @@ pub(crate) async fn order_despite_suspension(
         context.output.must_see(&format!("{kind} {id}, signed by {signers}"));
     }
     context.output.must_see("This node will count suspended keys. Confirm with each signer, over another channel, that they signed this record.");
-    hand_in(context, args, host::DESPITE_SUSPENSION).await
+    deliver(context, args, host::DESPITE_SUSPENSION).await
 }
 
 pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
@@ -40,9 +41,9 @@ pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<R
     for name in names {
         context.output.must_see(&name);
     }
-    context.output.must_see("This node will follow them as if it had judged them itself. Compare them with those of another node.");
+    context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node.");
     ask(args.yes, "accept")?;
-    hand_in(context, args, host::VOUCHED).await
+    deliver(context, args, host::VOUCHED).await
 }
 
 fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
@@ -60,7 +61,7 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
     })
 }
 
-/// What the records are, so that people can compare them.
+/// Lists the kind and id of each record, for operators to compare.
 fn names(records: &Records) -> Result<Vec<String>, Fail> {
     let names = records.records.iter().map(|record| {
         let record = Record::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
@@ -69,7 +70,7 @@ fn names(records: &Records) -> Result<Vec<String>, Fail> {
     names.collect()
 }
 
-async fn hand_in(context: &Context, args: &NodeRecordArgs, ending: &str) -> Result<Reply, Fail> {
+async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Result<Reply, Fail> {
     let records = gather(args)?;
     names(&records)?;
     let text = deliver_records(context, &args.config, ending, &records).await?;

@@ -1,4 +1,4 @@
-//! Whether the key that is brought is the one that people mean: they know its address.
+//! Checks by its address that the imported key is the intended one.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
@@ -11,22 +11,22 @@ use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};
 
-/// Where an address is shown that a key has.
+/// The chains on which the key's addresses are shown.
 const MAIN: [&str; 3] = ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"];
-/// Where an address may come from; other networks write it as one of these.
+/// The chains that an expected address may be from; other networks use one of these formats.
 const ALL: [&str; 5] =
     ["bitcoin:mainnet", "bitcoin:testnet", "bitcoin:regtest", "ethereum:1", "solana:mainnet"];
-/// How many addresses a wallet shows in a row before it expects one to be used.
+/// The gap limit: the number of unused addresses that a wallet shows in a row.
 const GAP: u32 = 20;
 
-/// The public side of a key that is brought.
-pub(super) struct Known<'a> {
+/// The public data of the imported key.
+pub(super) struct ImportedKey<'a> {
     pub(super) purpose: Purpose,
     pub(super) public_key: &'a [u8],
     pub(super) chain_code: [u8; 32],
 }
 
-impl Known<'_> {
+impl ImportedKey<'_> {
     /// The addresses of the key itself on the main networks.
     pub(super) fn addresses(&self) -> Vec<(&'static str, String)> {
         let of = |chain| Some((chain, self.address(chain, self.public_key)?));
@@ -48,11 +48,11 @@ impl Known<'_> {
         address::of(chain, self.purpose.as_str(), public_key).ok()
     }
 
-    /// Whether an address is that of the key, or of one of the first below it.
+    /// Returns whether an address belongs to the key or to one of its first child keys.
     pub(super) fn has(&self, expected: &str) -> bool {
         let same = |public_key: &[u8]| {
             let mut addresses = ALL.iter().filter_map(|chain| self.address(chain, public_key));
-            // Case tells something on Solana only: elsewhere it is a checksum at most.
+            // Case is significant only on Solana; elsewhere it is at most a checksum.
             addresses.any(|address| {
                 if self.purpose == Purpose::Ed25519 {
                     address == expected
@@ -90,7 +90,7 @@ impl Known<'_> {
             .collect()
     }
 
-    /// Has whoever sits at the terminal compare the address, if nobody has said which one it has to be.
+    /// Asks the user to compare the address, when no expected address was given.
     pub(super) fn confirm(&self) -> Result<(), Fail> {
         let asked = format!(
             "{}Compare it with the wallet that the key comes from. Type `yes` if it is the same: ",
@@ -100,18 +100,18 @@ impl Known<'_> {
         std::io::stderr()
             .write_all(asked.as_bytes())
             .and_then(|()| std::io::stdin().lock().read_line(&mut answer).map(|_| ()))
-            .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
+            .map_err(|e| Fail::failed(format_args!("failed to prompt: {e}")))?;
         if answer.trim() == "yes" {
             return Ok(());
         }
-        Err(Fail::new(Exit::Interrupted, "nothing was dealt").hint(
+        Err(Fail::new(Exit::Interrupted, "nothing was imported").hint(
             "check the file, the path, the passphrase and the scheme; --dry-run shows the address",
         ))
     }
 }
 
-/// Whether there is somebody to ask.
-pub(super) fn somebody_is_there() -> bool {
+/// Returns whether there is a terminal to prompt on.
+pub(super) fn is_interactive() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
@@ -125,7 +125,7 @@ mod tests {
         let xpub = "xpub6BgBgsespWvERF3LHQu6CnqdvfEvtMcQjYrcRzx53QJjSxarj2afYWcLteoGVky7D3UKDP9QyrLprQ3VCECoY49yfdDEHGCtMMj92pReUsQ";
         let account: Xpub = xpub.parse().expect("an extended key");
         let public_key = account.public_key.serialize();
-        let known = Known {
+        let known = ImportedKey {
             purpose: Purpose::Bip340,
             public_key: &public_key,
             chain_code: account.chain_code.to_bytes(),
@@ -138,7 +138,7 @@ mod tests {
             assert!(known.has(address), "{address}");
             assert!(known.has(&address.to_uppercase()), "{address}");
         }
-        // Of BIP 84's wallet of the same words.
+        // From the BIP 84 wallet of the same mnemonic.
         assert!(!known.has("bc1qcr8te4kr609gcawutmrza0j4xv80jy8z306fyu"));
         assert!(!known.has(""));
     }

@@ -1,8 +1,9 @@
-//! The secret of a known key, in the forms in which wallets write it.
+//! Parses the secret of an existing key from the formats that wallets use.
 //!
-//! Nodes share a scalar. Ed25519 wallets keep a seed instead, of which SHA-512 makes the scalar (RFC 8032), and both have 32 bytes. Which
-//! of them a file holds is never guessed: 64 hexadecimal digits are the scalar in `--secret-file` and the seed in `--seed-file`. Forms that
-//! hold the public key as well are taken in both, and the public key is checked.
+//! Nodes share a scalar. Ed25519 wallets store a seed instead, from which SHA-512 derives the
+//! scalar (RFC 8032), and both have 32 bytes. The parser never guesses which one a file contains:
+//! 64 hexadecimal digits are the scalar in `--secret-file` and the seed in `--seed-file`. Formats
+//! that include the public key are accepted by both flags, and the public key is checked.
 
 use std::borrow::Cow;
 use std::io::Read as _;
@@ -19,10 +20,10 @@ use zeroize::{Zeroize as _, Zeroizing};
 use crate::args::KeyImportArgs;
 use crate::fail::Fail;
 
-/// No file with a key is longer.
+/// The maximum size of a key file, in bytes.
 const MAX_FILE: u64 = 4096;
 
-/// What a secret was taken for.
+/// The form in which a secret was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     Mnemonic,
@@ -30,8 +31,8 @@ pub(super) enum Form {
     Seed,
 }
 
-/// A key that is brought, and the chain code of its children.
-pub(super) struct Brought {
+/// The secret to import, and the chain code for its child keys.
+pub(super) struct ImportedSecret {
     pub(super) secret: SecretBytes<32>,
     pub(super) chain_code: [u8; 32],
     pub(super) form: Form,
@@ -48,7 +49,7 @@ impl Form {
 }
 
 /// Reads the key that the arguments name.
-pub(super) fn read(args: &KeyImportArgs, purpose: Purpose) -> Result<Brought, Fail> {
+pub(super) fn read(args: &KeyImportArgs, purpose: Purpose) -> Result<ImportedSecret, Fail> {
     match (&args.secret_file, &args.seed_file, &args.mnemonic_file) {
         (Some(file), _, _) if purpose.suite() == Suite::Ed25519 => ed25519(&text(file)?, false),
         (Some(file), _, _) => secp256k1(&text(file)?),
@@ -56,20 +57,20 @@ pub(super) fn read(args: &KeyImportArgs, purpose: Purpose) -> Result<Brought, Fa
         (None, Some(_), _) => Err(Fail::invalid(
             "a seed file is for ed25519 keys; the secret of a secp256k1 key is its scalar",
         )
-        .hint("give it with --secret-file, or words with --mnemonic-file")),
+        .hint("pass it with --secret-file, or pass a mnemonic with --mnemonic-file")),
         (None, None, Some(file)) => mnemonic(args, file, purpose),
         (None, None, None) => {
-            Err(Fail::invalid("give --secret-file, --seed-file, or --mnemonic-file and --path"))
+            Err(Fail::invalid("pass --secret-file, --seed-file, or --mnemonic-file and --path"))
         }
     }
 }
 
-fn bare(secret: &mut [u8; 32], form: Form) -> Brought {
-    Brought { secret: SecretBytes::take(secret), chain_code: [0; 32], form }
+fn bare(secret: &mut [u8; 32], form: Form) -> ImportedSecret {
+    ImportedSecret { secret: SecretBytes::take(secret), chain_code: [0; 32], form }
 }
 
-/// 64 hexadecimal digits, or what Bitcoin wallets export for one key (WIF).
-fn secp256k1(text: &str) -> Result<Brought, Fail> {
+/// Parses 64 hexadecimal digits or a Bitcoin WIF key.
+fn secp256k1(text: &str) -> Result<ImportedSecret, Fail> {
     let text = text.trim();
     if let Ok(mut key) = PrivateKey::from_wif(text) {
         let mut bytes = key.inner.secret_bytes();
@@ -77,7 +78,7 @@ fn secp256k1(text: &str) -> Result<Brought, Fail> {
         if !key.compressed {
             bytes.zeroize();
             return Err(Fail::invalid(
-                "this key is one of addresses with uncompressed public keys, which are not served here",
+                "this key uses uncompressed public keys, whose addresses are not supported",
             )
             .hint("move its coins with the wallet that it comes from"));
         }
@@ -85,7 +86,7 @@ fn secp256k1(text: &str) -> Result<Brought, Fail> {
     }
     let bytes = hexadecimal(text).ok_or_else(|| {
         Fail::invalid("the secret must be 64 hexadecimal digits, or a Bitcoin key in WIF")
-            .hint("words go with --mnemonic-file and --path")
+            .hint("pass a mnemonic with --mnemonic-file and --path")
     })?;
     let mut bytes = <[u8; 32]>::try_from(&bytes[..]).map_err(|_| {
         Fail::invalid(format_args!(
@@ -96,8 +97,9 @@ fn secp256k1(text: &str) -> Result<Brought, Fail> {
     Ok(bare(&mut bytes, Form::Scalar))
 }
 
-/// A scalar, a seed, or a seed with its public key behind it: the key file of Solana's command line, or what wallets export in base58.
-fn ed25519(text: &str, is_seed: bool) -> Result<Brought, Fail> {
+/// Parses a scalar, a seed, or a seed followed by its public key, as in the Solana CLI's key file
+/// and in wallets' base58 exports.
+fn ed25519(text: &str, is_seed: bool) -> Result<ImportedSecret, Fail> {
     let text = text.trim().trim_matches(['"', '\'']);
     let is_list = text.starts_with('[');
     let hexadecimal = hexadecimal(text);
@@ -109,7 +111,7 @@ fn ed25519(text: &str, is_seed: bool) -> Result<Brought, Fail> {
     };
     let bytes = bytes.ok_or_else(|| {
         Fail::invalid(
-            "the secret is none of: a key file of Solana's command line (id.json), a secret key in base58, hexadecimal digits",
+            "the secret is not a Solana CLI key file (id.json), a base58 secret key or hexadecimal digits",
         )
     })?;
     match bytes.len() {
@@ -120,19 +122,19 @@ fn ed25519(text: &str, is_seed: bool) -> Result<Brought, Fail> {
         }
         32 if is_list || is_seed => seed(&bytes),
         32 => Err(Fail::invalid(
-            "32 bytes in base58 are a seed or an address, and nothing tells which",
+            "32 bytes in base58 are ambiguous: they may be a seed or an address",
         )
-        .hint("if it is the seed, give it with --seed-file")),
+        .hint("if it is the seed, pass it with --seed-file")),
         64 => {
             let (secret, public) = bytes.split_at(32);
-            let brought = seed(secret)?;
+            let imported = seed(secret)?;
             if public_key(secret).as_ref().map(<[u8; 32]>::as_slice) != Some(public) {
                 return Err(Fail::invalid(
-                    "the public key in this file is not that of the secret in front of it",
+                    "the public key in this file does not match its secret",
                 )
-                .hint("the file is damaged, or is no key file: take it from the wallet again"));
+                .hint("the file is damaged or is not a key file: export it from the wallet again"));
             }
-            Ok(brought)
+            Ok(imported)
         }
         len => Err(Fail::invalid(format_args!(
             "the secret has {len} bytes; a seed has 32, and with its public key 64"
@@ -145,8 +147,8 @@ fn public_key(seed: &[u8]) -> Option<[u8; 32]> {
     Some(SigningKey::from_bytes(&seed).verifying_key().to_bytes())
 }
 
-/// The scalar that RFC 8032 makes of a seed.
-fn seed(seed: &[u8]) -> Result<Brought, Fail> {
+/// Derives the scalar from a seed, as in RFC 8032.
+fn seed(seed: &[u8]) -> Result<ImportedSecret, Fail> {
     let seed = <[u8; 32]>::try_from(seed).map(Zeroizing::new);
     let seed = seed.map_err(|_| Fail::invalid("a seed has 32 bytes"))?;
     let expanded = ExpandedSecretKey::from(&*seed);
@@ -154,10 +156,11 @@ fn seed(seed: &[u8]) -> Result<Brought, Fail> {
     Ok(bare(&mut scalar, Form::Seed))
 }
 
-/// The address that 64 hexadecimal digits give if they are a seed, for whoever has taken one for a scalar.
+/// Returns the public key that results if the secret file's digits are a seed, to detect a seed
+/// passed as a scalar.
 pub(super) fn as_seed(args: &KeyImportArgs) -> Option<[u8; 32]> {
     let file = args.secret_file.as_deref()?;
-    // Standard input is gone.
+    // Standard input cannot be read twice.
     let text = (file != Path::new("-")).then(|| text(file).ok())??;
     public_key(&hexadecimal(text.trim())?)
 }
@@ -168,27 +171,27 @@ fn hexadecimal(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     hex::decode(digits).ok().map(Zeroizing::new)
 }
 
-fn mnemonic(args: &KeyImportArgs, file: &Path, purpose: Purpose) -> Result<Brought, Fail> {
+fn mnemonic(args: &KeyImportArgs, file: &Path, purpose: Purpose) -> Result<ImportedSecret, Fail> {
     let Some(path) = &args.path else {
         return Err(Fail::invalid("--mnemonic-file needs --path"));
     };
     if purpose.suite() != Suite::Secp256k1 {
         return Err(Fail::invalid(
-            "a mnemonic with a BIP 32 path gives secp256k1 keys only: ecdsa or bip340",
+            "a mnemonic with a BIP 32 path yields only secp256k1 keys: ecdsa or bip340",
         )
-        .hint("have the wallet write its key, and give that with --seed-file"));
+        .hint("export the key from the wallet, and pass it with --seed-file"));
     }
     let words = words(&text(file)?);
     let mnemonic = bip39::Mnemonic::parse_normalized(&words).map_err(|error| {
-        Fail::invalid(format!("the mnemonic is refused: {error}; check the words and their order"))
+        Fail::invalid(format!("invalid mnemonic: {error}; check the words and their order"))
     })?;
     let passphrase = match &args.passphrase_file {
         Some(file) => text(file)?,
         None => Zeroizing::new(String::new()),
     };
     let path: DerivationPath =
-        path.parse().map_err(|error| Fail::invalid(format!("the path is refused: {error}")))?;
-    // BIP 39 wants it in NFKD: the same letters are other bytes on another system.
+        path.parse().map_err(|error| Fail::invalid(format!("invalid path: {error}")))?;
+    // BIP 39 requires NFKD, because systems encode the same letters differently.
     let mut passphrase = Cow::Borrowed(passphrase.trim_end_matches(['\r', '\n']));
     bip39::Mnemonic::normalize_utf8_cow(&mut passphrase);
     let passphrase = Zeroizing::new(passphrase.into_owned());
@@ -196,18 +199,18 @@ fn mnemonic(args: &KeyImportArgs, file: &Path, purpose: Purpose) -> Result<Broug
     let curve = bitcoin::secp256k1::Secp256k1::new();
     let mut derived = Xpriv::new_master(bitcoin::NetworkKind::Main, seed.as_ref())
         .and_then(|master| master.derive_priv(&curve, &path))
-        .map_err(|error| Fail::invalid(format!("there is no key at this path: {error}")))?;
+        .map_err(|error| Fail::invalid(format!("cannot derive a key at this path: {error}")))?;
     seed.zeroize();
     let mut bytes = derived.private_key.secret_bytes();
     derived.private_key.non_secure_erase();
-    Ok(Brought {
+    Ok(ImportedSecret {
         secret: SecretBytes::take(&mut bytes),
         chain_code: *derived.chain_code.as_bytes(),
         form: Form::Mnemonic,
     })
 }
 
-/// The words alone, in lower case: people number them, put commas between them and begin with a capital.
+/// Extracts the words in lower case, because people add numbers, commas and capitals.
 fn words(text: &str) -> Zeroizing<String> {
     let mut words = Zeroizing::new(String::with_capacity(text.len()));
     let all = text.split(|c: char| !c.is_alphabetic());
@@ -220,7 +223,7 @@ fn words(text: &str) -> Zeroizing<String> {
     words
 }
 
-/// A short text that holds a secret, from a file or standard input.
+/// Reads a short secret text from a file or standard input.
 fn text(file: &Path) -> Result<Zeroizing<String>, Fail> {
     let capacity = usize::try_from(MAX_FILE).unwrap_or_default();
     let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
@@ -231,7 +234,7 @@ fn text(file: &Path) -> Result<Zeroizing<String>, Fail> {
     };
     result.map_err(|error| Fail::read(file, &error))?;
     let text = quorate_client::input::text(&bytes).map(Zeroizing::new);
-    text.ok_or_else(|| Fail::invalid(format_args!("{} is no text", file.display())))
+    text.ok_or_else(|| Fail::invalid(format_args!("{} is not text", file.display())))
 }
 
 #[cfg(test)]
@@ -242,9 +245,9 @@ mod tests {
     const SEED: &str = "4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb";
     const PUBLIC: &str = "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c";
 
-    fn public(brought: &Brought) -> String {
+    fn public(imported: &ImportedSecret) -> String {
         hex::encode(
-            super::super::public_key::<quorate_core::group::Ed25519>(&brought.secret)
+            super::super::public_key::<quorate_core::group::Ed25519>(&imported.secret)
                 .expect("a scalar"),
         )
     }
@@ -258,9 +261,9 @@ mod tests {
         let short58 = bs58::encode(&pair[..32]).into_string();
         for text in [&list, &format!("{list}\r\n"), &short, &base58, &format!("\"{base58}\"")] {
             for is_seed in [true, false] {
-                let brought = ed25519(text, is_seed).expect("a key");
+                let imported = ed25519(text, is_seed).expect("a key");
                 assert_eq!(
-                    (brought.form, public(&brought)),
+                    (imported.form, public(&imported)),
                     (Form::Seed, PUBLIC.to_owned()),
                     "{text}"
                 );
@@ -270,8 +273,8 @@ mod tests {
             assert_eq!(public(&ed25519(text, true).expect("a key")), PUBLIC, "{text}");
         }
         assert!(ed25519(&short58, false).is_err(), "it may be an address");
-        let brought = ed25519(SEED, false).expect("32 bytes");
-        assert_eq!(brought.form, Form::Scalar, "as it always was");
+        let imported = ed25519(SEED, false).expect("32 bytes");
+        assert_eq!(imported.form, Form::Scalar, "bare digits are a scalar");
     }
 
     #[test]
@@ -291,22 +294,22 @@ mod tests {
         // BIP 84, test vectors: the first receiving address.
         let wif = "KyZpNDKnfs94vbrwhJneDi77V6jF64PWPF8x5cdJb8ifgg2DUc9d";
         let known = "0330d54fd0dd420a6e5f8d3624f5f3482cae350f79d5f0753bf5beef9c2d91af3c";
-        let brought = secp256k1(&format!("{wif}\r\n")).expect("a key");
-        let scalar = hex::encode(brought.secret.expose_secret());
+        let imported = secp256k1(&format!("{wif}\r\n")).expect("a key");
+        let scalar = hex::encode(imported.secret.expose_secret());
         for text in [&scalar, &format!("0x{}", scalar.to_uppercase())] {
-            let brought = secp256k1(text).expect("a key");
+            let imported = secp256k1(text).expect("a key");
             let public =
-                super::super::public_key::<quorate_core::group::Secp256k1>(&brought.secret);
+                super::super::public_key::<quorate_core::group::Secp256k1>(&imported.secret);
             assert_eq!(hex::encode(public.expect("a scalar")), known);
         }
-        // A test of rust-bitcoin: it belongs to addresses with uncompressed keys.
+        // From a rust-bitcoin test: a WIF key for uncompressed public keys.
         let refused = secp256k1("5JYkZjmN7PVMjJUfJWfRFwtuXTGB439XV6faajeHPAM9Z2PT2R3");
         assert!(refused.err().expect("refused").message.contains("uncompressed"));
         assert!(secp256k1(scalar.split_at(62).0).is_err());
     }
 
     #[test]
-    fn a_passphrase_is_the_same_however_a_system_writes_it() {
+    fn a_passphrase_is_normalised() {
         use clap::Parser as _;
         let dir = tempfile::tempdir().expect("a directory");
         let (words, passphrase) = (dir.path().join("words"), dir.path().join("passphrase"));
@@ -326,8 +329,8 @@ mod tests {
             else {
                 panic!("an import");
             };
-            let brought = read(&args, Purpose::Ecdsa).expect("a key");
-            *brought.secret.expose_secret()
+            let imported = read(&args, Purpose::Ecdsa).expect("a key");
+            *imported.secret.expose_secret()
         };
         // BIP 39 derives from the decomposed form.
         let mnemonic = bip39::Mnemonic::parse_normalized(phrase).expect("words");
@@ -343,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_taken_as_people_write_them() {
+    fn numbers_commas_and_capitals_in_a_mnemonic_are_ignored() {
         let plain = "legal winner thank year wave sausage worth useful legal winner thank yellow";
         let numbered: String = (1..)
             .zip(plain.split(' '))
