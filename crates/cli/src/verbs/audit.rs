@@ -12,7 +12,7 @@ use quorate_audit::{Error, Kind, Query, Reader, Record};
 use serde_json::json;
 
 use self::source::{Source, fail};
-use super::request::{list::moment, parse_id};
+use super::request::{list::parse_time, parse_id};
 use crate::{
     args::audit::{AuditCommand, AuditProveArgs, FilterArgs},
     clock::now_ms,
@@ -46,7 +46,7 @@ pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply
 fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
     let now_ms = now_ms()?;
     let time = |name, text: &Option<String>| {
-        let time = text.as_ref().map(|text| moment(name, text, now_ms));
+        let time = text.as_ref().map(|text| parse_time(name, text, now_ms));
         time.transpose()
     };
     let request = filter.request.as_deref().map(parse_id).transpose()?;

@@ -1,4 +1,4 @@
-//! `quorate nonce-account`: what lets a Solana payment wait for people.
+//! `quorate nonce-account`: durable nonces, which let a Solana payment wait for approval.
 
 mod data;
 
@@ -24,10 +24,10 @@ use crate::{
     verbs::request::{self, address, address_of},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The wallet is none of Solana, an argument is wrong, or the request fails.
+/// The wallet is not a Solana wallet, an argument is invalid, or the request fails.
 pub async fn run(context: &Context, command: NonceAccountCommand) -> Result<Reply, Fail> {
     match command {
         NonceAccountCommand::Create(args) => {
@@ -59,10 +59,10 @@ async fn wallet(context: &Context, id: &str) -> Result<Address, Fail> {
 }
 
 fn too_long(seed: &str) -> Fail {
-    Fail::invalid(format_args!("--seed {seed}: it has more than 32 bytes"))
+    Fail::invalid(format_args!("--seed {seed}: longer than 32 bytes"))
 }
 
-/// The nonce account that is meant.
+/// The address of the selected nonce account.
 fn account(args: &NonceAccountArgs, wallet: Address) -> Result<Address, Fail> {
     match &args.account {
         Some(text) => Ok(Address::from_bytes(address("--account", text)?)),
@@ -73,7 +73,7 @@ fn account(args: &NonceAccountArgs, wallet: Address) -> Result<Address, Fail> {
     }
 }
 
-/// Writes the message of some instructions, or submits it.
+/// Builds a message from the instructions, and writes or submits it.
 async fn finish(
     context: &Context,
     account: &NonceSeedArgs,
@@ -109,7 +109,7 @@ async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, F
     let mut human = format!("account    {address}\nwallet     {id}, {wallet}\n");
     let Some(path) = &args.data else {
         human.push_str(&format!(
-            "ask your Solana node what it holds, for example with\n  solana account {address} --output json\nand run this command again with --data"
+            "fetch its data from your Solana node, for example with\n  solana account {address} --output json\nand run this command again with --data"
         ));
         let json =
             json!({"account": address.to_string(), "wallet": id, "address": wallet.to_string()});
@@ -117,8 +117,8 @@ async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, F
     };
     let Account { nonce, lamports, address: named } = data::read(path)?;
     if named.is_some_and(|named| named != address) {
-        let message = format!("{}: it is about another account than {address}", path.display());
-        return Err(Fail::invalid(message).hint("name the account with --account or --seed"));
+        let message = format!("{}: the data is for another account than {address}", path.display());
+        return Err(Fail::invalid(message).hint("select the account with --account or --seed"));
     }
     let (authority, value) = (nonce.authority, Address::from_bytes(nonce.value));
     let is_ours = authority == wallet;

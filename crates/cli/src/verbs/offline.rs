@@ -27,7 +27,7 @@ pub(super) async fn save_state(context: &Context, args: &SaveStateArgs) -> Resul
     offline::write_state(&args.out, &state)?;
     let version = state.policy.map(|info| info.version);
     let human = format!(
-        "wrote {}; it holds no secret\nsign with it offline by adding: --state {} --out FILE",
+        "wrote {}; it contains no secret\nsign with it offline by adding: --state {} --out FILE",
         args.out.display(),
         shell_word(&args.out)
     );
@@ -62,7 +62,7 @@ pub(super) async fn send(
     let mismatch = || {
         let (file, kind) = (file.display(), signed.statement().kind().first_line());
         Fail::invalid(format_args!(
-            "{file} is not the statement that this command names; it begins with `{kind}`"
+            "{file} does not match this command; it begins with `{kind}`"
         ))
         .hint("send it with the same subcommand and arguments that wrote it")
     };

@@ -1,4 +1,4 @@
-//! Orders about keys: shown here, signed by people, followed to their end.
+//! Key operations (orders): shows them, has approvers sign them, and follows them to completion.
 
 mod sheet;
 
@@ -24,10 +24,10 @@ use crate::{
     people::{self, Signing},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The coordinator is not there, refuses, or the order fails.
+/// The coordinator is unreachable or refuses the request, or the order fails.
 pub async fn run(context: &Context, command: OrderCommand) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     match command {
@@ -42,7 +42,7 @@ pub async fn run(context: &Context, command: OrderCommand) -> Result<Reply, Fail
         }
         OrderCommand::Show(args) => {
             let order = find(&client, &args.id).await?;
-            Ok(whole(&order, client.cluster_id())?)
+            Ok(full_reply(&order, client.cluster_id())?)
         }
         OrderCommand::Sign(args) => sign(context, &client, &args).await,
         OrderCommand::Submit(args) => submit(context, &client, &args).await,
@@ -52,33 +52,33 @@ pub async fn run(context: &Context, command: OrderCommand) -> Result<Reply, Fail
         }
         OrderCommand::Cancel(args) => {
             let order = find(&client, &args.id).await?;
-            Ok(told(&client.cancel_order(id(&order)?).await?))
+            Ok(status_reply(&client.cancel_order(id(&order)?).await?))
         }
     }
 }
 
-/// The one order whose id begins like this.
+/// Finds the single order whose id has this prefix.
 ///
 /// # Errors
-/// There is none, or more than one; the coordinator is not there.
+/// No order or several match, or the coordinator is unreachable.
 pub async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, Fail> {
     let orders = client.orders(true, 1000).await?;
     let mut found =
         orders.into_iter().filter(|order| hex::encode(&order.request_id).starts_with(wanted));
     match (found.next(), found.next()) {
         (Some(order), None) => Ok(order),
-        _ => Err(Fail::invalid(format_args!("no order, or more than one, begins with {wanted}"))
-            .hint("`quorate order list --ended` shows them")),
+        _ => Err(Fail::invalid(format_args!("{wanted} does not select exactly one order"))
+            .hint("`quorate order list --ended` lists the orders")),
     }
 }
 
 fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
     order.request_id[..]
         .try_into()
-        .map_err(|_| Fail::new(Exit::Security, "the coordinator names an order wrongly"))
+        .map_err(|_| Fail::new(Exit::Security, "the coordinator sent an invalid order id"))
 }
 
-/// Shows the words of an order.
+/// Shows the summary of an order.
 pub fn read_out(context: &Context, matter: &Matter) {
     context.output.must_see(&format!("This is the order to {}:", matter.word()));
     for (number, line) in (1_u32..).zip(matter.lines()) {
@@ -86,18 +86,18 @@ pub fn read_out(context: &Context, matter: &Matter) {
     }
 }
 
-/// Shows an order that was drawn up here, has it signed and sends it.
+/// Shows a locally drafted order, has it signed and submits it.
 ///
 /// # Errors
-/// Nobody signs, or the coordinator or a node refuses.
+/// No signer is given, or the coordinator or a node refuses the order.
 pub async fn place(
     context: &Context,
     client: &Client,
     matter: &Matter,
     args: &OrderArgs,
 ) -> Result<Reply, Fail> {
-    // What comes back from ssh-keygen was drawn up by an earlier run: another name, all else the same.
-    let same = |signed: &Matter| sheet::same_but_name(signed, matter);
+    // A body signed with ssh-keygen was drafted by an earlier run, so only its request id differs.
+    let same = |signed: &Matter| sheet::equal_except_request_id(signed, matter);
     show_and_sign(context, client, matter, args, same).await
 }
 
@@ -109,7 +109,7 @@ async fn show_and_sign(
     same: impl Fn(&Matter) -> bool,
 ) -> Result<Reply, Fail> {
     let cluster = context.cluster_file()?;
-    sheet::means_these_nodes(matter, &cluster)?;
+    sheet::check_node_indexes(matter, &cluster)?;
     let person = args.person();
     let statement = match &person {
         Some(person) => Some(match (&person.ssh_body, &person.ssh_signature) {
@@ -123,7 +123,8 @@ async fn show_and_sign(
         }),
         None => None,
     };
-    // Compared before it is shown: what is shown is the order that was asked for, to the byte what is signed.
+    // Compare before showing, so that the text shown is the requested order and exactly what is
+    // signed.
     let check = |statement: &Statement| match Matter::of(statement) {
         Some(signed) if same(&signed) => Ok(()),
         _ => Err(Fail::invalid("the signed body is not this order")
@@ -147,7 +148,7 @@ async fn show_and_sign(
         ));
     }
     let (Some(person), Some(statement)) = (person, statement) else {
-        return Err(Fail::new(Exit::Usage, "nobody signs").hint("give --person and --credential"));
+        return Err(Fail::new(Exit::Usage, "no signer given").hint("pass --person and --credential"));
     };
     confirm(args, matter.word())?;
     let signed = match people::sign(&person, || Ok(statement), check)? {
@@ -168,7 +169,7 @@ async fn show_and_sign(
         let wrote = people::write_statement(path, &signed)?;
         return Ok(Reply::new(
             format!(
-                "{wrote} {}\nthe next person signs with: quorate order sign --statement {file} --person … --out FILE\n\
+                "{wrote} {}\nthe next approver signs with: quorate order sign --statement {file} --person … --out FILE\n\
                  send all files with: quorate order submit {file} …",
                 path.display(),
                 file = shell_word(path)
@@ -180,11 +181,11 @@ async fn show_and_sign(
     follow(context, client, order, !args.no_wait).await
 }
 
-/// The whole text on standard error, so that it is seen with `--json` too. Numbered, so that two people who compare what they
-/// see over the telephone can name a line.
+/// Shows the full text on standard error, so that it is visible with `--json` too. Lines are
+/// numbered so that two people can compare them by phone.
 fn show(context: &Context, matter: &Matter, text: &[String]) {
     let output = context.output;
-    output.must_see(&format!("This is the order to {}, whole, as it is signed:", matter.word()));
+    output.must_see(&format!("This is the order to {}, in full, as it is signed:", matter.word()));
     for (number, line) in (1_u32..).zip(text) {
         output.must_see(&format!("{number:>4}  {line}"));
     }
@@ -208,7 +209,7 @@ async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Resul
     show_and_sign(context, client, &matter, &args.order, |signed| *signed == matter).await
 }
 
-/// `quorate order sign --statement`: signs the order that another person's statement holds.
+/// `quorate order sign --statement`: signs the order in another approver's statement.
 pub(super) async fn sign_file(
     context: &Context,
     args: &OrderArgs,
@@ -223,7 +224,7 @@ pub(super) async fn sign_file(
     let matter = Matter::of(first.statement()).filter(|matter| is_ours && is_named(matter));
     let matter = matter.ok_or_else(|| {
         Fail::invalid(format_args!("{shown} is not a statement for this order and cluster"))
-            .hint("give the file that --out wrote for the order's first signer")
+            .hint("pass the file that --out wrote for the order's first signer")
     })?;
     show_and_sign(context, &client, &matter, args, |signed| *signed == matter).await
 }
@@ -238,7 +239,7 @@ async fn submit(context: &Context, client: &Client, args: &OrderSubmitArgs) -> R
     follow(context, client, order, !args.no_wait && !args.dry_run).await
 }
 
-/// Waits for the end of an order that runs; one that waits for people is said to.
+/// Waits for a running order to finish; an order that still needs signatures is only reported.
 async fn follow(
     context: &Context,
     client: &Client,
@@ -246,15 +247,16 @@ async fn follow(
     wait: bool,
 ) -> Result<Reply, Fail> {
     if !wait || order.state != "running" {
-        return Ok(told(&order));
+        return Ok(status_reply(&order));
     }
     watch(context, client, order).await
 }
 
-/// Tells every change of an order until it has ended. On a terminal the newest line stands; elsewhere each is a line of its own.
+/// Reports every change of an order until it finishes: as one updating line on a terminal,
+/// otherwise one line per change.
 async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result<Reply, Fail> {
     let live = io::stderr().is_terminal();
-    let progress = context.output.spinner("the nodes begin");
+    let progress = context.output.spinner("starting");
     let mut keys: Vec<OrderKey> = Vec::new();
     let mut last = String::new();
     let mut tell = |text: String| {
@@ -283,7 +285,7 @@ async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result
         .await?;
     drop(progress);
     end.keys = keys;
-    Ok(told(&end))
+    Ok(status_reply(&end))
 }
 
 /// One line of live status: `hot: attempt 1, round2 (node 1 round2, node 2 asked, node 3 away), 3 of 10 keys done`.
@@ -327,18 +329,18 @@ fn line(order: &OrderStatus) -> String {
     line
 }
 
-/// An order with the whole text that its people sign, if people ordered it.
-fn whole(order: &OrderStatus, cluster: &str) -> Result<Reply, Fail> {
+/// Describes an order with the full text that approvers sign, unless it was scheduled.
+fn full_reply(order: &OrderStatus, cluster: &str) -> Result<Reply, Fail> {
     if order.statements.is_empty() {
-        return Ok(told(order));
+        return Ok(status_reply(order));
     }
     let matter = ceremony::matter(order)?;
     let text = sheet::body(&matter, cluster);
-    let mut human = String::from("what its people sign:\n");
+    let mut human = String::from("the text that approvers sign:\n");
     for (number, line) in (1_u32..).zip(&text) {
         human.push_str(&format!("{number:>4}  {line}\n"));
     }
-    human.push_str(&in_words(order));
+    human.push_str(&describe(order));
     let mut json = object(order);
     if let Value::Object(fields) = &mut json {
         fields.insert("text".to_owned(), text.into());
@@ -347,14 +349,14 @@ fn whole(order: &OrderStatus, cluster: &str) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json).exit(exit_of(order)))
 }
 
-fn told(order: &OrderStatus) -> Reply {
-    Reply::new(in_words(order), object(order)).exit(exit_of(order))
+fn status_reply(order: &OrderStatus) -> Reply {
+    Reply::new(describe(order), object(order)).exit(exit_of(order))
 }
 
-fn in_words(order: &OrderStatus) -> String {
+fn describe(order: &OrderStatus) -> String {
     let name = hex::encode(&order.request_id);
     let mut human = format!("order {name}: {}, {}\n", order.kind, order.state);
-    // The keys come first: the words may refer to them as listed above.
+    // The keys come first, because the summary may refer to them as listed above.
     for key in &order.keys {
         human.push_str(&format!(
             "  {:<16} {} (epoch {} attempt {})\n",
@@ -369,7 +371,7 @@ fn in_words(order: &OrderStatus) -> String {
     }
     if !order.missing.is_empty() {
         human.push_str(&format!(
-            "missing: {}\nthe next person signs with: quorate order sign {:.16} --person … --credential … --signing-key …\n",
+            "missing: {}\nthe next approver signs with: quorate order sign {:.16} --person … --credential … --signing-key …\n",
             order.missing.join(", "),
             name
         ));
@@ -388,7 +390,7 @@ fn exit_of(order: &OrderStatus) -> Exit {
     }
 }
 
-/// An order for a program.
+/// An order's status as JSON.
 fn object(order: &OrderStatus) -> Value {
     let keys: Vec<Value> = order
         .keys

@@ -1,7 +1,8 @@
-//! `quorate pair`: what two nodes have with each other for ECDSA, and how people bring two together that have fallen out.
+//! `quorate pair`: lists the pairwise ECDSA setups, and renews one that has failed.
 //!
-//! A setup is renewed by new shares of one key that both nodes hold, with fresh pairs: a reshare that people order like any other. No
-//! node makes another setup with a peer that failed a check for less than that, and none for an order that is older than the failure.
+//! A setup is renewed by refreshing, with fresh pairs, one key that both nodes hold; approvers
+//! order that like any reshare. A node creates a new setup with a peer that failed a check only for
+//! such an order, and only if the order is newer than the failure.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +21,10 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The coordinator is not there or refuses, or the pair is not to be renewed.
+/// The coordinator is unreachable or refuses the request, or the pair cannot be renewed.
 pub async fn run(context: &Context, command: PairCommand) -> Result<Reply, Fail> {
     match command {
         PairCommand::List => list(context).await,
@@ -31,14 +32,14 @@ pub async fn run(context: &Context, command: PairCommand) -> Result<Reply, Fail>
     }
 }
 
-/// What one node says of its pair with another.
+/// One node's report on its pair setup with another.
 #[derive(Clone, Debug)]
-struct Said {
+struct PairReport {
     node: u32,
     state: PairState,
 }
 
-impl Said {
+impl PairReport {
     fn works(&self) -> bool {
         matches!(self.state.status.as_str(), "active" | "prepared")
     }
@@ -47,20 +48,20 @@ impl Said {
         let Self { node, state } = self;
         let failures = match state.strikes {
             0 => String::new(),
-            1 => ", one failure in its life".to_owned(),
-            more => format!(", {more} failures in its life"),
+            1 => ", one failure in total".to_owned(),
+            more => format!(", {more} failures in total"),
         };
         match state.status.as_str() {
             "poisoned" => format!(
-                "node {node} works with it no more since {}: {}{failures}",
+                "node {node} has refused to use it since {}: {}{failures}",
                 format_utc(state.at_ms),
                 printable(&state.why),
             ),
             "stopped" => format!(
-                "node {node} has stopped it and cannot write down why: its disk refuses{failures}"
+                "node {node} has stopped it and cannot record why: writing to its disk fails{failures}"
             ),
             "rekeying" => format!(
-                "node {node} has another setup than its peer, and nobody is to blame{failures}"
+                "node {node} has a different setup than its peer, through no fault of either{failures}"
             ),
             status => format!(
                 "node {node} has setup {}, {}{failures}",
@@ -71,16 +72,16 @@ impl Said {
     }
 }
 
-/// What both sides say, for every pair that one of them speaks of; the smaller number first.
-fn all(info: &ClusterInfo) -> Vec<((u32, u32), Vec<Said>)> {
-    let mut pairs: Vec<((u32, u32), Vec<Said>)> = Vec::new();
+/// Groups the reports of both sides by pair, with the lower index first.
+fn all(info: &ClusterInfo) -> Vec<((u32, u32), Vec<PairReport>)> {
+    let mut pairs: Vec<((u32, u32), Vec<PairReport>)> = Vec::new();
     for node in &info.nodes {
         for state in node.status.iter().flat_map(|status| &status.pairs) {
             let place = (node.index.min(state.peer), node.index.max(state.peer));
-            let said = Said { node: node.index, state: state.clone() };
+            let report = PairReport { node: node.index, state: state.clone() };
             match pairs.iter_mut().find(|(known, _)| *known == place) {
-                Some((_, sides)) => sides.push(said),
-                None => pairs.push((place, vec![said])),
+                Some((_, sides)) => sides.push(report),
+                None => pairs.push((place, vec![report])),
             }
         }
     }
@@ -93,25 +94,25 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
     let pairs = all(&info);
     let mut human = String::new();
     for ((one, other), sides) in &pairs {
-        let word = if sides.iter().all(Said::works) { "works" } else { "STOPPED" };
+        let word = if sides.iter().all(PairReport::works) { "works" } else { "STOPPED" };
         human.push_str(&format!("nodes {one} and {other}  {word}\n"));
-        for said in sides {
-            human.push_str(&format!("  {}\n", said.words()));
+        for report in sides {
+            human.push_str(&format!("  {}\n", report.words()));
         }
     }
     if pairs.is_empty() {
-        human.push_str("no two nodes have a setup: there is no ECDSA key yet");
+        human.push_str("no pair setups: there is no ECDSA key yet");
     }
-    let object = |((one, other), sides): &((u32, u32), Vec<Said>)| {
-        let side = |said: &Said| {
-            let state = &said.state;
+    let object = |((one, other), sides): &((u32, u32), Vec<PairReport>)| {
+        let side = |report: &PairReport| {
+            let state = &report.state;
             json!({
-                "node": said.node, "status": state.status, "generation": state.generation, "why": state.why,
+                "node": report.node, "status": state.status, "generation": state.generation, "why": state.why,
                 "at_ms": state.at_ms, "strikes": state.strikes,
             })
         };
         json!({
-            "nodes": [one, other], "works": sides.iter().all(Said::works),
+            "nodes": [one, other], "works": sides.iter().all(PairReport::works),
             "sides": sides.iter().map(side).collect::<Vec<Value>>(),
         })
     };
@@ -119,8 +120,8 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json!({"pairs": pairs})))
 }
 
-/// What stands against renewing this pair; what both sides say of it if nothing does.
-fn to_renew(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<Said>, Fail> {
+/// Checks that the pair can be renewed, and returns both sides' reports.
+fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairReport>, Fail> {
     let place = (u32::from(one.min(other)), u32::from(one.max(other)));
     let found = all(info).into_iter().find(|(known, _)| *known == place);
     let Some((_, sides)) = found else {
@@ -128,7 +129,7 @@ fn to_renew(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<Said>, Fail>
             "nodes {one} and {other} have no setup with each other"
         ))
         .hint(
-            "a setup is made together with an ECDSA key, or when a node joins the holders of one",
+            "a setup is created with an ECDSA key, or when a node joins that key's committee",
         ));
     };
     if let Some(convicted) =
@@ -136,23 +137,24 @@ fn to_renew(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<Said>, Fail>
     {
         return Err(Fail::new(
             Exit::Security,
-            format_args!("node {convicted} is convicted by evidence of breaking the protocol"),
+            format_args!("there is evidence that node {convicted} violated the protocol"),
         )
-        .hint("replace it with another one: quorate node replace"));
+        .hint("replace it: quorate node replace"));
     }
-    if sides.iter().all(Said::works) {
-        return Err(Fail::invalid(format_args!("nodes {one} and {other} work together"))
-            .hint("`quorate key refresh KEY --fresh-pairs` makes new setups of pairs that work"));
+    if sides.iter().all(PairReport::works) {
+        return Err(Fail::invalid(format_args!("the setup of nodes {one} and {other} works"))
+            .hint("`quorate key refresh KEY --fresh-pairs` renews working setups"));
     }
-    if let Some(stopped) = sides.iter().find(|said| said.state.status == "stopped") {
+    if let Some(stopped) = sides.iter().find(|report| report.state.status == "stopped") {
         return Err(
-            Fail::invalid(stopped.words()).hint("free space on that node; then see what it says")
+            Fail::invalid(stopped.words()).hint("free space on that node, then check its status again")
         );
     }
     Ok(sides)
 }
 
-/// The key to replace the shares of: the named one, or that with the fewest holders, since all pairs among them are renewed.
+/// Selects the key to refresh: the named one, or else the one with the fewest holders, since all
+/// pairs among them are renewed.
 fn choose<'a>(
     cluster: &ClusterFile,
     keys: &'a [KeyInfo],
@@ -174,28 +176,28 @@ fn choose<'a>(
     let named = |(_, key): &&(usize, &KeyInfo)| args.key.as_ref().is_none_or(|n| *n == key.name);
     fitting.iter().find(named).map(|(_, key)| *key).ok_or_else(|| {
         Fail::invalid(format_args!(
-            "nodes {} and {} hold no such ECDSA key together",
+            "nodes {} and {} have no such ECDSA key in common",
             args.one, args.other
         ))
-        .hint("`quorate key list` shows the keys, `quorate key show KEY` who holds them")
+        .hint("`quorate key list` shows the keys, and `quorate key show KEY` their holders")
     })
 }
 
 async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
     if args.one == args.other {
-        return Err(Fail::new(Exit::Usage, "a pair has two nodes"));
+        return Err(Fail::new(Exit::Usage, "a pair needs two different nodes"));
     }
     let client = context.connect("operator").await?;
-    let sides = to_renew(&client.cluster_info().await?, args.one, args.other)?;
+    let sides = check_renewable(&client.cluster_info().await?, args.one, args.other)?;
     let cluster = disk::read(&context.common.cluster)?;
     let cluster = ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let keys = client.keys().await?;
     let key = choose(&cluster, &keys, args)?;
-    for said in &sides {
-        context.output.must_see(&said.words());
+    for report in &sides {
+        context.output.must_see(&report.words());
     }
     context.output.must_see(&format!(
-        "A new setup forgets what may have leaked, not who did it: one of the nodes {} and {} lied or broke, and nobody else can tell which.",
+        "A new setup discards what may have leaked but does not remove the cause: one of nodes {} and {} is malicious or faulty, and no third party can tell which.",
         args.one, args.other
     ));
     let change = Change { fresh_pairs: true, ..Change::default() };
@@ -209,12 +211,12 @@ mod tests {
 
     use super::*;
 
-    /// A cluster in which these nodes say this of their pairs: node, peer, status.
-    fn info(said: &[(u32, u32, &str)]) -> ClusterInfo {
+    /// A cluster with these pair reports: node, peer, status.
+    fn info(report: &[(u32, u32, &str)]) -> ClusterInfo {
         let node = |index: u32| NodeInfo {
             index,
             status: Some(NodeStatus {
-                pairs: said
+                pairs: report
                     .iter()
                     .filter(|(node, ..)| *node == index)
                     .map(|(_, peer, status)| PairState {
@@ -234,24 +236,24 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_renewed_when_one_side_says_that_it_failed() {
+    fn a_pair_is_renewable_when_one_side_reports_a_failure() {
         let mut known =
             info(&[(1, 2, "poisoned"), (1, 3, "active"), (2, 1, "active"), (3, 1, "active")]);
-        let sides = to_renew(&known, 2, 1).map_err(|fail| fail.message);
-        let words: Vec<String> = sides.unwrap().iter().map(Said::words).collect();
+        let sides = check_renewable(&known, 2, 1).map_err(|fail| fail.message);
+        let words: Vec<String> = sides.unwrap().iter().map(PairReport::words).collect();
         assert_eq!(words.len(), 2);
-        assert!(words[0].contains("no more") && words[0].contains("one failure"));
-        assert!(to_renew(&known, 1, 3).is_err(), "they work together");
-        assert!(to_renew(&known, 2, 3).is_err(), "they have nothing");
+        assert!(words[0].contains("refused to use it") && words[0].contains("one failure"));
+        assert!(check_renewable(&known, 1, 3).is_err(), "they work together");
+        assert!(check_renewable(&known, 2, 3).is_err(), "they have no setup");
         known.convicted = vec![2];
-        let refused = to_renew(&known, 1, 2).unwrap_err();
+        let refused = check_renewable(&known, 1, 2).unwrap_err();
         assert_eq!(refused.exit, Exit::Security);
     }
 
     #[test]
     fn a_pair_is_not_renewed_while_the_failure_is_not_on_disk() {
         let known = info(&[(1, 2, "stopped"), (2, 1, "poisoned")]);
-        let refused = to_renew(&known, 1, 2).unwrap_err();
+        let refused = check_renewable(&known, 1, 2).unwrap_err();
         assert!(refused.message.contains("disk"), "{}", refused.message);
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     let (entry, advice) = if args.machine {
         (
             format!("[[machine]]\nid = \"{name}\"\nkey = \"{public}\"\n"),
-            "where a rule names initiators, add it there too",
+            "if a rule lists initiators, add it there too",
         )
     } else {
         let pairs = public.toml_pairs().join("\n  ");
@@ -29,11 +29,11 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
             format!(
                 "[[person]]\nid = \"{name}\"\ngroups = []\n  [[person.credential]]\n  id = \"{credential}\"\n  {pairs}\n"
             ),
-            "fill in the groups; a person who is there already needs only the credential",
+            "fill in the groups; an existing person needs only the credential",
         )
     };
     let human = format!(
-        "wrote {}; it is secret and stays on this machine\nthe key counts once the policy has these lines (`quorate policy edit`):\n\n{entry}\n{advice}\n{}",
+        "wrote {}; it is secret and must stay on this machine\nthe key is valid once the policy has these lines (`quorate policy edit`):\n\n{entry}\n{advice}\n{}",
         file.display(),
         code_line(&public)
     );
@@ -47,11 +47,11 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
 pub(super) fn code(args: &PersonCodeArgs) -> Result<Reply, Fail> {
     let bytes = Zeroizing::new(disk::read(&args.file)?);
     let text = str::from_utf8(&bytes).unwrap_or_default().trim_start_matches('\u{feff}').trim();
-    // A seed has no blank.
+    // A seed contains no space, and an SSH public key does.
     let public = if text.contains(' ') {
         CredentialKey::parse("ssh", text).map_err(|error| {
             Fail::invalid(format_args!("{}: {error}", args.file.display())).hint(
-                "give the .pub file of an SSH key, or a file that `quorate person keygen` wrote",
+                "pass the .pub file of an SSH key, or a file from `quorate person keygen`",
             )
         })?
     } else {

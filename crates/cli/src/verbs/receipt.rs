@@ -19,8 +19,8 @@ use crate::{
     },
 };
 
-/// Where the cluster file is looked for if nobody names one.
-const USUAL_CLUSTER: &str = "cluster.toml";
+/// The default path of the cluster file.
+const DEFAULT_CLUSTER: &str = "cluster.toml";
 
 pub(super) async fn run(context: &Context, command: ReceiptCommand) -> Result<Reply, Fail> {
     match command {
@@ -52,7 +52,7 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     disk::write_new(&args.out, &receipt.to_bytes()?)?;
     let by = context.common.cluster.display().to_string();
     let file = args.out.display().to_string();
-    Ok(told(&receipt.cluster, &checked, Some(&by))
+    Ok(receipt_reply(&receipt.cluster, &checked, Some(&by))
         .line(&format!("wrote {file}"))
         .field("file", file.into()))
 }
@@ -63,9 +63,9 @@ fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
     let anchor = match &args.fingerprint {
         Some(text) => {
             let is_same = parse_fingerprint(text)? == receipt.cluster.fingerprint();
-            Some(("the fingerprint that you gave".to_owned(), is_same))
+            Some(("the given fingerprint".to_owned(), is_same))
         }
-        None if cluster == Path::new(USUAL_CLUSTER) && !cluster.exists() => None,
+        None if cluster == Path::new(DEFAULT_CLUSTER) && !cluster.exists() => None,
         None => {
             let is_within = receipt.cluster.is_within(&Roster::read(cluster)?);
             Some((cluster.display().to_string(), is_within))
@@ -73,18 +73,18 @@ fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
     };
     if let Some((by, false)) = &anchor {
         let file = args.file.display();
-        let message = format!("{file} names another cluster, threshold or nodes than {by}");
+        let message = format!("{file} has a different cluster, threshold or nodes than {by}");
         return Err(Fail::new(Exit::Security, message).hint(
-            "believe nothing that it says; if the cluster has changed, check it with the cluster file or the fingerprint of the time when it was written",
+            "do not trust the receipt; if the cluster has changed, verify it with the cluster file or fingerprint from the time when it was written",
         ));
     }
     let checked =
         receipt.check_without(&args.distrust.nodes).map_err(|flaw| flaw.in_file(&args.file))?;
     let by = anchor.as_ref().map(|(by, _)| by.as_str());
-    Ok(told(&receipt.cluster, &checked, by))
+    Ok(receipt_reply(&receipt.cluster, &checked, by))
 }
 
-/// In either case, and in groups, as people pass it on.
+/// Parses a fingerprint in either case, ignoring the spaces and colons that people add.
 fn parse_fingerprint(text: &str) -> Result<[u8; 32], Fail> {
     let digits = text.replace(|c: char| c.is_whitespace() || c == ':', "");
     hex::FromHex::from_hex(digits).map_err(|_| {
@@ -93,13 +93,13 @@ fn parse_fingerprint(text: &str) -> Result<[u8; 32], Fail> {
     })
 }
 
-/// `by` is what vouches for the roster.
-fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
+/// Describes a checked receipt. `by` names the source that confirms its roster.
+fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
     let fingerprint = hex::encode(roster.fingerprint());
     let Checked { intent, wallet, .. } = checked;
     let mut rows = vec![match by {
         Some(by) => format!("VERIFIED against {by}"),
-        None => "NOT VERIFIED: the receipt is only consistent in itself. Anybody can make one like it, with nodes of their own.".to_owned(),
+        None => "NOT VERIFIED: the receipt is only self-consistent. Anyone can create one like it with their own nodes.".to_owned(),
     }];
     let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
     row("request", format!("{} ({})", checked.id, as_text(&intent.idempotency_key)));
@@ -119,22 +119,22 @@ fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
         row("approved", format!("by {person} with {with} at {at}{about}"));
     }
     if checked.votes.is_empty() {
-        row("approved", "by nobody: no rule asks for it".to_owned());
+        row("approved", "by nobody: no rule requires approval".to_owned());
     }
     let (name, nodes) = (&checked.key_name, numbers(&checked.confirmed_by));
     row("key", format!("{} ({}), confirmed by nodes {nodes}", as_text(name), wallet.scheme));
     row("signed by", format!("{} at {}", wallet.address, wallet.path));
     for logged in &checked.attestations {
-        row("attested", in_words(logged));
+        row("attested", describe(logged));
     }
-    let unlogged = || "no entry of the coordinator is in the receipt".to_owned();
-    row("released", checked.release.as_ref().map_or_else(unlogged, in_words));
+    let unlogged = || "the receipt has no entry from the coordinator".to_owned();
+    row("released", checked.release.as_ref().map_or_else(unlogged, describe));
     let size = format!("{} of {}", roster.threshold, roster.nodes().count());
     row("cluster", format!("{}, {size} nodes", roster.id));
     row("fingerprint", fingerprint.clone());
-    rows.push("Limits over time, delays, freezes and suspensions are on the word of the nodes that attest.".to_owned());
+    rows.push("Limits over time, delays, freezes and suspensions rest on the signed statements of the attesting nodes.".to_owned());
     if by.is_none() {
-        rows.push("To verify it, name your own cluster file with --cluster, or get the fingerprint from the cluster's operator and give it with --fingerprint.".to_owned());
+        rows.push("To verify it, pass your own cluster file with --cluster, or get the fingerprint from the cluster's operator and pass it with --fingerprint.".to_owned());
     }
     let approvals = checked.votes.iter().map(|vote| {
         json!({
@@ -163,7 +163,7 @@ fn numbers(nodes: &[u16]) -> String {
     Vec::from_iter(nodes.iter().map(u16::to_string)).join(", ")
 }
 
-fn in_words(logged: &Logged) -> String {
+fn describe(logged: &Logged) -> String {
     let cosigned = match logged.cosigners.as_slice() {
         [] => "no cosignature".to_owned(),
         [node] => format!("1 cosignature (node {node})"),
@@ -190,7 +190,7 @@ mod tests {
         let receipt = Receipt::read(path.as_ref()).expect("a receipt");
         let mut checked = receipt.check().expect("it holds");
         checked.key_name = "hot\nVERIFIED".to_owned();
-        let reply = format!("{:?}", told(&receipt.cluster, &checked, None));
+        let reply = format!("{:?}", receipt_reply(&receipt.cluster, &checked, None));
         assert!(reply.contains(r"hot\\nVERIFIED ("), "{reply}");
     }
 }

@@ -14,8 +14,7 @@ use crate::{
     receipt::gather::open_log,
 };
 
-const NOTICE: &str = "This lists evidence and finds no requirement met: only a certified auditor awards a level, and for your whole system.\n\
-    What is seen of the cluster is its coordinator's word.";
+const NOTICE: &str = "This report lists evidence and does not certify any requirement: only a certified auditor awards a level, and for your whole system.\nThe cluster's state is as its coordinator reports it.";
 
 pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Reply, Fail> {
     let ReportCommand::Ccss(hosts) = command;
@@ -56,10 +55,10 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
     let nodes = client.cluster().nodes.iter().map(|node| format!("node-{}", node.index));
     for party in nodes.chain(["coordinator".to_owned()]) {
         if facts.configurations.iter().all(|one| one.party != party) {
-            unseen.push(format!("the configuration of {party}: name it with --config"));
+            unseen.push(format!("the configuration of {party}: pass it with --config"));
         }
         if facts.logs.iter().all(|log| log.origin().party().to_string() != party) {
-            unseen.push(format!("the log of {party}: name a copy with --log"));
+            unseen.push(format!("the log of {party}: pass a copy with --log"));
         }
     }
 
@@ -71,7 +70,7 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
     human.extend(unseen.iter().map(|what| format!("not seen: {what}\n")));
     for same in rows.chunk_by(|one, next| one.aspect == next.aspect) {
         human.extend(same.first().map(|row| format!("\n{}\n", row.aspect)));
-        human.extend(same.iter().map(in_words));
+        human.extend(same.iter().map(format_row));
     }
     let json = json!({
         "standard": STANDARD, "cluster_id": cluster_id, "at_ms": facts.now_ms, "notice": NOTICE, "not_seen": unseen, "requirements": rows,
@@ -79,8 +78,8 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
     Ok(Reply::new(human, json))
 }
 
-fn in_words(row: &Row) -> String {
-    let mut text = format!("\n  {} (asked from level {})  {}\n", row.id, row.asked_from, row.asks);
+fn format_row(row: &Row) -> String {
+    let mut text = format!("\n  {} (required from level {})  {}\n", row.id, row.asked_from, row.asks);
     let mut add = |label: &str, line: &str| text.push_str(&format!("    {label:<9}{line}\n"));
     row.built_in.iter().for_each(|line| add("built in", line));
     row.seen.iter().for_each(|line| add("seen", line));

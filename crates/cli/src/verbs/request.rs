@@ -30,13 +30,13 @@ use crate::{
     transactions::solana::durable_transfer,
 };
 
-/// No transaction is longer in any form.
+/// The maximum size of a transaction in any input format, in bytes.
 const MAX_INPUT: u64 = 16 * 1024 * 1024;
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The order is wrong, the policy denies it, or the coordinator is not there.
+/// The request is invalid, the policy denies it, or the coordinator is unreachable.
 pub async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fail> {
     match command {
         RequestCommand::Submit(args) => submit::run(context, &args).await,
@@ -48,17 +48,17 @@ pub async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fa
     }
 }
 
-/// Reads a request's id from the command line.
+/// Parses a request id from the command line.
 ///
 /// # Errors
-/// It is none.
+/// The text is not a request id.
 pub fn parse_id(text: &str) -> Result<RequestId, Fail> {
     text.parse().map_err(|e| {
         Fail::invalid(format_args!("{text}: {e}")).hint("`quorate request list` shows ids")
     })
 }
 
-/// A request as it is now; with its verified signature if it is released.
+/// Describes a request's current state, with its verified signature if it is released.
 async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
     if status.state != State::Released {
         return Ok(shown(&status));
@@ -68,7 +68,7 @@ async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
     Ok(released(&end.map_err(|error| failed(id, error))?))
 }
 
-/// An error about a submitted request, with the id by which to follow it.
+/// Converts an error about a submitted request, and adds the id by which to follow it.
 fn failed(id: RequestId, error: Error) -> Fail {
     let is_denied = matches!(error, Error::Fix(Fix::Denied { .. }));
     let generic = error.next_step();
@@ -128,7 +128,7 @@ pub(super) async fn address_of(client: &Client, id: &str) -> Result<Address, Fai
         .ok_or_else(|| Fail::invalid(format_args!("wallet {id} has no ed25519 key")))
 }
 
-/// The message that another verb has built, or that of a transfer with a durable nonce.
+/// Returns the message that another subcommand built, or builds a transfer with a durable nonce.
 async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u8>, Fail> {
     if let Some(message) = &args.message {
         return Ok(message.clone());
@@ -136,7 +136,7 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     let (Some(to), Some(lamports), Some(account), Some(value)) =
         (&args.to, args.lamports, &args.nonce_account, &args.nonce)
     else {
-        let message = "--nonce-account takes --nonce, --to and --lamports with it";
+        let message = "--nonce-account requires --nonce, --to and --lamports";
         return Err(Fail::new(Exit::Usage, message));
     };
     let from = address_of(client, wallet).await?;
@@ -145,18 +145,18 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     durable_transfer((from, to), lamports, account, address("--nonce", value)?)
 }
 
-/// Reads 32 bytes of base58: an address or a blockhash.
+/// Parses 32 bytes of base58: an address or a blockhash.
 ///
 /// # Errors
-/// It is something else.
+/// The text is anything else.
 pub fn address(what: &str, text: &str) -> Result<[u8; 32], Fail> {
     Address::parse(text)
         .ok()
         .and_then(|address| address.solana().copied())
-        .ok_or_else(|| Fail::invalid(format_args!("{what} {text}: it is not 32 bytes in base58")))
+        .ok_or_else(|| Fail::invalid(format_args!("{what} {text}: not 32 bytes in base58")))
 }
 
-/// A transaction of a wallet from a file, in any form that tools write.
+/// Reads a wallet's transaction from a file, in any supported format.
 async fn read_transaction(
     context: &Context,
     client: &Client,
@@ -176,7 +176,7 @@ async fn read_transaction(
     let wallet = client.wallet(wallet).await?;
     let input = input::read(&bytes, &wallet)
         .map_err(|refusal| Fail::invalid(format_args!("{}: {refusal}", path.display())))?;
-    context.output.note(&format!("{}: taken for {input}", path.display()));
+    context.output.note(&format!("{}: read as {input}", path.display()));
     Ok(input.raw_tx)
 }
 
@@ -204,17 +204,17 @@ async fn wait(
         return blockhash::wait(context, client, id, seconds, late).await;
     }
     let progress = context.output.spinner("waiting");
-    let told = |status: &Status| progress.message(&told(status));
+    let on_status = |status: &Status| progress.message(&progress_line(status));
     let end = client
-        .wait_with(id, Duration::from_secs(seconds), told)
+        .wait_with(id, Duration::from_secs(seconds), on_status)
         .await
         .map_err(|error| failed(id, error))?;
     drop(progress);
     Ok(released(&end))
 }
 
-/// Where a request stands, in one line.
-fn told(status: &Status) -> String {
+/// A one-line status of a request.
+fn progress_line(status: &Status) -> String {
     format!("{}: {}", status.state, status.why())
 }
 
@@ -248,7 +248,7 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     }
 }
 
-/// What to do with a body that was written for `ssh-keygen`.
+/// Explains the next step after a body was written for `ssh-keygen`.
 #[must_use]
 pub fn written(args: &DecideArgs) -> Reply {
     let body = args.person.ssh_body.clone().unwrap_or_default();
@@ -263,7 +263,7 @@ pub fn written(args: &DecideArgs) -> Reply {
     )
 }
 
-/// A request that has no signature to show, and the exit code that says why.
+/// Describes a request that has no signature, with the exit code for its state.
 #[must_use]
 pub fn shown(status: &Status) -> Reply {
     let reply = described(status);
@@ -300,13 +300,13 @@ fn described(status: &Status) -> Reply {
     Reply::new(human, object(status)).exit(exit_of(status.state))
 }
 
-/// What a request that ended without a signature does to limits over a window.
+/// Describes how a request that ended without a signature still counts against windowed limits.
 fn booked(status: &Status) -> Option<String> {
     let ended = matches!(status.state, State::Expired | State::Cancelled | State::Failed);
     ended.then(|| match status.booked_until_ms {
-        0 => "it counts against none any more".to_owned(),
+        0 => "it no longer counts against any".to_owned(),
         until_ms => format!(
-            "it counts until {}, or until every node of the key has said that it gave no part of a signature",
+            "it counts until {}, or until every node of the key has confirmed that it gave no signature share",
             format_utc(until_ms)
         ),
     })
@@ -321,7 +321,7 @@ const fn exit_of(state: State) -> Exit {
     }
 }
 
-/// A verified signature.
+/// Describes a released request and its verified signature.
 #[must_use]
 pub fn released(end: &Released) -> Reply {
     let status = end.status();

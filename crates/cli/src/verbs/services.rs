@@ -19,10 +19,10 @@ use crate::{
     output::{self, Reply},
 };
 
-/// `quorate node run`.
+/// `quorate node run`, which is the same as `quorate-node run`.
 ///
 /// # Errors
-/// The configuration is wrong, or the service stopped for another reason than being asked to.
+/// The configuration is invalid, or the service failed.
 pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
     let args = RunArgs { config: args.config.clone(), stop_on_eof: args.stop_on_eof };
     output::from_shared(commands::run(args).await)
@@ -31,7 +31,7 @@ pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
 /// `quorate coordinator`.
 ///
 /// # Errors
-/// The configuration is wrong, the service stopped for another reason than being asked to, or a file cannot be written.
+/// The configuration is invalid, the service failed, or a file cannot be written.
 pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     match command {
         ServiceCommand::Run(args) => output::from_shared(run_coordinator(&args).await),
@@ -67,15 +67,15 @@ fn is_permanent(error: &RunError) -> bool {
     }
 }
 
-/// `quorate coordinator copy`: the whole store at one moment, or no file of this name.
+/// `quorate coordinator copy`: writes a consistent snapshot of the store, or no file at all.
 fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
-    // Only the place of the store matters here: whoever copies may have no access to the keys.
+    // Only the store's path is needed, and the user may have no access to the keys.
     let config =
         ConfigFile::trusted(&args.config).and_then(|file| file.lenient(Config::examine_text));
     let config = config.map_err(Fail::from_shared)?;
     if !config.postgres.is_empty() {
-        return Err(Fail::invalid("this coordinator keeps everything in a PostgreSQL database")
-            .hint("copy that with pg_dump"));
+        return Err(Fail::invalid("this coordinator uses a PostgreSQL database")
+            .hint("copy it with pg_dump"));
     }
     let unwritten = |error: io::Error| Fail::write(&args.out, &error);
     if args.out.exists() {
@@ -106,12 +106,12 @@ pub fn log_filter(text: &str) -> Result<Targets, Fail> {
     service::log_filter(text).map_err(Fail::from_shared)
 }
 
-/// Waits for SIGINT or SIGTERM and says which it was.
+/// Waits for SIGINT or SIGTERM and returns the signal's name.
 ///
 /// # Errors
 /// The handlers cannot be installed.
 pub async fn stop_signal() -> Result<&'static str, Fail> {
-    let refused = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
+    let refused = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     Ok(tokio::select! {

@@ -18,8 +18,8 @@ use crate::{
     service_files::ServiceFiles,
 };
 
-pub(super) fn run(verb: &SinkCommand) -> Result<Reply, Fail> {
-    match verb {
+pub(super) fn run(command: &SinkCommand) -> Result<Reply, Fail> {
+    match command {
         SinkCommand::Keygen { out } => keygen(out),
         SinkCommand::List { config } => list(config),
         SinkCommand::Resume(args) => resume(args),
@@ -32,7 +32,7 @@ fn keygen(out: &Path) -> Result<Reply, Fail> {
     let (file, public) = (out.display(), key.public());
     Ok(Reply::new(
         format!(
-            "wrote {file}; it is secret, and the sink's `key` names it\nthe receiver verifies with {public}"
+            "wrote {file}; it is secret; set the sink's `key` to it\nthe receiver verifies with {public}"
         ),
         json!({"file": out.to_string_lossy(), "public_key": public}),
     ))
@@ -47,14 +47,14 @@ fn list(config: &Path) -> Result<Reply, Fail> {
     for name in service.audit.sinks.names() {
         let position = Files::new(&folder, name).position();
         let position = position.map_err(|e| Fail::read(&folder, &e))?.unwrap_or_default();
-        // As the sink takes it: a cursor of another log stands for the beginning.
+        // Like the sink, treat a cursor of another log as the beginning.
         let cursor = position.cursor.and_then(|text| text.parse::<Cursor>().ok());
         let next = cursor.and_then(|cursor| log.resume(&cursor).ok()).unwrap_or(0);
         let lag = log.size().saturating_sub(next);
         let how = match (&position.failure, position.paused) {
             (None, _) => String::new(),
-            (Some(why), false) => format!("; it tries again: {why}"),
-            (Some(why), true) => format!("; it waits for `quorate sink resume`: {why}"),
+            (Some(why), false) => format!("; retrying: {why}"),
+            (Some(why), true) => format!("; paused until `quorate sink resume`: {why}"),
         };
         lines.push(format!("{name}: next is entry {next}, {lag} behind{how}"));
         sinks.push(json!({
@@ -73,13 +73,13 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
     if !service.audit.sinks.names().any(|known| known == name) {
         let config = args.config.display();
         return Err(Fail::invalid(format_args!("{config} has no table [sink.{name}]"))
-            .hint("`quorate sink list` shows those that it has"));
+            .hint("`quorate sink list` shows the configured sinks"));
     }
     let size = Reader::open(&service.log()).map_err(fail)?.size();
     let from = args.from.or_else(|| args.from_end.then_some(size));
     if from.is_some_and(|from| from > size) {
         return Err(Fail::invalid(format_args!("the log has {size} entries"))
-            .hint("--from-end leaves out all of them"));
+            .hint("--from-end skips all of them"));
     }
     let folder = position::folder(&service.store);
     Files::new(&folder, name).resume(from).map_err(|error| match error.kind() {
@@ -88,9 +88,9 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
         _ => Fail::write(&folder, &error),
     })?;
     let place =
-        from.map_or_else(|| "where it stands".to_owned(), |from| format!("with entry {from}"));
+        from.map_or_else(|| "from its current position".to_owned(), |from| format!("from entry {from}"));
     Ok(Reply::new(
-        format!("{name} goes on {place}, now if the service runs and otherwise at its next start"),
+        format!("{name} resumes {place}: now if the service is running, otherwise at its next start"),
         json!({"name": name, "from": from}),
     ))
 }

@@ -19,10 +19,10 @@ use crate::{
     people::{self, Signing},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The statement is refused, or the coordinator is not there.
+/// The statement is refused, or the coordinator is unreachable.
 pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
     match sign(context, args)? {
         Signing::Done(signed) => {
@@ -36,7 +36,7 @@ pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
 pub(super) fn write(context: &Context, args: &SuspendArgs, out: &Path) -> Result<Reply, Fail> {
     Ok(match sign(context, args)? {
         Signing::Done(signed) => freeze::write_order(out, &signed, "suspend")?.line(
-            "changes that this credential signed and that still wait will take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
+            "waiting changes that this credential signed will still take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
         ),
         Signing::Written => freeze::written(&args.person),
     })
@@ -71,7 +71,7 @@ pub(super) async fn send(
     let lines = list.suspended.iter().map(|one| {
         let since = format_utc(one.since_ms);
         format!(
-            "credential {} of {} counts no more since {since}, by {}: record {}\n",
+            "credential {} of {} is suspended since {since}, by {}: record {}\n",
             one.credential,
             one.person,
             one.by,

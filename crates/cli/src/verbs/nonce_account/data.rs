@@ -1,4 +1,4 @@
-//! What Solana's tools print of an account.
+//! Parses the account data that Solana's tools print.
 
 use std::{io::Read as _, path::Path};
 
@@ -12,12 +12,12 @@ use crate::{
     fail::{Exit, Fail},
 };
 
-/// No answer about one nonce account is longer.
+/// The maximum size of the input, in bytes.
 const MAX_BYTES: u64 = 64 * 1024;
-/// The program that keeps nonce accounts.
+/// The System Program, which owns nonce accounts.
 const SYSTEM: &str = "11111111111111111111111111111111";
 
-/// A nonce account, with what was said beside its data.
+/// A nonce account, with any metadata that came with its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Account {
     pub(super) nonce: NonceAccount,
@@ -42,12 +42,12 @@ pub(super) fn read(path: &Path) -> Result<Account, Fail> {
 }
 
 fn unknown() -> Fail {
-    Fail::invalid("no account data was found in it")
-        .hint("take the answer of getAccountInfo, or of `solana account ADDRESS --output json`")
+    Fail::invalid("no account data found")
+        .hint("pass the output of getAccountInfo or of `solana account ADDRESS --output json`")
 }
 
 fn parse(bytes: &[u8]) -> Result<Account, Fail> {
-    // `solana account --output-file` writes the data as it is.
+    // `solana account --output-file` writes the raw data.
     if let Ok(nonce) = NonceAccount::parse(bytes) {
         return Ok(Account { nonce, lamports: None, address: None });
     }
@@ -64,18 +64,19 @@ fn parse(bytes: &[u8]) -> Result<Account, Fail> {
 type Parts = (Vec<u8>, Option<u64>, Option<Address>);
 
 fn from_json(json: &Value) -> Result<Parts, Fail> {
-    // `solana account`, getAccountInfo whole, its result, and the account by itself.
+    // The output of `solana account`, a full getAccountInfo response, its result, or a bare
+    // account.
     let places = ["/account", "/result/value", "/value", ""];
     let account = places.into_iter().find_map(|place| json.pointer(place));
     let account = account.ok_or_else(unknown)?;
     if account.is_null() {
         let message = "there is no such account on the chain yet";
         return Err(Fail::new(Exit::CheckFailed, message)
-            .hint("make it with `quorate nonce-account create`"));
+            .hint("create it with `quorate nonce-account create`"));
     }
     let owner = account.get("owner").and_then(Value::as_str);
     if let Some(owner) = owner.filter(|owner| *owner != SYSTEM) {
-        let message = format!("the account belongs to program {owner}, so it is no nonce account");
+        let message = format!("the account belongs to program {owner}, so it is not a nonce account");
         return Err(Fail::new(Exit::CheckFailed, message));
     }
     let data = account.get("data").ok_or_else(unknown)?;
@@ -83,7 +84,7 @@ fn from_json(json: &Value) -> Result<Parts, Fail> {
         (Value::String(text), ..) => decode(text, "base58")?,
         (_, Some(Value::String(text)), Some(Value::String(encoding))) => decode(text, encoding)?,
         _ => {
-            return Err(unknown().hint("ask for the data in base64"));
+            return Err(unknown().hint("request the data in base64"));
         }
     };
     let address = json.get("pubkey").and_then(Value::as_str);
@@ -100,7 +101,7 @@ fn decode(text: &str, encoding: &str) -> Result<Vec<u8>, Fail> {
         "base58" => bs58::decode(text).into_vec().ok(),
         _ => None,
     };
-    bytes.ok_or_else(|| unknown().hint("ask for the data in base64"))
+    bytes.ok_or_else(|| unknown().hint("request the data in base64"))
 }
 
 #[cfg(test)]
@@ -109,7 +110,7 @@ mod tests {
 
     use super::*;
 
-    /// A nonce account of Solana's own runtime (LiteSVM of solders 0.29.0).
+    /// A nonce account created by Solana's runtime (LiteSVM in solders 0.29.0).
     const DATA: &str = "AQAAAAEAAACD/gvDjD8AuPQ18bRGzddduhBUxYYhIQWHlHbOszJtCVoNS7tk7EeS/0mdWvHsKnwAiBaQgxPDVvX9hK4BRmEViBMAAAAAAAA=";
     const VALUE: &str = "74XTCWNoPgurSVaYmDDq5Bmw1TfbyvzJDWrbufQCnExt";
     const PLACE: &str = "7dHbWXmci3dT8UFYWYZweBLXgycu7Y3iL6trKn1Y7ARj";
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_nonce_account_is_refused_with_its_cause() {
+    fn other_input_is_rejected_with_its_cause() {
         let mut token = account(&json!([DATA, "base64"]));
         token["owner"] = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA".into();
         let parsed = json!({"program": "nonce", "parsed": {"type": "initialized"}, "space": 80});

@@ -1,7 +1,8 @@
-//! An order as its signer must see it: the whole text that is signed, and whether its numbers mean this cluster's nodes.
+//! Presents an order to its signer: the full signed text, checked against this cluster's nodes.
 //!
-//! The words at the end of the text name at most a few keys and no attempts, and nodes by number only. Whoever signs is
-//! therefore shown every field, and the numbers are held against the cluster file on this machine.
+//! The summary at the end of the text names only a few keys, no attempts, and nodes only by index.
+//! The signer is therefore shown every field, and the indexes are checked against the local cluster
+//! file.
 
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::{
@@ -13,8 +14,8 @@ use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};
 
-/// Lines that say who signs and when, and nothing of what.
-const WHO: [&str; 5] = ["person: ", "credential: ", "nonce: ", "issued: ", "expires: "];
+/// The prefixes of the lines that identify the signer and the time rather than the operation.
+const SIGNER_LINES: [&str; 5] = ["person: ", "credential: ", "nonce: ", "issued: ", "expires: "];
 
 /// The text that is signed, line by line.
 #[must_use]
@@ -23,7 +24,7 @@ pub(super) fn lines(statement: &Statement) -> Vec<String> {
     String::from_utf8_lossy(&text).lines().map(str::to_owned).collect()
 }
 
-/// The same without who signs: what is equal in the statements of all.
+/// The signed text without the signer's lines: the part that all statements share.
 #[must_use]
 pub(super) fn body(matter: &Matter, cluster: &str) -> Vec<String> {
     let nobody = Common {
@@ -35,15 +36,15 @@ pub(super) fn body(matter: &Matter, cluster: &str) -> Vec<String> {
         expires_ms: 0,
     };
     let mut lines = lines(&matter.clone().statement(nobody));
-    lines.retain(|line| !WHO.iter().any(|key| line.starts_with(key)));
+    lines.retain(|line| !SIGNER_LINES.iter().any(|key| line.starts_with(key)));
     lines
 }
 
-/// Refuses an order whose node numbers are other nodes than those of the cluster file on this machine.
+/// Checks that the order's node indexes mean the same nodes as in the local cluster file.
 ///
 /// # Errors
-/// [`Exit::Security`]: whoever drew the order up means other nodes than its reader.
-pub(super) fn means_these_nodes(matter: &Matter, cluster: &ClusterFile) -> Result<(), Fail> {
+/// [`Exit::Security`] if they do not.
+pub(super) fn check_node_indexes(matter: &Matter, cluster: &ClusterFile) -> Result<(), Fail> {
     let Matter::Reshare(plan) = matter else {
         return Ok(());
     };
@@ -56,7 +57,7 @@ pub(super) fn means_these_nodes(matter: &Matter, cluster: &ClusterFile) -> Resul
         return Err(Fail::new(
             Exit::Security,
             format_args!(
-                "the order calls {} node {}, and the cluster file here does not",
+                "the order lists {} as node {}, but the local cluster file does not",
                 hex::encode(seat.id),
                 seat.node
             ),
@@ -66,9 +67,9 @@ pub(super) fn means_these_nodes(matter: &Matter, cluster: &ClusterFile) -> Resul
     Ok(())
 }
 
-/// Whether two orders are the same but for the name that each drawing up makes anew.
+/// Returns whether two orders are equal apart from the request id, which is new in each draft.
 #[must_use]
-pub(super) fn same_but_name(one: &Matter, other: &Matter) -> bool {
+pub(super) fn equal_except_request_id(one: &Matter, other: &Matter) -> bool {
     let mut one = one.clone();
     let request = other.request();
     match &mut one {
@@ -79,7 +80,7 @@ pub(super) fn same_but_name(one: &Matter, other: &Matter) -> bool {
     one == *other
 }
 
-/// An order for a program, field by field.
+/// An order's fields as JSON.
 #[must_use]
 pub(super) fn object(matter: &Matter) -> Value {
     match matter {

@@ -28,8 +28,8 @@ use crate::{
 /// So many digits of a record stand in a reason, and are enough to name it.
 const SHORT: usize = 16;
 
-pub(in crate::verbs) async fn run(context: &Context, verb: &TightenCommand) -> Result<Reply, Fail> {
-    let (order, measure) = match verb {
+pub(in crate::verbs) async fn run(context: &Context, command: &TightenCommand) -> Result<Reply, Fail> {
+    let (order, measure) = match command {
         TightenCommand::Limit(WithState { args, .. }) => (&args.order, limit(args)),
         TightenCommand::Delay(WithState { args, .. }) => {
             let wallets = key("wallet", &args.wallet).unwrap_or_default();

@@ -14,12 +14,12 @@ use crate::{
     fail::{Exit, Fail},
 };
 
-/// How long the program may take that prints a blockhash.
-const PATIENCE: Duration = Duration::from_secs(15);
-/// How long to wait for the signature, in seconds: the chain forgets the blockhash soon after.
+/// The timeout for the program that prints a blockhash.
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time to wait for the signature, in seconds; the blockhash expires soon after.
 const SIGNING_SECONDS: u64 = 60;
-/// How much of what it prints on its standard error is told.
-const WORDS: usize = 200;
+/// The number of characters of the program's standard error that are reported.
+const MAX_STDERR_CHARS: usize = 200;
 
 /// `quorate request blockhash`.
 pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply, Fail> {
@@ -28,11 +28,12 @@ pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply
     let blockhash = address("blockhash", &args.blockhash)?;
     let (initiator, key) = initiator(&args.initiator)?;
     client.put_blockhash(id, blockhash, initiator, &*key).await?;
-    // It was the last thing that was missing.
+    // The blockhash was the last thing missing.
     super::wait(context, &client, id, SIGNING_SECONDS, None).await
 }
 
-/// Waits for a request to end, and puts in a blockhash that `program` prints when nothing else is missing.
+/// Waits for a request to finish, and supplies a blockhash from `program` once nothing else is
+/// missing.
 pub(super) async fn wait(
     context: &Context,
     client: &Client,
@@ -42,11 +43,11 @@ pub(super) async fn wait(
 ) -> Result<Reply, Fail> {
     let (initiator, key) = initiator(who)?;
     let progress = context.output.spinner("waiting");
-    let told = |status: &Status| progress.message(&super::told(status));
+    let on_status = |status: &Status| progress.message(&super::progress_line(status));
     let completion = Completion { initiator, key: &*key, recent: || recent(program) };
     let patience = Duration::from_secs(seconds);
     let end = client
-        .wait_completing(id, patience, told, completion)
+        .wait_completing(id, patience, on_status, completion)
         .await
         .map_err(|error| failed(id, error))?;
     drop(progress);
@@ -62,18 +63,18 @@ fn initiator(args: &InitiatorArgs) -> Result<(&str, Box<dyn InitiatorKey>), Fail
     Ok((name, device_key::initiator(seed)?))
 }
 
-/// Runs the program and reads one blockhash from what it prints.
+/// Runs the program and parses a blockhash from its output.
 async fn recent(program: &Path) -> Result<[u8; 32], String> {
     let named = program.display();
     let running = Command::new(program).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = match timeout(PATIENCE, running).await {
+    let output = match timeout(PROGRAM_TIMEOUT, running).await {
         Ok(Ok(output)) => output,
-        Ok(Err(error)) => return Err(format!("{named} cannot be run: {error}")),
-        Err(_) => return Err(format!("{named} said nothing for {PATIENCE:?}")),
+        Ok(Err(error)) => return Err(format!("failed to run {named}: {error}")),
+        Err(_) => return Err(format!("{named} timed out after {PROGRAM_TIMEOUT:?}")),
     };
     if !output.status.success() {
         let words = String::from_utf8_lossy(&output.stderr);
-        let words: String = words.trim().chars().take(WORDS).collect();
+        let words: String = words.trim().chars().take(MAX_STDERR_CHARS).collect();
         return Err(format!("{named} failed ({}): {words}", output.status));
     }
     let text = String::from_utf8_lossy(&output.stdout);

@@ -7,13 +7,13 @@ use serde_json::json;
 use super::object;
 use crate::{args::RequestListArgs, clock::now_ms, context::Context, fail::Fail, output::Reply};
 
-/// Requests in one answer at most: it is held in memory until it is printed.
+/// The maximum number of requests in one reply, which is held in memory until it is printed.
 const ALL: u32 = 20_000;
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// A time or a page is none, or the coordinator is not there.
+/// A time or page token is invalid, or the coordinator is unreachable.
 pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Reply, Fail> {
     let mut query = query(args, now_ms()?)?;
     let client = context.connect("client").await?;
@@ -31,11 +31,11 @@ pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Rep
         }
     }
     if objects.is_empty() {
-        human.push_str("no such requests");
+        human.push_str("no matching requests");
     }
     let next = (!query.page.is_empty()).then(|| hex::encode(&query.page));
     if let Some(next) = &next {
-        human.push_str(&format!("there are more: add --page {next}"));
+        human.push_str(&format!("more requests match: add --page {next}"));
     }
     Ok(Reply::new(human, json!({"requests": objects, "next_page": next})))
 }
@@ -53,12 +53,12 @@ fn line(status: &Status) -> String {
 
 fn query(args: &RequestListArgs, now_ms: u64) -> Result<Query, Fail> {
     let time = |name, text: &Option<String>| match text {
-        Some(text) => moment(name, text, now_ms),
+        Some(text) => parse_time(name, text, now_ms),
         None => Ok(0),
     };
     let page = args.page.as_deref().unwrap_or_default();
     let page = hex::decode(page).map_err(|_| {
-        Fail::invalid("--page is no page").hint("copy it from the end of the list before")
+        Fail::invalid("invalid --page token").hint("copy it from the end of the previous list")
     })?;
     let mut query = Query::default();
     query.state = args.state.clone().unwrap_or_default();
@@ -70,15 +70,15 @@ fn query(args: &RequestListArgs, now_ms: u64) -> Result<Query, Fail> {
     Ok(query)
 }
 
-/// A time as people write it: a day, an instant, or how long ago it was.
-pub(crate) fn moment(name: &str, text: &str, now_ms: u64) -> Result<u64, Fail> {
+/// Parses a time given as a date, a UTC instant, or a duration before now.
+pub(crate) fn parse_time(name: &str, text: &str, now_ms: u64) -> Result<u64, Fail> {
     if let Ok(ago) = Period::parse(text) {
         return Ok(now_ms.saturating_sub(ago.as_ms()));
     }
     let instant = parse_utc(text).or_else(|_| parse_utc(&format!("{text}T00:00:00Z")));
     instant.map_err(|_| {
-        Fail::invalid(format_args!("{name} {text}: no time")).hint(
-            "write a day (2026-12-01), an instant in UTC (2026-12-01T08:00:00Z), or how long ago (7d, 12h)",
+        Fail::invalid(format_args!("{name} {text}: invalid time")).hint(
+            "use a date (2026-12-01), a UTC instant (2026-12-01T08:00:00Z), or a duration before now (7d, 12h)",
         )
     })
 }
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn times_are_days_instants_or_how_long_ago() {
         let now_ms = 1_796_083_200_000;
-        let read = |text| moment("--since", text, now_ms);
+        let read = |text| parse_time("--since", text, now_ms);
         assert_eq!(read("2026-12-01"), Ok(now_ms));
         assert_eq!(read("2026-12-01T00:00:01Z"), Ok(now_ms + 1_000));
         assert_eq!(read("1d"), Ok(now_ms - 86_400_000));

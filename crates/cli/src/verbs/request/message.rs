@@ -1,10 +1,11 @@
-//! A text that is signed as a message.
+//! Signing of text messages.
 
 use quorate_client::{Client, input};
 
 use crate::{args::MessageArgs, context::Context, disk, fail::Fail};
 
-/// The text that the arguments ask to sign, in the form in which the wallet signs it; `None` if they name none.
+/// Returns the message from the arguments in the form that the wallet signs, or `None` if there is
+/// none.
 pub(super) async fn raw(
     context: &Context,
     client: &Client,
@@ -15,8 +16,8 @@ pub(super) async fn raw(
         (Some(text), _) => text.clone(),
         (None, Some(path)) => {
             let text = input::text(&disk::read(path)?)
-                .ok_or_else(|| Fail::invalid(format_args!("{}: it is no text", path.display())))?;
-            // Editors end a file with a line break that belongs to no message.
+                .ok_or_else(|| Fail::invalid(format_args!("{}: not a text file", path.display())))?;
+            // Editors end a file with a line break that is not part of the message.
             let text = text.strip_suffix('\n').unwrap_or(&text);
             text.strip_suffix('\r').unwrap_or(text).to_owned()
         }
@@ -25,6 +26,6 @@ pub(super) async fn raw(
     let raw = client.wallet(wallet).await?.message(&text)?;
     context
         .output
-        .note(&format!("taken for a text of {} bytes, to be signed as a message", text.len()));
+        .note(&format!("read as a text of {} bytes, to be signed as a message", text.len()));
     Ok(Some(raw))
 }

@@ -26,7 +26,7 @@ pub(super) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, F
     })
 }
 
-/// The request that `--replace` names, once it is certain that the chain cannot confirm both.
+/// Returns the request that `--replace` names, after checking that the chain cannot confirm both.
 async fn checked_replacement(
     client: &Client,
     prepared: &Prepared,

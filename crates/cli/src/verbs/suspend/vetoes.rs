@@ -19,7 +19,8 @@ use crate::{
     output::{Reply, printable, shell_word},
 };
 
-/// Adds the list to the reply of a suspension, and exit code 11 unless it is known to be empty.
+/// Adds the list to the reply of a suspension, and sets exit code 11 unless the list is known to be
+/// empty.
 pub(super) async fn add(
     mut reply: Reply,
     context: &Context,
@@ -94,7 +95,8 @@ async fn records(context: &Context) -> Option<Vec<Record>> {
     export.records.iter().map(|record| Record::try_from(record).ok()).collect()
 }
 
-/// A new freeze vetoes an unfreeze. The policy in force, as the next version, is a tightening and replaces a waiting loosening.
+/// Returns the veto commands. A new freeze vetoes an unfreeze. Resubmitting the active policy as
+/// the next version is a tightening, which replaces a waiting loosening.
 fn commands(context: &Context, version: Option<u64>, signer: Option<&PersonArgs>) -> Vec<String> {
     let word = |text: &str| shell_word(Path::new(text));
     let by = match signer.and_then(|it| Some((it, it.key.as_deref()?))) {
