@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What install.sh has done in its container: the life of a cluster from packages, with the commands of docs/guides/install.md.
+# Runs in the container of install.sh: a cluster's lifecycle from packages, with the commands of docs/guides/install.md.
 set -Eeuo pipefail
 [ "$(systemd-detect-virt --container)" = systemd-nspawn ] || exit 2
 SECONDS=$1
@@ -18,13 +18,13 @@ fail() {
 
 same() { [ "$1" = "$2" ] || fail "line ${BASH_LINENO[0]}: '$1' is not '$2'"; }
 
-# Shows what a command says only if it fails.
+# Shows a command's output only if it fails.
 quietly() { "$@" >said 2>&1 || fail "$*: exit code $?: $(cat said)"; }
 
 patiently() {
   local until=$((SECONDS + 120))
   until "$@" >said 2>&1; do
-    if [ "$SECONDS" -ge $until ]; then fail "not in time: $*: $(cat said)"; fi
+    if [ "$SECONDS" -ge $until ]; then fail "timed out: $*: $(cat said)"; fi
     sleep 0.3
   done
 }
@@ -62,7 +62,7 @@ same "$(bash -c '. /usr/share/bash-completion/completions/quorate && complete -p
 say "units"
 for role in node coordinator; do
   same "$(systemd-analyze verify --man=no "quorate-$role@1.service" 2>&1)" ""
-  # Of 100. What is left is that they use the network, and the host's root folder and users.
+  # The threshold is out of 100. The remaining exposure is the network, and the host's root directory and users.
   quietly systemd-analyze security --offline=yes --threshold=15 "/usr/lib/systemd/system/quorate-$role@.service"
   tail -1 said
 done
@@ -76,7 +76,7 @@ quietly quorate cluster init --dir custody --nodes 3 --threshold 2
 for folder in coordinator node-{1,2,3}; do quietly quorate install "custody/$folder"; done
 same "$(stat -c '%U:%G %a' /etc/quorate/node-1{,/node.toml,/tls.key} /var/lib/quorate/{node,coordinator}-1 | xargs)" \
   "root:quorate-node 750 root:quorate-node 640 quorate-node:quorate-node 600 quorate-node:quorate-node 700 quorate-coordinator:quorate-coordinator 700"
-# A file stands in for the hypervisor's device: its magic word, and the flag that it has a counter.
+# A file simulates the hypervisor's device: its magic number, and the flag that it has a counter.
 { printf VCLK && head -c 21 /dev/zero && printf '\1' && head -c 86 /dev/zero; } >/dev/vmclock0
 printf '[snapshots]\nvmclock = "/dev/vmclock0"\n' >>/etc/quorate/node-2/node.toml
 drop_in quorate-node@2 vmclock </usr/share/quorate/drop-ins/vmclock.conf
@@ -110,7 +110,7 @@ quietly quorate-node check-config /etc/quorate/node-1/node.toml --user quorate-n
 for unit in "${units[@]}"; do quietly systemctl enable --now "$unit"; done
 patiently connected 3
 
-say "what a node can see and do"
+say "the node's binary and sandbox"
 for number in 1 2 3; do same "$(program "quorate-node@$number")" /usr/bin/quorate-node; done
 pid=$(property quorate-node@1 MainPID)
 same "$(cd "/proc/$pid/root" && echo etc/quorate/* var/lib/quorate/*)" "etc/quorate/node-1 var/lib/quorate/node-1"
@@ -175,17 +175,17 @@ quietly quorate receipt get "$request" --out payment.receipt
 quietly quorate audit export --config /etc/quorate/coordinator-1/coordinator.toml --format csv --out trail.csv
 same "$(grep "$request" trail.csv | grep -cE ',"?signature"?,')" 1
 
-say "a wrong file ends a node for good"
+say "an invalid file stops a node without a restart"
 systemctl stop quorate-node@3
 cp /etc/quorate/node-3/cluster.toml cluster.good
 echo wrong >/etc/quorate/node-3/cluster.toml
-if systemctl start quorate-node@3 2>/dev/null; then fail "it has started"; fi
+if systemctl start quorate-node@3 2>/dev/null; then fail "the node started"; fi
 same "$(property quorate-node@3 SubState) $(property quorate-node@3 ExecMainStatus)" "failed 3"
 cp cluster.good /etc/quorate/node-3/cluster.toml
 
 say "a wrong PIN does too"
 echo 7654321 >/etc/quorate/node-3/hsm.pin
-if systemctl start quorate-node@3 2>/dev/null; then fail "it has started"; fi
+if systemctl start quorate-node@3 2>/dev/null; then fail "the node started"; fi
 same "$(property quorate-node@3 SubState) $(property quorate-node@3 ExecMainStatus)" "failed 3"
 echo 1234563 >/etc/quorate/node-3/hsm.pin
 
@@ -197,10 +197,10 @@ quietly quorate node seal remove hsm --config $config --yes
 sed -i '/^\[seal.hsm\]/,+5d' $config
 printf '[Service]\nLoadCredentialEncrypted=quorate-seal:/etc/quorate/node-3/store.cred\n' | drop_in quorate-node@3 credential
 
-say "the watchdog ends a node that hangs, and it comes back"
+say "the watchdog restarts a hung node"
 printf '[Service]\nWatchdogSec=3s\nRestartSec=0\n' | drop_in quorate-node@3 impatient
 systemctl start quorate-node@3
-# What root did to its store reaches its log.
+# Root's change to the store appears in the audit log.
 patiently sh -c "quorate audit search --config $config --kind seal | grep 'added.*systemd-creds'"
 pid=$(property quorate-node@3 MainPID)
 kill -STOP "$pid"

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Packages a program, and does with the package what an operator does: in a clean Debian root, booted with systemd, without a network.
+# Builds the Debian package and tests it as an operator would, in a clean Debian root booted with systemd and without a network.
 #
 #   .ci/install.sh QUORATE    quorate-node must be in the same folder
 #
-# Needs root, mmdebstrap and systemd-container. The root is of this machine's Debian release, from its apt sources, and lies in memory. What
-# happens inside is in install.guest.sh. Leaves nothing behind.
+# Needs root, mmdebstrap and systemd-container. The root uses this machine's Debian release and apt sources, and is kept in memory.
+# install.guest.sh runs inside it. Leaves nothing behind.
 set -euo pipefail
 umask 022
-binary=$(realpath "${1:?name the program}")
+binary=$(realpath "${1:?pass the path of quorate}")
 script=$(realpath "$0")
 cd "$(dirname "$script")/.."
 
@@ -18,18 +18,18 @@ fail() {
   exit 1
 }
 
-[ "$(id -u)" = 0 ] || fail "this takes root"
+[ "$(id -u)" = 0 ] || fail "run this as root"
 for program in mmdebstrap systemd-nspawn; do
   command -v $program >/dev/null || fail "$program is missing: install mmdebstrap and systemd-container"
 done
 
-# What is mounted here is seen by nobody else.
+# Keep the mounts private.
 if [ "${2:-}" != --unshared ]; then exec unshare --mount bash "$script" "$binary" --unshared; fi
 
 work=$(mktemp -d /var/tmp/quorate-install-XXXXXX)
 mount -t tmpfs -o mode=700 tmpfs "$work"
 root=$work/root
-# The container's processes are kept in control groups below ours: systemd-nspawn would rearrange those in which it is started.
+# Run the container in child control groups: systemd-nspawn rearranges the ones that it is started in.
 groups=()
 while IFS=: read -r _ controller path; do
   case $controller in
@@ -57,14 +57,14 @@ finish() {
 }
 trap finish EXIT
 
-# Runs a command in the container; never outside of it, also while that is still being set up.
+# Runs a command in the container, and fails rather than run it outside while the container is starting.
 inside() {
   local init
   init=$(pgrep -P "$container" -x systemd) || return
   nsenter --target "$init" --all --root --wd env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 "$@"
 }
 
-# Two versions of the same program, and the first one twice.
+# Builds two package versions, and the first one twice to check reproducibility.
 pack() {
   deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/dist" >"$work/sums"
   (umask 077 && TZ=Asia/Tokyo deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/again") | cmp - "$work/sums"
@@ -82,14 +82,14 @@ apt-get indextargets --no-release-info --format 'deb $(REPO_URI) $(RELEASE) $(CO
 apt-config dump | grep -E '^Acquire::(https?::|Check-)' >"$work/apt.conf" || true
 mmdebstrap --variant=apt --include=systemd,dbus,softhsm2,prometheus,curl,jq --aptopt="$work/apt.conf" \
   --dpkgopt=force-unsafe-io "$release" "$root" "$work/sources.list" >"$work/bootstrap" 2>&1 </dev/null || fail "$(tail -20 "$work/bootstrap")"
-wait "$packing" || fail "the packages were not built, or not the same twice"
+wait "$packing" || fail "the packages failed to build, or are not reproducible"
 packing=''
 mv "$work"/dist/*.deb "$root/srv"
 cp .ci/install.guest.sh "$root/srv"
 
 say "boot"
 mkdir "${groups[@]}"
-# With a /run of its own it leaves no locks on this machine, and finds no service manager to talk to.
+# With its own /run it leaves no locks on this machine and cannot reach the host's service manager.
 # shellcheck disable=SC2016 # for the inner shell
 unshare --mount bash -ec '
   mount -t tmpfs tmpfs /run

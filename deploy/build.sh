@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a Debian package and a tarball of one tree of files. The same commit and program give the same bytes.
+# Builds a Debian package and a tarball from one file tree. The same commit and binaries give identical output.
 set -euo pipefail
 export LC_ALL=C.UTF-8 TZ=UTC
 umask 022
@@ -8,11 +8,11 @@ source=$(cd "$(dirname "$0")/.." && pwd)
 usage() {
   cat <<'END'
 usage: deploy/build.sh [OPTION]...
-  --out DIR        where to write [default: dist]
+  --out DIR        output directory [default: dist]
   --arch NAME      amd64 or arm64 [default: that of --binary, or this machine's]
   --binary FILE    package this quorate binary and the quorate-node next to it; build nothing
-  --native FILE    the same program for this machine, which writes manual pages and completions for another architecture
-  --version TEXT   [default: the program's, and the time of the commit]
+  --native FILE    a quorate binary for this machine, which generates manual pages and completions when cross-building
+  --version TEXT   [default: the binary's version and the commit time]
   --fast           compress quickly, for tests
 Honours SOURCE_DATE_EPOCH, DEBFULLNAME and DEBEMAIL.
 END
@@ -45,7 +45,7 @@ gnu_type() {
   case $1 in
   amd64) echo x86_64-linux-gnu ;;
   arm64) echo aarch64-linux-gnu ;;
-  *) fail "there are packages for amd64 and arm64, not for $1" ;;
+  *) fail "unsupported architecture $1: use amd64 or arm64" ;;
   esac
 }
 
@@ -53,11 +53,11 @@ arch_of() {
   case $(readelf --file-header "$1" 2>/dev/null | grep Machine:) in
   *X86-64) echo amd64 ;;
   *AArch64) echo arm64 ;;
-  *) fail "$1 is no program for amd64 or arm64" ;;
+  *) fail "$1 is not an amd64 or arm64 binary" ;;
   esac
 }
 
-# Builds for an architecture and prints where the program is. No path of this machine stays in it.
+# Builds both binaries for an architecture and prints the path of quorate. Local paths are remapped.
 compile() {
   local gnu triple folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
   gnu=$(gnu_type "$1") || exit
@@ -73,14 +73,14 @@ compile() {
   echo "$folder/$triple/release/quorate"
 }
 
-# What dpkg-shlibdeps would say, without the libraries of another architecture at hand.
+# Prints the library dependencies like dpkg-shlibdeps, without needing the target architecture's libraries.
 libraries() {
   local library glibc more=''
   for library in $(readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
     case $library in
     libc.so.6 | libm.so.6 | libdl.so.2 | libpthread.so.0 | librt.so.1 | ld-linux-*) ;;
     libgcc_s.so.1) more=", libgcc-s1 (>= $(newest GCC "$@"))" ;;
-    *) fail "a binary needs $library, and it is not known which package has that" ;;
+    *) fail "a binary needs $library, whose Debian package is unknown" ;;
     esac
   done
   glibc=$(newest GLIBC "$@") || fail "$1 is not linked with the GNU C library"
@@ -91,7 +91,7 @@ newest() {
   readelf --version-info "${@:2}" | grep -oP "Name: $1_\K[0-9.]+" | sort -V | tail -1 | sed 's/^\(.*\..*\)\.0$/\1/'
 }
 
-# Copies files that git knows, or all where there is no repository, from the source to the same places below $1.
+# Copies the tracked files, or all files outside a git repository, to the same paths below $1.
 copy() {
   local to=$1
   shift
@@ -99,7 +99,7 @@ copy() {
   (cd "$source" && { git ls-files -z -- "$@" 2>/dev/null || find "$@" -type f -print0; } | xargs -0 cp --parents -t "$to")
 }
 
-# What goes below /usr or /usr/local.
+# Builds the tree that is installed below /usr or /usr/local.
 make_tree() {
   local share=$1/share file
   mkdir -p "$1/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,quorate/examples}
@@ -129,7 +129,7 @@ make_tarball() {
   cp -al "$work/tree" "$work/local"
   sed -i 's|/usr/|/usr/local/|' "$work"/local/lib/systemd/system/*.service
   install -m 644 -t "$work/local/share/doc/quorate" "$source"/LICENSE-*
-  # Without entries for folders, so that those which are there keep their owners and modes.
+  # No directory entries, so that existing directories keep their owners and modes.
   (cd "$work/local" && find . -type f -printf '%P\0' | sort -z |
     tar --create --null --files-from=- --format=gnu --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" |
     gzip -n "$gzip_level") >"$1"
@@ -145,7 +145,7 @@ make_deb() {
   { cat "$debian/copyright" && sed 's/^$/./; s/^/ /' "$source/LICENSE-MIT"; } >"$doc/copyright"
   gzip -9n <"$doc/CHANGELOG.md" >"$doc/NEWS.gz"
   rm "$doc/CHANGELOG.md"
-  printf 'quorate (%s) unstable; urgency=medium\n\n  * NEWS.gz says what has changed.\n\n -- %s  %s\n' \
+  printf 'quorate (%s) unstable; urgency=medium\n\n  * See NEWS.gz for the changes.\n\n -- %s  %s\n' \
     "$version" "$maintainer" "$(date -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
   install -m 755 -t "$root/DEBIAN" "$debian"/{postinst,prerm,postrm}
   echo /etc/needrestart/conf.d/quorate.conf >"$root/DEBIAN/conffiles"
@@ -155,7 +155,7 @@ make_deb() {
   control=${control/@VERSION@/"$version"}
   control=${control/@ARCHITECTURE@/"$arch"}
   control=${control/@LIBRARIES@/"$needs"}
-  # By lengths, not by blocks, which differ between file systems.
+  # Uses file sizes, because block counts differ between file systems.
   control=${control/@SIZE@/"$(find "$root"/{etc,usr,var} -printf '%y %s\n' | awk '{ k += $1 == "f" ? int(($2 + 1023) / 1024) : 1 } END { print k }')"}
   printf '%s\n' "${control/@MAINTAINER@/"$maintainer"}" >"$root/DEBIAN/control"
   find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
@@ -179,7 +179,7 @@ if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ];
 native=$(realpath "$native")
 
 if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
-  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "this is no git repository: set SOURCE_DATE_EPOCH"
+  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "not a git repository: set SOURCE_DATE_EPOCH"
 fi
 export SOURCE_DATE_EPOCH
 # So that a later commit is an upgrade.

@@ -1,11 +1,11 @@
-//! The crates depend on each other only along the architecture's one-way arrows.
+//! The crates depend on each other only as the architecture allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use cargo_metadata::{DependencyKind, MetadataCommand};
 
-/// Who may use whom (docs/architecture, section 2). Everything absent is forbidden.
+/// The allowed dependencies (docs/internals/architecture.md). All others are forbidden.
 fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
     let base = [
         "quorate-core",
@@ -37,7 +37,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
 }
 
 #[test]
-fn crates_depend_only_along_the_arrows() {
+fn crates_depend_only_on_what_the_architecture_allows() {
     let metadata = MetadataCommand::new()
         .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
         .no_deps()
@@ -49,7 +49,7 @@ fn crates_depend_only_along_the_arrows() {
     assert_eq!(
         ours,
         allowed.keys().copied().collect(),
-        "every crate of the workspace stands in the table"
+        "every crate of the workspace is in the table"
     );
 
     let mut forbidden = Vec::new();
@@ -67,12 +67,12 @@ fn crates_depend_only_along_the_arrows() {
             }
         }
     }
-    assert!(seen >= 10, "the arrows were really read: {seen}");
-    assert!(forbidden.is_empty(), "arrows against the architecture: {forbidden:?}");
+    assert!(seen >= 10, "the dependencies were read: {seen}");
+    assert!(forbidden.is_empty(), "forbidden dependencies: {forbidden:?}");
 }
 
-/// What the other families of protocols are built from, and the arithmetic that they need.
-const OF_OTHER_FAMILIES: [&str; 14] = [
+/// Crates of Paillier-based threshold protocols, and the arithmetic that they need.
+const PAILLIER_CRATES: [&str; 14] = [
     "cggmp21",
     "cggmp24",
     "curv-kzen",
@@ -101,13 +101,13 @@ fn a43_nothing_of_the_paillier_family_is_in_the_product() {
         packages.iter().map(|package| package["name"].as_str().expect("a name")).collect();
     assert!(names.contains("k256") && names.len() > 100, "{names:?}");
     let found: Vec<&str> =
-        OF_OTHER_FAMILIES.into_iter().filter(|name| names.contains(name)).collect();
+        PAILLIER_CRATES.into_iter().filter(|name| names.contains(name)).collect();
     assert!(found.is_empty(), "{found:?}");
 }
 
-/// The verbs use all other modules of the command, so one that used a verb would close a circle.
+/// `verbs` uses all other modules of the CLI, so any use of it would be a cycle.
 #[test]
-fn nothing_in_the_command_uses_its_verbs() {
+fn no_module_of_the_cli_depends_on_the_subcommands() {
     let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
     let mut users = Vec::new();
     while let Some(path) = paths.pop() {

@@ -1,4 +1,4 @@
-//! Every verb explains itself.
+//! Every subcommand has a description, examples and documented arguments.
 
 use cli::args::command;
 
@@ -26,7 +26,7 @@ fn walk(command: &clap::Command, path: &str, seen: &mut Vec<String>) {
 }
 
 #[test]
-fn every_verb_has_an_example_and_every_argument_a_meaning() {
+fn every_subcommand_has_an_example_and_every_argument_has_help() {
     let command = command();
     let mut seen = Vec::new();
     walk(&command, "quorate", &mut seen);
@@ -45,8 +45,8 @@ fn the_tree_has_every_released_subcommand_and_argument() {
             assert_eq!(ours.get_long(), argument.get_long(), "{id}");
             assert_eq!(ours.get_help(), argument.get_help(), "{id}");
         }
-        for verb in public.get_subcommands() {
-            same(verb, whole.find_subcommand(verb.get_name()).expect("the verb"));
+        for subcommand in public.get_subcommands() {
+            same(subcommand, whole.find_subcommand(subcommand.get_name()).expect("the verb"));
         }
     }
     same(&<cli::args::Cli as clap::CommandFactory>::command(), &command());

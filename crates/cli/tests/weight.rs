@@ -1,4 +1,5 @@
-//! How many foreign crates the libraries bring; docs/internals/dependencies.md says how they are counted.
+//! Bounds on the number of third-party dependencies; docs/internals/dependencies.md explains the
+//! count.
 #![cfg(test)]
 
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ fn tree_of(package: &str, edges: &str) -> BTreeSet<String> {
 }
 
 /// The third-party crates of that tree.
-fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
+fn third_party_crates(package: &str, edges: &str) -> BTreeSet<String> {
     let mut names = tree_of(package, edges);
     names.retain(|name| !name.starts_with("quorate"));
     names
@@ -47,18 +48,18 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-client", COMPILED, 152),
         ("quorate-node-cli", LINKED, 230),
     ] {
-        let crates = brought_by(package, edges);
+        let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");
         let count = crates.len();
         assert!(count <= bound, "{package}, {edges}: {count}: {crates:?}");
     }
 }
 
-/// A node that lacked a decoder would judge otherwise than its peers.
+/// A node without a decoder would evaluate requests differently from its peers.
 #[test]
-fn the_services_cannot_be_built_with_less() {
+fn the_services_always_include_every_decoder() {
     for package in ["quorate-signer-node", "quorate-coordinator"] {
-        let crates = brought_by(package, LINKED);
+        let crates = third_party_crates(package, LINKED);
         for needed in ["alloy-consensus", "bitcoin", "ssh-key"] {
             assert!(crates.contains(needed), "{package} lacks {needed}");
         }

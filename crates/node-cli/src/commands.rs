@@ -36,7 +36,7 @@ pub fn store(output: Output, cluster: PathBuf, command: StoreCommand) -> Running
     })
 }
 
-/// Runs `clock`.
+/// Runs `clock`, with `spinner` shown while the node is waited for.
 #[must_use]
 pub fn clock(output: Output, args: ClockArgs, spinner: Spinner) -> Running {
     Box::pin(async move { clock::run(output, &args, spinner).await })

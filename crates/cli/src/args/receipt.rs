@@ -32,7 +32,7 @@ pub(crate) enum ReceiptCommand {
 pub(crate) struct ReceiptGetArgs {
     /// The request's id in hex
     pub(crate) id: String,
-    /// Where to write it; must be new
+    /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
     /// The audit log of an unreachable node, or a copy of it; repeatable

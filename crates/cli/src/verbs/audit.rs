@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// takes minutes.
 pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply, Fail> {
     let (tell, end) = tokio::sync::oneshot::channel();
-    let verb = move || {
+    let subcommand = move || {
         let _interrupted = tell.send(match &command {
             AuditCommand::Tail(args) => show::tail(args, context.output),
             AuditCommand::Search(args) => show::search(args, context.output),
@@ -38,7 +38,7 @@ pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply
             AuditCommand::Prove(args) => prove(args),
         });
     };
-    let started = std::thread::Builder::new().spawn(verb);
+    let started = std::thread::Builder::new().spawn(subcommand);
     started.map_err(|e| Fail::failed(format_args!("cannot start a thread: {e}")))?;
     end.await.map_err(Fail::failed)?
 }

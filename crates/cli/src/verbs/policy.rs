@@ -31,17 +31,17 @@ pub(super) mod sign;
 pub(super) mod tighten;
 mod warnings;
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The document does not parse, a signature is refused, or the coordinator is not there.
+/// The document is invalid, a signature is refused, or the coordinator is unreachable.
 pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
         PolicyCommand::Lint(args) => check::run(context, &args),
         PolicyCommand::Eval(args) => eval::run(&args),
         PolicyCommand::Propose(args) => install(context, &args, false).await,
         PolicyCommand::Sign(args) => {
-            // A program that calls this has its own way to ask.
+            // A program that calls this handles confirmation itself.
             let flags = PolicySignFlags { previous: None, yes: true };
             sign::run(context, &args, &flags).await
         }
@@ -55,18 +55,18 @@ pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fai
 /// Reads and parses a document.
 fn read(path: &Path) -> Result<(Vec<u8>, Document), Fail> {
     let bytes = disk::read(path)?;
-    let document = Document::parse(&bytes).map_err(|e| faults(path, &e))?;
+    let document = Document::parse(&bytes).map_err(|e| document_errors(path, &e))?;
     Ok((bytes, document))
 }
 
-fn faults(path: &Path, error: &DocumentError) -> Fail {
+fn document_errors(path: &Path, error: &DocumentError) -> Fail {
     let lines: Vec<String> = error
         .problems
         .iter()
         .map(|p| format!("{}:{}:{}: {} {}", path.display(), p.line, p.column, p.path, p.message))
         .collect();
     Fail::new(Exit::CheckFailed, lines.join("\n"))
-        .hint("every problem is listed; correct them together")
+        .hint("all problems are listed above; fix them and check again")
 }
 
 async fn install(
@@ -79,12 +79,12 @@ async fn install(
         .iter()
         .map(|path| people::read_statement(path))
         .collect::<Result<Vec<SignedStatement>, Fail>>()?;
-    if let Some(text) = restriction::Text::read(&args.document)? {
+    if let Some(text) = restriction::RestrictionDocument::read(&args.document)? {
         if !activate {
-            let message = "a restriction is not proposed; `quorate policy activate` hands it in";
+            let message = "a restriction cannot be proposed; submit it with `quorate policy activate`";
             return Err(Fail::new(Exit::Usage, message));
         }
-        let (client, mut taken) = (context.connect("client").await?, restriction::Taken::default());
+        let (client, mut taken) = (context.connect("client").await?, restriction::Submissions::default());
         taken.add(&client, &text, &statements).await?;
         return Ok(taken.reply());
     }
@@ -96,18 +96,19 @@ async fn install(
         client.propose_policy(&bytes, &statements).await
     };
     match answer {
-        Ok(info) if activate => Ok(told(&info)),
+        Ok(info) if activate => Ok(policy_reply(&info)),
         Ok(info) => {
-            Ok(told(&info).line("nothing was installed: `quorate policy activate` does that"))
+            Ok(policy_reply(&info).line("nothing was installed: `quorate policy activate` does that"))
         }
         Err(error) => match installed(&client, &document, &bytes, &error).await {
-            Some(info) => Ok(told(&info)),
+            Some(info) => Ok(policy_reply(&info)),
             None => Err(refused(error, &args.document)),
         },
     }
 }
 
-/// The document as the cluster has it, if it was refused because it is there already.
+/// Returns the cluster's copy of the document, if it was refused only because it is already
+/// installed.
 async fn installed(
     client: &Client,
     document: &Document,
@@ -121,25 +122,25 @@ async fn installed(
     (info.hash[..] == PolicyHash::of(bytes).as_bytes()[..]).then_some(info)
 }
 
-/// A refusal with what people do about it: the coordinator keeps no statement of a quorum that is not complete.
+/// Adds a hint to a refusal. The coordinator does not keep the statements of an incomplete quorum.
 fn refused(error: Error, document: &Path) -> Fail {
     let fail = Fail::from(error);
     let document = document.display();
     match fail.exit {
         Exit::Waiting => fail.hint(format_args!(
-            "have them sign with `quorate policy sign {document} --person …`, then activate it with every statement at once"
+            "have them sign with `quorate policy sign {document} --person …`, then activate it with all statements together"
         )),
         Exit::NotAuthorised => fail.hint(format_args!(
-            "whose statement does not count signs this very document again: `quorate policy sign {document} --person …`"
+            "an approver whose statement is not valid must sign this exact document again: `quorate policy sign {document} --person …`"
         )),
         Exit::Denied => fail.hint(
-            "the policy in force stays, `quorate policy show` prints it; correct the document, then have it signed anew",
+            "the active policy is unchanged (see `quorate policy show`); correct the document, then have it signed again",
         ),
         _ => fail,
     }
 }
 
-/// The document in force, as the coordinator has it.
+/// Fetches the active policy from the coordinator.
 async fn active(client: &Client) -> Result<PolicyInfo, Fail> {
     let info = client.policy(0).await.map_err(|error| {
         let fail = Fail::from(error);
@@ -151,7 +152,7 @@ async fn active(client: &Client) -> Result<PolicyInfo, Fail> {
     if PolicyHash::of(&info.document).as_bytes()[..] != info.hash[..] {
         return Err(Fail::new(
             Exit::Security,
-            "the document that the coordinator sent has another hash than it says",
+            "the document that the coordinator sent does not match its reported hash",
         ));
     }
     Ok(info)
@@ -167,7 +168,7 @@ async fn show(context: &Context) -> Result<Reply, Fail> {
     Ok(Reply::new(text, json))
 }
 
-fn told(info: &PolicyInfo) -> Reply {
+fn policy_reply(info: &PolicyInfo) -> Reply {
     let active = if info.active {
         "yes".to_owned()
     } else {
@@ -187,14 +188,14 @@ fn told(info: &PolicyInfo) -> Reply {
     Reply::new(human, object(info)).exit(exit)
 }
 
-/// What nodes have made of a document, as lines and as JSON.
+/// Formats each node's response to a document, as text and JSON.
 fn answers(nodes: &[NodePolicy]) -> (String, Vec<Value>) {
     let one = |n: &NodePolicy| {
         let line = match &n.failure {
             Some(failure) => {
                 format!("node {}   refused: {}; {}\n", n.index, failure.message, failure.hint)
             }
-            None => format!("node {}   took it\n", n.index),
+            None => format!("node {}   accepted\n", n.index),
         };
         let version = n.state.as_ref().map(|s| s.version);
         let json = json!({"index": n.index, "version": version, "failure": n.failure.as_ref().map(|f| &f.message)});

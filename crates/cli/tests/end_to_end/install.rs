@@ -1,4 +1,5 @@
-//! From a folder to a service of a host, and what that tells systemd. `.ci/install.sh` does the same with systemd itself.
+//! `quorate install`, and the services' systemd notifications. `.ci/install.sh` tests the same with
+//! real systemd.
 
 use std::{
     fs,
@@ -19,7 +20,7 @@ use crate::{
     world::{PATIENCE, QUORATE, bare},
 };
 
-/// A folder with a new cluster in `c`.
+/// A temporary directory with a new cluster in `c`.
 fn cluster() -> TempDir {
     let home = tempfile::tempdir().expect("a temporary directory");
     let listen = free_address().expect("a port").to_string();
@@ -48,7 +49,7 @@ fn mode(path: &Path) -> u32 {
     path.metadata().expect("a file").permissions().mode() & 0o7777
 }
 
-/// A service, and the socket on which systemd would listen to it.
+/// A service, and the notification socket that systemd would provide.
 struct Supervised {
     child: Child,
     socket: UnixDatagram,
@@ -74,7 +75,7 @@ impl Supervised {
         Self { child, socket, _dir: dir }
     }
 
-    /// The next message but those that begin so.
+    /// Returns the next notification that does not start with `but`.
     fn next(&self, but: &str) -> String {
         let mut room = [0; 256];
         loop {
@@ -120,14 +121,14 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
     assert!(!home.join("etc").exists() && home.join("c/node-2/node.db").exists());
     let node = ok(&install(&home, "c/node-2", &[]));
     assert_eq!(node["unit"], "quorate-node@2.service");
-    // It has a log then, whose key has to move with it.
+    // After one run it has an audit log, whose key must move with it.
     let before = Supervised::start("coordinator", &home.join("c/coordinator/coordinator.toml"));
     before.runs();
     before.stop();
     let coordinator = ok(&install(&home, "c/coordinator", &["--name", "main"]));
     assert_eq!(coordinator["unit"], "quorate-coordinator@main.service");
     assert!(!home.join("c/node-2/node.db").exists(), "never two stores");
-    refused(&install(&home, "c/node-1", &["--name", "2"]), 3, "exists already");
+    refused(&install(&home, "c/node-1", &["--name", "2"]), 3, "already exists");
     fs::remove_dir_all(home.join("c")).expect("removed");
     for (path, expected) in [
         ("etc/node-2", 0o750),
@@ -163,7 +164,7 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
 }
 
 #[test]
-fn under_systemd_the_exit_code_says_whether_another_start_can_help() {
+fn under_systemd_the_exit_code_shows_whether_a_restart_can_help() {
     let home = cluster();
     let config = home.path().join("c/node-1/node.toml");
     let first = Supervised::start("node", &config);
@@ -179,7 +180,7 @@ fn under_systemd_the_exit_code_says_whether_another_start_can_help() {
 }
 
 #[test]
-fn a_folder_has_no_file_from_elsewhere_read_or_made() {
+fn install_reads_and_creates_no_file_outside_the_directory() {
     let home = cluster();
     let home = home.path();
     let config = home.join("c/node-1/node.toml");
@@ -200,7 +201,7 @@ fn a_folder_that_cannot_be_installed_stays_as_it_is() {
     let home = cluster();
     let home = home.path();
     refused(&install(home, "c", &[]), 3, "neither a node.toml nor");
-    refused(&install(home, "c/node-1", &["--name", "../x"]), 2, "small letters");
+    refused(&install(home, "c/node-1", &["--name", "../x"]), 2, "lowercase letters");
     symlink("../ca/ca.key", home.join("c/node-1/link")).expect("a link");
     refused(&install(home, "c/node-1", &[]), 3, "is a link");
     let config = home.join("c/node-2/node.toml");
@@ -216,7 +217,7 @@ fn a_folder_that_cannot_be_installed_stays_as_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_read_its_neighbours_files_gets_its_own() {
+async fn a_node_with_shared_public_files_gets_its_own_copies() {
     let (mut cluster, home) = bare().await;
     cluster.crash_node(1).expect("it ran");
     cluster.connected(2).await.expect("it is away");
@@ -253,7 +254,7 @@ fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
     fs::write(home.join("mailed.toml"), saved).expect("written");
     let enrolled = ok(&enroll(home, "mailed.toml"));
     assert_eq!((&enrolled["index"], &enrolled["identity"]), (&json!(4), &made["identity"]));
-    refused(&enroll(home, "host/identity.toml"), 3, "node 4 has these keys");
+    refused(&enroll(home, "host/identity.toml"), 3, "node 4 already has these keys");
     assert!(!home.join("c/node-4/node.db").exists());
 
     for file in home.join("c/node-4").read_dir().expect("a folder").flatten() {
@@ -269,9 +270,9 @@ fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
 }
 
 #[test]
-fn every_verb_has_a_manual_page_with_its_examples() {
-    fn count(verb: &clap::Command) -> usize {
-        1 + verb.get_subcommands().map(count).sum::<usize>()
+fn every_subcommand_has_a_manual_page_with_its_examples() {
+    fn count(subcommand: &clap::Command) -> usize {
+        1 + subcommand.get_subcommands().map(count).sum::<usize>()
     }
     let home = tempfile::tempdir().expect("a temporary directory");
     ok(&quorate(home.path(), &["manual", "--json", "--out", "man1"]));

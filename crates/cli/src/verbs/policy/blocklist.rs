@@ -1,4 +1,4 @@
-//! `quorate blocklist`. A list is all restrictions in force that carry its name.
+//! `quorate blocklist`. A block list consists of all active restrictions that carry its name.
 
 mod file;
 
@@ -13,9 +13,9 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use self::file::Remark;
+use self::file::FlaggedLine;
 use super::{
-    restriction::{Session, Text, quoted},
+    restriction::{PolicySession, RestrictionDocument, quoted},
     tighten,
 };
 use crate::{
@@ -28,14 +28,14 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// Of the lines that keep a file from being imported, so many are named.
+/// The maximum number of invalid lines that an error message quotes.
 const MAX_NAMED: usize = 20;
 
 pub(in crate::verbs) async fn run(
     context: &Context,
-    verb: &BlocklistCommand,
+    command: &BlocklistCommand,
 ) -> Result<Reply, Fail> {
-    match verb {
+    match command {
         BlocklistCommand::Import(WithState { args, .. }) => import(context, args).await,
         BlocklistCommand::List(args) => {
             let all = context.connect("client").await?.restrictions().await?;
@@ -48,7 +48,7 @@ pub(in crate::verbs) async fn run(
             Ok(Reply::new(lines.join("\n"), json))
         }
         BlocklistCommand::Remove(args) => {
-            let session = Session::open(context).await?;
+            let session = PolicySession::open(context).await?;
             let all = session.client.restrictions().await?;
             tighten::lift(&session, &known(&all, &args.name)?, &BTreeSet::new(), &args.draft)
         }
@@ -64,7 +64,7 @@ fn known<'a>(all: &'a [Listed], name: &RuleId) -> Result<Vec<&'a Listed>, Fail> 
     let parts = Some(parts(all, name)).filter(|parts| !parts.is_empty());
     parts.ok_or_else(|| {
         Fail::invalid(format_args!("no block list {name} is in force"))
-            .hint("`quorate blocklist list` shows those that are")
+            .hint("`quorate blocklist list` shows the active lists")
     })
 }
 
@@ -99,26 +99,26 @@ fn list(all: &[Listed]) -> Reply {
 async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let found = file::read(&args.file, args.column.as_deref())?;
     let file = args.file.display();
-    let place = |it: &Remark| format!("{file}:{}: {}", it.line, printable(&it.text));
+    let place = |it: &FlaggedLine| format!("{file}:{}: {}", it.line, printable(&it.text));
     if !found.invalid.is_empty() && (!args.skip_invalid || found.addresses.is_empty()) {
         let named: Vec<String> = found.invalid.iter().take(MAX_NAMED).map(place).collect();
         let message = format!(
-            "{} lines have no Bitcoin, Ethereum or Solana address, so nothing is imported:\n{}",
+            "nothing was imported, because {} lines have no Bitcoin, Ethereum or Solana address:\n{}",
             found.invalid.len(),
             named.join("\n")
         );
         return Err(Fail::invalid(message).hint(if found.addresses.is_empty() {
-            "the file must have one address on each line, or be CSV with a column of them"
+            "the file must have one address per line, or be CSV with an address column"
         } else {
-            "correct them, or have the rest imported and all of them named with --skip-invalid"
+            "correct them, or pass --skip-invalid to import the rest and list all skipped lines"
         }));
     }
     if found.addresses.is_empty() {
-        return Err(Fail::invalid(format_args!("{file} has no address")));
+        return Err(Fail::invalid(format_args!("{file} contains no address")));
     }
-    let session = Session::for_order(context, &args.order).await?;
+    let session = PolicySession::for_order(context, &args.order).await?;
     let all = session.client.restrictions().await?;
-    // What another signer has listed may be lifted without this one's list.
+    // Consider only this signer's entries: another signer's may be lifted independently.
     let signer = args.order.guardian.as_ref();
     let guardian = signer.and_then(|name| session.policy.guardian(name.as_str()));
     let guardian = guardian.map(|guardian| &guardian.id);
@@ -129,13 +129,14 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let new: Vec<Address> = found.addresses.difference(&listed).copied().collect();
     let texts =
         new.chunks(MAX_ADDRESSES).map(|part| session.write(&args.order, &measure(args, part)));
-    let mut texts: Vec<Text> = texts.collect::<Result<_, _>>()?;
+    let mut texts: Vec<RestrictionDocument> = texts.collect::<Result<_, _>>()?;
     if !texts.is_empty() {
-        // Who signs what is only written is not known here.
-        check_room(if signer.is_some() { &own } else { &[] }, &texts)?;
+        // If the files are only written, their signer is not known yet.
+        check_quota(if signer.is_some() { &own } else { &[] }, &texts)?;
     }
-    // A node that was away when too few took a part accepts it only with a fresh consent.
-    texts.extend(before.into_iter().map(Text::again));
+    // Re-sign existing parts: a node that missed one, which too few nodes accepted, needs a fresh
+    // consent.
+    texts.extend(before.into_iter().map(RestrictionDocument::again));
 
     let mut reply = session.order(&args.order, &texts).await?;
     let (total, stay) = (found.addresses.len(), listed.difference(&found.addresses).count());
@@ -145,18 +146,18 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     lines.extend(found.invalid.iter().map(|it| format!("skipped  {}", place(it))));
     lines.extend(found.doubtful.iter().map(|it| {
         format!(
-            "doubtful {} is listed as it stands, but its checksum is wrong: ask the source",
+            "doubtful {} is listed as written, but its checksum is wrong: check with the source",
             place(it)
         )
     }));
     if stay > 0 {
         lines.push(format!(
-            "{stay} addresses of {} are not in this file and stay blocked: import it under a new name and remove the old list to free them",
+            "{stay} addresses of {} are not in this file and stay blocked: to unblock them, import the file under a new name and remove the old list",
             args.name
         ));
     }
     reply = reply.line(&lines.join("\n"));
-    let objects = |all: &[Remark]| {
+    let objects = |all: &[FlaggedLine]| {
         Value::from_iter(all.iter().map(|it| json!({"line": it.line, "text": it.text})))
     };
     Ok(reply
@@ -178,12 +179,12 @@ fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
     )
 }
 
-/// So that a list is not imported by half.
-fn check_room(own: &[Listed], texts: &[Text]) -> Result<(), Fail> {
+/// Checks the signer's restriction quota first, so that a list is never partly imported.
+fn check_quota(own: &[Listed], texts: &[RestrictionDocument]) -> Result<(), Fail> {
     let new = texts.iter().map(|text| Room::of(&text.restriction, text.bytes.len()));
     let taken = own.iter().map(|one| one.takes).chain(new).fold(Room::default(), Room::and);
     taken.check().map_err(|error| {
-        Fail::new(Exit::Denied, format_args!("nothing is imported: {error}"))
-            .hint("`quorate blocklist remove` drafts the policy that makes room; each guardian has room of its own")
+        Fail::new(Exit::Denied, format_args!("nothing was imported: {error}"))
+            .hint("`quorate blocklist remove` drafts a policy that frees quota; each guardian has its own quota")
     })
 }

@@ -1,4 +1,4 @@
-//! A comparison of two documents, as `policy edit` and `policy sign` show it.
+//! Formats a comparison of two policy documents for `policy edit` and `policy sign`.
 
 use quorate_policy::{
     document::{
@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::{clock::now_ms, fail::Fail};
 
-/// One for each difference, then one for each reason: what follows from differences together stands in none of them.
+/// One line per difference, then one per reason: a loosening can result from several differences
+/// together.
 pub(super) fn lines(comparison: &Comparison) -> Vec<String> {
     if comparison.differences.is_empty() {
         return vec!["nothing changes but the version".to_owned()];
@@ -21,7 +22,7 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<String> {
     comparison.differences.iter().map(line).chain(reasons).collect()
 }
 
-/// Who must sign, and how long it waits.
+/// Describes the required signers and the delay.
 pub(super) fn needs(comparison: &Comparison, document: &Document) -> Result<String, Fail> {
     let signers: Vec<String> = comparison.signers.iter().map(Signers::to_string).collect();
     let mut wait = match comparison.delay {

@@ -1,4 +1,4 @@
-//! `quorate policy lint`: every fault of a document, and what its author may not have meant.
+//! `quorate policy lint`: reports a document's errors and likely mistakes.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::{faults, read};
+use super::{document_errors, read};
 use crate::{
     args::PolicyLintArgs,
     context::Context,
@@ -39,7 +39,7 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
     human.extend(found.iter().map(lines));
     if cluster.is_none() {
         human.push_str(
-            "note     what each limit comes to is not said: name the document's cluster with --cluster FILE\n",
+            "note     effective limits are not shown: pass the document's cluster file with --cluster FILE\n",
         );
     }
     let json = json!({
@@ -55,7 +55,7 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
     Ok(Reply::new(human, json).exit(exit))
 }
 
-/// A finding for people: what is the case, then what follows, a line each.
+/// Formats a finding: its headline, then one line per detail.
 fn lines(found: &Advice) -> String {
     let mut text = format!("{:<8} {}\n", found.level.as_str(), found.headline());
     for detail in &found.details {
@@ -71,7 +71,7 @@ fn object(found: &Advice) -> Value {
     })
 }
 
-/// The document's cluster, if its file is at hand; an error if the two do not go together.
+/// Returns the document's cluster file if it is available, or an error if the two are inconsistent.
 pub(super) fn cluster_of(
     context: &Context,
     document: &Document,
@@ -80,14 +80,14 @@ pub(super) fn cluster_of(
     let cluster = cluster(context, document);
     if let Some(cluster) = &cluster {
         check_keepers(document, cluster).map_err(|error| match error {
-            GovernanceError::Document(error) => faults(path, &error),
+            GovernanceError::Document(error) => document_errors(path, &error),
             other => Fail::new(Exit::CheckFailed, other),
         })?;
     }
     Ok(cluster)
 }
 
-/// The cluster file, if it is at hand: what a limit comes to depends on it.
+/// Returns the document's cluster file if it is available. Effective limits depend on it.
 pub(super) fn cluster(context: &Context, document: &Document) -> Option<ClusterFile> {
     let cluster = ClusterFile::parse(&std::fs::read(&context.common.cluster).ok()?).ok();
     cluster.filter(|cluster| cluster.cluster_id == *document.cluster_id())

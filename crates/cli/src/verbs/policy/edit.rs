@@ -1,4 +1,5 @@
-//! `quorate policy edit`. The draft is an ordinary file that is never begun anew or removed, so no mistake loses work.
+//! `quorate policy edit`. The draft is an ordinary file that is never reset or removed, so no
+//! mistake loses work.
 
 use std::{ffi::OsString, path::Path};
 
@@ -18,11 +19,11 @@ use crate::{
     terminal,
 };
 
-/// The document that a draft follows.
+/// The document that a draft succeeds.
 struct Base {
     bytes: Vec<u8>,
     document: Document,
-    /// From when on another successor of it will be in force, Unix milliseconds.
+    /// The time at which another, waiting successor takes effect, in Unix milliseconds.
     waiting_ms: Option<u64>,
 }
 
@@ -33,18 +34,18 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     let path = args.draft.clone().unwrap_or_else(|| format!("policy-{version}.toml").into());
     let file = path.display();
     if path.exists() {
-        // Nobody is to work on a draft that another version has overtaken.
+        // Do not let anyone work on a draft that another version has superseded.
         if let Ok((_, document)) = read(&path) {
             follows(&document, &base, &path)?;
         }
-        context.output.note(&format!("going on with {file}"));
+        context.output.note(&format!("continuing with {file}"));
     } else {
         let text = draft::successor(&base.bytes).map_err(Fail::invalid)?;
         disk::write_new(&path, text.as_bytes())?;
     }
     let edited = edit(context, editor.as_ref(), &path).await;
     let (bytes, document) = edited.map_err(|fail| {
-        fail.hint(format_args!("what you saved is in {file}; the same command goes on with it"))
+        fail.hint(format_args!("your changes are saved in {file}; run the same command to continue"))
     })?;
     follows(&document, &base, &path)?;
     let (hash, comparison) = (PolicyHash::of(&bytes), compare(&base.document, &document));
@@ -58,7 +59,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     human.extend(warnings.iter().map(|one| format!("warning    {one}\n")));
     if let Some(from) = base.waiting_ms.map(format_utc) {
         human.push_str(&format!(
-            "another version {version} waits until {from}; only a tightening can take its place\n"
+            "another version {version} is waiting until {from}; only a tightening can replace it\n"
         ));
     }
     human.push_str(&format!(
@@ -79,14 +80,14 @@ async fn base(context: &Context, args: &PolicyEditArgs) -> Result<Base, Fail> {
     let client = context.connect("client").await?;
     let bytes = active(&client).await?.document.to_vec();
     let document = Document::parse(&bytes).map_err(|error| {
-        Fail::invalid(format_args!("the active document cannot be read here: {error}"))
+        Fail::invalid(format_args!("failed to parse the active policy: {error}"))
             .hint("use the build that the coordinator runs")
     })?;
     let waiting = client.policy(document.version().saturating_add(1)).await;
     Ok(Base { bytes, document, waiting_ms: waiting.ok().map(|info| info.effective_ms) })
 }
 
-/// Whether nodes would take the draft for the next document.
+/// Checks that nodes would accept the draft as the next version.
 fn follows(draft: &Document, base: &Base, path: &Path) -> Result<(), Fail> {
     let (before, hash) = (&base.document, PolicyHash::of(&base.bytes));
     let version = before.version().saturating_add(1);
@@ -102,15 +103,15 @@ fn follows(draft: &Document, base: &Base, path: &Path) -> Result<(), Fail> {
         return Ok(());
     };
     let message = format!(
-        "{} does not follow version {}: that takes {wanted}",
+        "{} does not follow version {}: it needs {wanted}",
         path.display(),
         before.version()
     );
     Err(Fail::new(Exit::Conflict, message)
-        .hint("the file stays as it is; name a new one, and make your changes there"))
+        .hint("the file is unchanged; pass a new file name, and make your changes there"))
 }
 
-/// Has the draft edited until it is a document, or nobody wants to go on.
+/// Reopens the editor until the draft is valid or the user gives up.
 async fn edit(
     context: &Context,
     editor: Option<&OsString>,
@@ -143,12 +144,13 @@ fn editor() -> Result<OsString, Fail> {
     let mut named = ["VISUAL", "EDITOR"].into_iter().filter_map(std::env::var_os);
     let editor = named.find(|editor| !editor.is_empty());
     editor.or_else(|| terminal::is_attended().then(|| "vi".into())).ok_or_else(|| {
-        Fail::new(Exit::Usage, "there is no terminal, and no editor is named")
+        Fail::new(Exit::Usage, "no terminal, and no editor is configured")
             .hint("set EDITOR, or add --no-editor")
     })
 }
 
-/// An editor may come with arguments, so a shell reads it. The path is an argument of that shell and no part of its script.
+/// Runs the editor through a shell, because it may include arguments. The path is passed as an
+/// argument, never as part of the script.
 async fn open(editor: &OsString, path: &Path) -> Result<(), Fail> {
     let mut script = editor.clone();
     script.push(" \"$1\"");

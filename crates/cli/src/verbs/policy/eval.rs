@@ -1,4 +1,4 @@
-//! `quorate policy eval`: what a document would decide, on this machine, with nothing spent yet.
+//! `quorate policy eval`: evaluates an intent against a document locally, with an empty ledger.
 
 use quorate_policy::{
     document::PolicyHash,
@@ -33,7 +33,7 @@ pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
         (None, _) => Some(Scheme::Ecdsa),
     };
     let keys = RootKey {
-        scheme: scheme.ok_or_else(|| Fail::invalid("--scheme is none that is known"))?,
+        scheme: scheme.ok_or_else(|| Fail::invalid("unknown --scheme"))?,
         public_key,
     };
     let approvals = args
@@ -59,14 +59,14 @@ pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
         share_of_limit: Fraction::WHOLE,
     };
     let hash = PolicyHash::of(&bytes);
-    Ok(told(&explain(&document, &hash, &keys, &intent, &approvals, &facts)))
+    Ok(verdict_reply(&explain(&document, &hash, &keys, &intent, &approvals, &facts)))
 }
 
 fn instant(name: &str, text: &str) -> Result<u64, Fail> {
     time::parse_utc(text).map_err(|e| Fail::invalid(format_args!("{name} {text}: {e}")))
 }
 
-fn told(explanation: &Explanation) -> Reply {
+fn verdict_reply(explanation: &Explanation) -> Reply {
     match explanation {
         Explanation::Denied(denied) => {
             let human = format!("denied\n{}", lines(&denied.reasons));

@@ -1,4 +1,4 @@
-//! `quorate policy export` and `import`: all that people have decided, as one file.
+//! `quorate policy export` and `import`: all governance records as one file.
 
 use std::{path::Path, time::Duration};
 
@@ -7,7 +7,7 @@ use quorate_policy::records::Record;
 use quorate_proto::v1::Records;
 use serde_json::json;
 
-use super::told;
+use super::policy_reply;
 use crate::{
     args::{PolicyExportArgs, PolicyImportArgs},
     context::Context,
@@ -16,7 +16,7 @@ use crate::{
     output::Reply,
 };
 
-/// How long one page may take. The coordinator verifies it, and waits for every node to do the same.
+/// The timeout for one page. The coordinator verifies it and waits for every node to do the same.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result<Reply, Fail> {
@@ -25,13 +25,13 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
     disk::write_new(&args.out, &records.encode_to_vec())?;
     let (count, nodes) = (records.records.len(), records.testimonies.len());
     let mut human = format!(
-        "wrote {}: {count} records, to which {nodes} nodes testify\nIt holds no secret; make a new one after every change of the policy.",
+        "wrote {}: {count} records, attested by {nodes} nodes\nIt contains no secret; export again after every policy change.",
         args.out.display()
     );
     let needed = client.cluster_info().await?.threshold;
     if u64::try_from(nodes).is_ok_and(|nodes| nodes < u64::from(needed)) {
         human.push_str(&format!(
-            "\nWARNING: {needed} nodes must testify, or the file brings back nothing later. Make it again when so many are connected."
+            "\nWARNING: {needed} nodes must attest, or the file cannot restore anything later. Export again when that many are connected."
         ));
     }
     let json = json!({"file": args.out, "records": count, "testimonies": nodes});
@@ -52,22 +52,22 @@ pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result
             _ => fail,
         }
     })?;
-    Ok(told(&info))
+    Ok(policy_reply(&info))
 }
 
-/// Reads what `policy export` wrote.
+/// Reads a file from `policy export`.
 ///
 /// # Errors
-/// The file cannot be read or holds something else.
+/// The file is unreadable or has other content.
 pub(crate) fn read(path: &Path) -> Result<Records, Fail> {
     let refuse = |why: &dyn core::fmt::Display| {
         Fail::invalid(format_args!("{}: {why}", path.display()))
-            .hint("give a file that `quorate policy export` wrote; `node order` takes a signed statement with --statement FILE")
+            .hint("pass a file from `quorate policy export`; `node order` takes a signed statement with --statement FILE")
     };
     let bytes = Bytes::from(disk::read(path)?);
     let records = Records::decode(bytes).map_err(|error| refuse(&error))?;
     if records.records.is_empty() {
-        return Err(refuse(&"it holds no records"));
+        return Err(refuse(&"the file contains no records"));
     }
     for record in &records.records {
         Record::try_from(record).map_err(|failure| refuse(&failure.message))?;

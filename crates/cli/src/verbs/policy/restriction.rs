@@ -1,4 +1,4 @@
-//! Writing a restriction, signing it and handing it in.
+//! Writes, signs and submits restrictions.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::{active, answers, faults};
+use super::{active, answers, document_errors};
 use crate::{
     args::defence::OrderArgs,
     clock::now_ms,
@@ -27,49 +27,50 @@ use crate::{
 };
 
 /// A restriction with its exact text.
-pub(super) struct Text {
+pub(super) struct RestrictionDocument {
     pub(super) bytes: Vec<u8>,
     pub(super) restriction: Restriction,
-    /// Whether the coordinator is known to have it, so that it is signed only for the nodes that have not.
-    is_again: bool,
+    /// The coordinator already has it, so it is signed only for nodes that lack it.
+    is_resubmission: bool,
 }
 
-impl Text {
-    /// One that is in force, to be handed in again.
+impl RestrictionDocument {
+    /// An active restriction, for resubmission.
     pub(super) fn again(listed: &Listed) -> Self {
         Self {
             bytes: listed.document.clone(),
             restriction: listed.restriction.clone(),
-            is_again: true,
+            is_resubmission: true,
         }
     }
 
-    /// `None` for a file that is not meant as a restriction.
+    /// Reads a restriction, or returns `None` if the file is another kind of document.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, Fail> {
         let bytes = disk::read(path)?;
         if !Restriction::is_one(&bytes) {
             return Ok(None);
         }
-        let restriction = Restriction::parse(&bytes).map_err(|error| faults(path, &error))?;
-        Ok(Some(Self { bytes, restriction, is_again: false }))
+        let restriction = Restriction::parse(&bytes).map_err(|error| document_errors(path, &error))?;
+        Ok(Some(Self { bytes, restriction, is_resubmission: false }))
     }
 }
 
-/// A connection, and the policy in force there.
-pub(super) struct Session {
+/// A connection and the active policy.
+pub(super) struct PolicySession {
     pub(super) client: Client,
     pub(super) policy: Document,
     /// The exact text of that policy.
     pub(super) text: Vec<u8>,
 }
 
-impl Session {
+impl PolicySession {
     pub(super) async fn open(context: &Context) -> Result<Self, Fail> {
         Self::of(context.connect("client").await?).await
     }
 
-    /// A session for a new restriction. With `--out` it does without an unavailable coordinator: a restriction names only the policy's id,
-    /// which is the same in every version.
+    /// Opens a session for a new restriction. With `--out` it also works if the coordinator is
+    /// unavailable: a restriction refers only to the policy's id, which is the same in every
+    /// version.
     pub(super) async fn for_order(context: &Context, order: &OrderArgs) -> Result<Self, Fail> {
         if order.out.is_none() || matches!(Source::current(), Source::File(_)) {
             return Self::open(context).await;
@@ -82,7 +83,7 @@ impl Session {
         let beside = context.common.cluster.with_file_name("policy.toml");
         let Ok(client) = context.offline(&beside) else {
             return Err(fail.hint(
-                "to write it without the coordinator, add --state FILE: any version of the policy document, or a file of `quorate policy export`",
+                "to write it without the coordinator, add --state FILE: any version of the policy document, or a file from `quorate policy export`",
             ));
         };
         let (why, file) = (printable(&fail.message), beside.display());
@@ -93,21 +94,22 @@ impl Session {
     async fn of(client: Client) -> Result<Self, Fail> {
         let text = active(&client).await?.document.to_vec();
         let policy = Document::parse(&text).map_err(|error| {
-            Fail::invalid(format_args!("the active document cannot be read here: {error}"))
+            Fail::invalid(format_args!("failed to parse the active policy: {error}"))
                 .hint("use the build that the coordinator runs")
         })?;
         Ok(Self { client, policy, text })
     }
 
-    /// The restriction that orders a measure, which is given as TOML.
-    pub(super) fn write(&self, order: &OrderArgs, measure: &str) -> Result<Text, Fail> {
+    /// Builds the restriction for a measure, which is given as TOML.
+    pub(super) fn write(&self, order: &OrderArgs, measure: &str) -> Result<RestrictionDocument, Fail> {
         let mut text = format!(
             "{FIRST_LINE}\npolicy_id = \"{}\"\ncluster_id = \"{}\"\nissued = \"{}\"\n",
             self.policy.policy_id(),
             self.client.cluster_id(),
             format_utc(now_ms()?)
         );
-        // An alarm must not go unheard because of a character in its title.
+        // Sanitise rather than reject: a character in an alert's title must not block the
+        // restriction.
         if let Some(reason) = order.reason.as_deref().filter(|it| !it.is_empty()) {
             let plain = |c: char| if matches!(c, ' '..='~') { c } else { '?' };
             let reason: String = reason.chars().take(MAX_LABEL).map(plain).collect();
@@ -119,15 +121,15 @@ impl Session {
             let each = each.map(|problem| format!("{} {}", problem.path, problem.message));
             Fail::invalid(each.collect::<Vec<_>>().join("\n").trim_start())
         })?;
-        Ok(Text { bytes, restriction, is_again: false })
+        Ok(RestrictionDocument { bytes, restriction, is_resubmission: false })
     }
 
-    /// Signs restrictions and hands them in one after the other, or writes them to files.
-    pub(super) async fn order(&self, order: &OrderArgs, texts: &[Text]) -> Result<Reply, Fail> {
+    /// Signs restrictions and submits them in turn, or writes them to files.
+    pub(super) async fn order(&self, order: &OrderArgs, texts: &[RestrictionDocument]) -> Result<Reply, Fail> {
         let signer = order.guardian.as_ref().zip(order.key.as_deref());
         let signer = signer.map(|(name, key)| people::read_key(key).map(|key| (name, key)));
         let signer = signer.transpose()?;
-        let sign = |text: &Text| {
+        let sign = |text: &RestrictionDocument| {
             let Some((name, key)) = &signer else {
                 return Ok(None);
             };
@@ -140,19 +142,19 @@ impl Session {
         if let Some(out) = &order.out {
             return write_files(out, texts, sign);
         }
-        let mut taken = Taken::default();
+        let mut taken = Submissions::default();
         for text in texts {
             let signed = sign(text)?;
             let signed = signed
-                .ok_or_else(|| Fail::new(Exit::Usage, "give --guardian and --key, or --out"))?;
+                .ok_or_else(|| Fail::new(Exit::Usage, "pass --guardian and --key, or --out"))?;
             let added = taken.add(&self.client, text, &[signed]).await;
             added.map_err(|fail| match (taken.objects.len(), fail.exit) {
                 (0, Exit::Waiting) => fail.hint(
-                    "write it with --out FILE, have each sign it with `quorate policy sign FILE`, then `quorate policy activate FILE`",
+                    "write it with --out FILE, have each approver sign it with `quorate policy sign FILE`, then run `quorate policy activate FILE`",
                 ),
                 (0, _) => fail,
                 (done, _) => fail.hint(format_args!(
-                    "{done} of {} parts are handed in; the same command adds the rest",
+                    "{done} of {} parts were submitted; the same command submits the rest",
                     texts.len()
                 )),
             })?;
@@ -161,20 +163,20 @@ impl Session {
     }
 }
 
-/// What has been handed in.
+/// The restrictions submitted so far.
 #[derive(Default)]
-pub(super) struct Taken {
+pub(super) struct Submissions {
     human: String,
     objects: Vec<Value>,
-    /// A node has refused one, or too few have taken it.
+    /// A node refused one, or too few nodes accepted it.
     is_short: bool,
 }
 
-impl Taken {
+impl Submissions {
     pub(super) async fn add(
         &mut self,
         client: &Client,
-        text: &Text,
+        text: &RestrictionDocument,
         statements: &[SignedStatement],
     ) -> Result<(), Fail> {
         let added = client.restrict(&text.bytes, statements).await?;
@@ -189,7 +191,7 @@ impl Taken {
         self.is_short |= took < needed || took < added.nodes.len();
         if took < needed {
             self.human.push_str(&format!(
-                "only {took} of the {needed} nodes that it takes to hand it on have it, so the others may never learn it: order or import it again when they are back\n"
+                "only {took} of the {needed} nodes needed to replicate it have it, so the others may never receive it: order or import it again when they are back\n"
             ));
         }
         Ok(())
@@ -201,13 +203,13 @@ impl Taken {
     }
 }
 
-/// The first goes to `out`, the second to `out` with `-2` behind its stem, and so on.
+/// Writes the first restriction to `out`, the second to `out` with `-2` after its stem, and so on.
 fn write_files(
     out: &Path,
-    texts: &[Text],
-    sign: impl Fn(&Text) -> Result<Option<SignedStatement>, Fail>,
+    texts: &[RestrictionDocument],
+    sign: impl Fn(&RestrictionDocument) -> Result<Option<SignedStatement>, Fail>,
 ) -> Result<Reply, Fail> {
-    // A block list must not be written by half.
+    // A block list must not be partly written.
     let _whole = interrupt::defer()?;
     let (mut human, mut objects) = (String::new(), Vec::new());
     for (number, text) in (1_usize..).zip(texts) {
@@ -219,10 +221,10 @@ fn write_files(
         }
         disk::write_new(&path, &text.bytes)?;
         let (file, it) = (path.display(), &text.restriction);
-        let state = if text.is_again {
+        let state = if text.is_resubmission {
             "it is in force; only if a node lacks it"
         } else {
-            "it does not hold yet; next"
+            "it is not in force yet; next"
         };
         let mut object = json!({
             "record": it.record.to_string(), "measure": it.measure.to_string(), "file": path.to_string_lossy(),
@@ -244,15 +246,15 @@ fn write_files(
     Ok(Reply::new(human, json!({"restrictions": objects})))
 }
 
-/// A string of TOML.
+/// Quotes a TOML string.
 pub(super) fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
 
-/// What a restriction orders, who signed it and why, on one line.
+/// Describes a restriction's measure, signer and reason on one line.
 pub(super) fn words(listed: &Listed) -> String {
     let by = listed.guardian.as_ref();
-    let by = by.map_or("people", |guardian| guardian.as_str());
+    let by = by.map_or("approvers", |guardian| guardian.as_str());
     let reason = listed.restriction.reason.as_ref();
     let reason = reason.map(|reason| format!(", because {reason:?}"));
     format!(

@@ -1,6 +1,7 @@
-//! `quorate policy sign`: compare here, show, ask, then sign.
+//! `quorate policy sign`: compares locally, shows the changes, asks for confirmation, then signs.
 //!
-//! The version before may come from anybody: it is only believed if it has the hash that the new document names.
+//! The previous version may come from anywhere: it is trusted only if it has the hash that the new
+//! document names.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::{changes, read, restriction::Text, warnings};
+use super::{changes, read, restriction::RestrictionDocument, warnings};
 use crate::{
     args::{PolicySignArgs, people::PolicySignFlags},
     context::Context,
@@ -25,11 +26,11 @@ use crate::{
     terminal,
 };
 
-/// How long the coordinator is waited for. People also sign on machines without a network.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+/// The timeout for the coordinator. It is short because approvers also sign offline.
+pub(super) const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a signer was shown, and is to consent to.
-struct Shown {
+/// The document that was shown to the signer for consent.
+struct ReviewedDocument {
     cluster: ClusterId,
     policy_id: PolicyId,
     version: u64,
@@ -42,13 +43,13 @@ async fn show_version(
     context: &Context,
     args: &PolicySignArgs,
     flags: &PolicySignFlags,
-) -> Result<Shown, Fail> {
+) -> Result<ReviewedDocument, Fail> {
     let (bytes, document) = read(&args.document)?;
     let (previous, not_compared) = previous(context, &document, flags).await?;
     let comparison = show(context, previous.as_ref(), &document)?;
     let mut warnings = warnings::of(context, previous.as_ref(), &document).await;
     warnings.extend(not_compared);
-    Ok(Shown {
+    Ok(ReviewedDocument {
         cluster: document.cluster_id().clone(),
         policy_id: document.policy_id().clone(),
         version: document.version(),
@@ -58,14 +59,14 @@ async fn show_version(
     })
 }
 
-fn show_restriction(context: &Context, text: &Text) -> Shown {
+fn show_restriction(context: &Context, text: &RestrictionDocument) -> ReviewedDocument {
     let it = &text.restriction;
     context.output.must_see(&format!(
-        "You are about to sign a restriction of policy {}. It holds at once, and only a loosening ends it:",
+        "You are about to sign a restriction of policy {}. It takes effect at once, and only a loosening lifts it:",
         it.policy_id
     ));
     context.output.must_read(&[it.measure.to_string()]);
-    Shown {
+    ReviewedDocument {
         cluster: it.cluster_id.clone(),
         policy_id: it.policy_id.clone(),
         version: restriction::VERSION,
@@ -80,17 +81,17 @@ pub(in crate::verbs) async fn run(
     args: &PolicySignArgs,
     flags: &PolicySignFlags,
 ) -> Result<Reply, Fail> {
-    let Shown { cluster, policy_id, version, hash, comparison, warnings } =
-        match Text::read(&args.document)? {
+    let ReviewedDocument { cluster, policy_id, version, hash, comparison, warnings } =
+        match RestrictionDocument::read(&args.document)? {
             Some(text) => show_restriction(context, &text),
             None => show_version(context, args, flags).await?,
         };
     context.output.must_see(&format!("hash       {hash}"));
-    // Last, so that no long document scrolls them away.
+    // Last, so that a long document does not scroll them away.
     for warning in &warnings {
         context.output.must_see(&format!("warning    {warning}"));
     }
-    // A signature of `ssh-keygen` that is handed in has been made already.
+    // With --ssh-signature, the signing has already happened.
     let asks = !flags.yes && args.person.ssh_signature.is_none() && terminal::is_attended();
     if asks && terminal::ask("Type `sign` to sign it: ").await?.as_deref() != Some("sign") {
         return Err(Fail::new(Exit::Interrupted, "nothing was signed"));
@@ -107,7 +108,7 @@ pub(in crate::verbs) async fn run(
     };
     let check = |statement: &Statement| match statement {
         Statement::Policy(consent) if &consent.policy == hash.as_bytes() => Ok(()),
-        _ => Err(Fail::invalid("the signed body is not about this document")),
+        _ => Err(Fail::invalid("the signed body is not for this document")),
     };
     match people::sign(&args.person, fresh, check)? {
         Signing::Done(signed) => {
@@ -116,7 +117,7 @@ pub(in crate::verbs) async fn run(
             });
             let wrote = people::write_statement(&out, &signed)?;
             let human = format!(
-                "signed {hash} as {}\n{wrote} {}\ninstall it when enough people have signed:\n  quorate policy activate {} --statement {} --statement …",
+                "signed {hash} as {}\n{wrote} {}\ninstall it when enough approvers have signed:\n  quorate policy activate {} --statement {} --statement …",
                 signed.person(),
                 out.display(),
                 args.document.display(),
@@ -139,7 +140,7 @@ pub(in crate::verbs) async fn run(
     }
 }
 
-/// The document that this one follows, or a warning if there is one that cannot be had.
+/// Returns the previous version, or a warning if there is one but it is unavailable.
 async fn previous(
     context: &Context,
     document: &Document,
@@ -150,7 +151,7 @@ async fn previous(
         if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
             let message = format!("{} is not the document that prev_hash names", path.display());
             return Err(Fail::invalid(message).hint(
-                "give the very file that was signed as the version before, or leave --previous out",
+                "pass the exact file that was signed as the previous version, or omit --previous",
             ));
         }
         return Ok((Some(previous), None));
@@ -159,15 +160,15 @@ async fn previous(
         return Ok((None, None));
     };
     let version = document.version().saturating_sub(1);
-    let why = match tokio::time::timeout(PATIENCE, fetch(context, version, hash)).await {
+    let why = match tokio::time::timeout(FETCH_TIMEOUT, fetch(context, version, hash)).await {
         Ok(Ok(previous)) => return Ok((Some(previous), None)),
         Ok(Err(fail)) => fail.message,
         Err(_) => "the coordinator does not answer".to_owned(),
     };
-    // On one line: these may be the coordinator's words.
+    // Keep it on one line: the text may come from the coordinator.
     let why = crate::output::printable(&why);
     let warning = format!(
-        "it cannot be compared with version {version}, so no change is pointed out; --previous FILE names that document ({why})"
+        "it cannot be compared with version {version}, so changes are not highlighted; pass that document with --previous FILE ({why})"
     );
     Ok((None, Some(warning)))
 }
@@ -175,12 +176,13 @@ async fn previous(
 async fn fetch(context: &Context, version: u64, hash: &PolicyHash) -> Result<Document, Fail> {
     let info = context.connect("client").await?.policy(version).await?;
     if PolicyHash::of(&info.document) != *hash {
-        return Err(Fail::invalid("the coordinator's is not the one that prev_hash names"));
+        return Err(Fail::invalid("the coordinator's document does not match prev_hash"));
     }
     Document::parse(&info.document).map_err(Fail::invalid)
 }
 
-/// Shows what changes, or else all that the document says. The comparison as JSON.
+/// Shows the changes, or the whole document if there is no previous version. Returns the comparison
+/// as JSON.
 fn show(
     context: &Context,
     previous: Option<&Document>,
@@ -193,12 +195,12 @@ fn show(
         document.policy_id()
     );
     let Some(previous) = previous else {
-        output.must_see(&format!("{about} All that it says:"));
+        output.must_see(&format!("{about} Its full content:"));
         output.must_read(&Vec::from_iter(describe(document).iter().map(Difference::to_string)));
         return Ok(None);
     };
     let comparison = compare(previous, document);
-    output.must_see(&format!("{about} What it changes:"));
+    output.must_see(&format!("{about} Its changes:"));
     output.must_read(&changes::lines(&comparison));
     output.must_see(&changes::needs(&comparison, document)?);
     Ok(Some(changes::object(&comparison)))

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     read,
-    restriction::{Session, words},
+    restriction::{PolicySession, words},
 };
 use crate::{
     args::{
@@ -25,7 +25,7 @@ use crate::{
     output::{Reply, printable},
 };
 
-/// So many digits of a record stand in a reason, and are enough to name it.
+/// The number of digits of a record id that a denial reason shows, which are enough to select it.
 const SHORT: usize = 16;
 
 pub(in crate::verbs) async fn run(context: &Context, command: &TightenCommand) -> Result<Reply, Fail> {
@@ -37,19 +37,20 @@ pub(in crate::verbs) async fn run(context: &Context, command: &TightenCommand) -
         }
         TightenCommand::Deny(WithState { args, .. }) => (&args.order, deny(args)),
         TightenCommand::List => {
-            let session = Session::open(context).await?;
+            let session = PolicySession::open(context).await?;
             return Ok(list(&session.client.restrictions().await?));
         }
         TightenCommand::Lift(args) => {
-            let session = Session::open(context).await?;
+            let session = PolicySession::open(context).await?;
             return lift_chosen(&session, &session.client.restrictions().await?, args);
         }
     };
-    let session = Session::for_order(context, order).await?;
+    let session = PolicySession::for_order(context, order).await?;
     session.order(order, &[session.write(order, &measure)?]).await
 }
 
-/// `name = ["a", "b"]`, unless there are none. No name, address, asset or kind has a character that would need escaping.
+/// Formats `name = ["a", "b"]`, or `None` for an empty list. No name, address, asset or kind needs
+/// escaping.
 fn key<T: ToString>(name: &str, all: &[T]) -> Option<String> {
     let all: BTreeSet<String> = all.iter().map(T::to_string).collect();
     (!all.is_empty()).then(|| format!("{name} = {:?}", Vec::from_iter(all)))
@@ -104,11 +105,12 @@ fn list(all: &[Listed]) -> Reply {
 
 fn not_in_force(message: String) -> Fail {
     Fail::invalid(message).hint(
-        "`quorate tighten list` shows those in force; one that only a node holds takes all 64 digits, from that node's log",
+        "`quorate tighten list` shows the active ones; for one that only a node holds, pass all 64 digits from that node's log",
     )
 }
 
-/// The record that a name stands for. A whole one need not be known here: a node may hold what the coordinator does not.
+/// Resolves a record id or prefix. A full id need not be known here: a node may hold a record that
+/// the coordinator lacks.
 fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
     let digits = name.trim_start_matches("restriction:").to_ascii_lowercase();
     let mut whole = [0; 32];
@@ -120,14 +122,15 @@ fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
     let [record] = Vec::from_iter(fitting)[..] else {
         let name = printable(name);
         return Err(not_in_force(format!(
-            "{name} is not the record of one restriction in force, or at least {SHORT} digits of it"
+            "{name} does not select exactly one active restriction; pass at least {SHORT} digits of its record id"
         )));
     };
     Ok(record)
 }
 
-/// `quorate tighten lift`. The way out after a theft must not end a sanctions list in passing.
-fn lift_chosen(session: &Session, all: &[Listed], args: &LiftArgs) -> Result<Reply, Fail> {
+/// `quorate tighten lift`. `--by` skips block lists, so that recovering from a stolen key does not
+/// lift a sanctions list by accident.
+fn lift_chosen(session: &PolicySession, all: &[Listed], args: &LiftArgs) -> Result<Reply, Fail> {
     let records = args.records.iter().map(|name| named(all, name));
     let mut unknown: BTreeSet<RecordId> = records.collect::<Result<_, _>>()?;
     let (mut ended, mut kept) = (Vec::new(), Vec::new());
@@ -140,19 +143,19 @@ fn lift_chosen(session: &Session, all: &[Listed], args: &LiftArgs) -> Result<Rep
             kept.push(one);
         }
     }
-    let how = "--block-lists ends them all, and its record ends one";
+    let how = "--block-lists lifts all of them, and a record id lifts one";
     if let Some(by) = &args.by {
         if kept.is_empty() && !ended.iter().any(|one| one.guardian == args.by) {
             return Err(not_in_force(format!("no restriction by {by} is in force")));
         }
         if ended.is_empty() && unknown.is_empty() {
-            let message = format!("{by} has only block lists in force, which --by leaves out");
+            let message = format!("{by} has only block lists in force, which --by skips");
             return Err(Fail::invalid(message).hint(how));
         }
     }
     let mut reply = lift(session, &ended, &unknown, &args.draft)?;
     if !kept.is_empty() {
-        reply = reply.line(&format!("--by leaves these parts of block lists out; {how}:"));
+        reply = reply.line(&format!("--by skips these parts of block lists; {how}:"));
     }
     for one in &kept {
         reply = reply.line(&format!("  {}  {}", one.restriction.record, words(one)));
@@ -160,9 +163,10 @@ fn lift_chosen(session: &Session, all: &[Listed], args: &LiftArgs) -> Result<Rep
     Ok(reply.field("kept", kept.into_iter().map(object).collect()))
 }
 
-/// Has the draft of the next version end these restrictions, and those of which the coordinator knows nothing.
+/// Adds the lifting of these restrictions, including those unknown to the coordinator, to the draft
+/// of the next version.
 pub(super) fn lift(
-    session: &Session,
+    session: &PolicySession,
     ended: &[&Listed],
     unknown: &BTreeSet<RecordId>,
     args: &DraftArgs,
@@ -178,7 +182,7 @@ pub(super) fn lift(
         Some(_) => {
             let message = format!("{file} does not follow the version in force");
             return Err(Fail::new(Exit::Conflict, message)
-                .hint("the file stays as it is; name a new one with --draft"));
+                .hint("the file is unchanged; pass a new file name with --draft"));
         }
     };
     let records = ended.iter().map(|one| one.restriction.record);
@@ -191,7 +195,7 @@ pub(super) fn lift(
         .chain(unknown.iter().map(|record| format!("  {record}, which is not in force at the coordinator: compare it with the node's log\n")))
         .collect();
     let human = format!(
-        "{file} is version {version}, which ends\n{lines}all of it holds until that loosening is in force; next:\n  quorate policy sign {file} --person …"
+        "{file} is version {version}, which lifts\n{lines}all of these stay in force until that loosening takes effect; next:\n  quorate policy sign {file} --person …"
     );
     let objects: Vec<Value> = ended.iter().copied().map(object).collect();
     let unknown: Vec<String> = unknown.iter().map(RecordId::to_string).collect();

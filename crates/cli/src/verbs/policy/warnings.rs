@@ -1,4 +1,5 @@
-//! What signers are to make sure of with other people, as `policy edit` and `policy sign` say it.
+//! The warnings of `policy edit` and `policy sign`: facts that signers should confirm with other
+//! people.
 
 use quorate_client::restrictions::Listed;
 use quorate_policy::{
@@ -11,13 +12,12 @@ use quorate_policy::{
 };
 use quorate_proto::v1::Suspended;
 
-use super::{check, restriction::words, sign::PATIENCE};
+use super::{check, restriction::words, sign::FETCH_TIMEOUT};
 use crate::context::Context;
 
-const KEEPERS: &str = "more than one of the nodes that keep the limits changes: if the coordinator withholds this document from some, \
-    the old and the new ones can each spend what they do not share; change one at a time";
+const KEEPERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
 
-/// One sentence each.
+/// Returns the warnings, one sentence each.
 pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document) -> Vec<String> {
     let cautions = cautions(old, new, check::cluster(context, new).as_ref());
     let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
@@ -41,25 +41,27 @@ fn new_key(key: &NewKey) -> String {
 
 async fn suspended(context: &Context) -> Option<Vec<Suspended>> {
     let info = async { context.connect("client").await.ok()?.cluster_info().await.ok() };
-    Some(tokio::time::timeout(PATIENCE, info).await.ok()??.suspended)
+    Some(tokio::time::timeout(FETCH_TIMEOUT, info).await.ok()??.suspended)
 }
 
 async fn restrictions(context: &Context) -> Option<Vec<Listed>> {
     let listed = async { context.connect("client").await.ok()?.restrictions().await.ok() };
-    tokio::time::timeout(PATIENCE, listed).await.ok()?
+    tokio::time::timeout(FETCH_TIMEOUT, listed).await.ok()?
 }
 
-/// A record is the hash of its text, so the coordinator cannot pass one restriction off as another.
+/// Describes a lifted restriction. A record id is the hash of its text, so the coordinator cannot
+/// pass one restriction off as another.
 fn lifted(record: &RecordId, listed: &[Listed]) -> String {
     match listed.iter().find(|one| one.restriction.record == *record) {
-        Some(one) => format!("it ends this restriction: {}", words(one)),
+        Some(one) => format!("it lifts this restriction: {}", words(one)),
         None => format!(
-            "it ends a restriction that is not known here; find out which before you sign: record {record}"
+            "it lifts an unknown restriction; find out which before you sign: record {record}"
         ),
     }
 }
 
-/// Only operators are given the records themselves, so the names are the coordinator's word.
+/// Describes a reinstated credential. Only operators can read the records, so the names are as the
+/// coordinator reports them.
 fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     let named = || {
         let one = suspended.iter().find(|one| *one.record == *record.as_bytes())?;
@@ -67,10 +69,10 @@ fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
             (PrincipalId::parse(&one.person).ok()?, PrincipalId::parse(&one.by).ok()?);
         let credential = CredentialId::parse(&one.credential).ok()?;
         Some(format!(
-            "a suspended key counts again: {holder}/{credential}, says the coordinator; ask {by}, who suspended it, about record {record}"
+            "a suspended key becomes valid again: {holder}/{credential}, according to the coordinator; ask {by}, who suspended it, about record {record}"
         ))
     };
     named().unwrap_or_else(|| {
-        format!("a suspended key of unknown owner counts again; find out whose before you sign: record {record}")
+        format!("a suspended key of unknown owner becomes valid again; find out whose before you sign: record {record}")
     })
 }

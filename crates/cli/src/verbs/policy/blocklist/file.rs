@@ -1,6 +1,7 @@
-//! A list of addresses as it is published and saved: one on each line, or CSV.
+//! Parses a published address list: one address per line, or CSV.
 //!
-//! Every line is a row of its own. A reader that follows quotes across lines would let one stray quote swallow the addresses below it.
+//! Every line is one row. A parser that follows quotes across lines would let one stray quote
+//! swallow the addresses below it.
 
 use std::{collections::BTreeSet, fs::File, io::Read as _, path::Path};
 
@@ -8,66 +9,68 @@ use quorate_policy::chain::{Address, Misspelt};
 
 use crate::fail::Fail;
 
-/// The largest file, in bytes.
+/// The maximum file size, in bytes.
 const MAX_FILE: u64 = 64 << 20;
 
-/// The most rows of a file.
+/// The maximum number of rows.
 const MAX_ROWS: usize = 500_000;
 
-/// Only so many cells of a row are looked at.
+/// The maximum number of cells examined in a row.
 const MAX_COLUMNS: usize = 64;
 
-/// So many characters of a line are repeated.
+/// The number of characters of a line that are quoted.
 const SHOWN: usize = 100;
 
-/// A line that somebody should look at.
+/// A line that needs attention.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Remark {
-    /// Its number, from 1.
+pub(super) struct FlaggedLine {
+    /// The line number, from 1.
     pub(super) line: usize,
-    /// Its beginning.
+    /// The start of the line.
     pub(super) text: String,
 }
 
-/// What a file holds. Every line that is neither blank nor a comment is in one of these.
+/// The contents of a file. Every line that is neither blank nor a comment is in one of the fields.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct ParsedList {
     pub(super) addresses: BTreeSet<Address>,
     /// The first row, if it names the columns.
-    pub(super) heading: Option<Remark>,
+    pub(super) heading: Option<FlaggedLine>,
     /// Rows without an address.
-    pub(super) invalid: Vec<Remark>,
-    /// Ethereum addresses whose mixed case does not match their digits. They are among the addresses: to block too much is the lesser harm.
-    pub(super) doubtful: Vec<Remark>,
+    pub(super) invalid: Vec<FlaggedLine>,
+    /// Ethereum addresses with an invalid checksum. They are included in `addresses`, because
+    /// blocking too much is the lesser harm.
+    pub(super) doubtful: Vec<FlaggedLine>,
 }
 
-/// Reads the addresses in a column, named by its heading or its number, or in the only one that has any.
-pub(super) fn read(path: &Path, column: Option<&str>) -> Result<Found, Fail> {
+/// Reads the addresses in the column with the given heading or number, or else in the only column
+/// that has any.
+pub(super) fn read(path: &Path, column: Option<&str>) -> Result<ParsedList, Fail> {
     let mut bytes = Vec::new();
     let limit = MAX_FILE.saturating_add(1);
     let size = File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
     let size = size.map_err(|error| Fail::read(path, &error))?;
     let wrong = |message: String| Fail::invalid(format_args!("{}: {message}", path.display()));
     if u64::try_from(size).is_ok_and(|size| size > MAX_FILE) {
-        return Err(wrong(format!("it has more than {} MiB", MAX_FILE >> 20)));
+        return Err(wrong(format!("larger than {} MiB", MAX_FILE >> 20)));
     }
-    // Spreadsheets save names in the code page of their country. Addresses are ASCII in all of them.
+    // Spreadsheets save names in a local code page. Addresses are ASCII in all of them.
     let text = quorate_client::input::text(&bytes);
     let text = text.unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned());
     if text.contains('\0') {
-        return Err(wrong("it is no text".to_owned()).hint("unpack it, or save it as CSV"));
+        return Err(wrong("not a text file".to_owned()).hint("unpack it, or save it as CSV"));
     }
     parse(&text, column).map_err(wrong)
 }
 
-fn parse(text: &str, column: Option<&str>) -> Result<Found, String> {
+fn parse(text: &str, column: Option<&str>) -> Result<ParsedList, String> {
     let lines = text.lines().flat_map(|line| line.split('\r'));
     let rows = (1_usize..).zip(lines).filter(|(_, line)| {
         let line = line.trim_matches(is_padding);
         !line.is_empty() && !line.starts_with('#')
     });
     if rows.clone().nth(MAX_ROWS).is_some() {
-        return Err(format!("it has more than {MAX_ROWS} rows"));
+        return Err(format!("more than {MAX_ROWS} rows"));
     }
     let first = rows.clone().next().map_or("", |(_, line)| line);
     let is_used = |mark: &char| cells(first, *mark).nth(1).is_some();
@@ -77,13 +80,14 @@ fn parse(text: &str, column: Option<&str>) -> Result<Found, String> {
         Some(column) => named(column, &headings)?,
         None => only_column(rows.clone().map(|(_, line)| line), mark)?,
     };
-    // A first row of one cell may be an address with a fault; only a word is taken for its heading.
+    // A single cell in the first row may be a mistyped address, so only a cell without digits
+    // counts as a heading.
     let is_word = |cell: &&str| !cell.contains(|c: char| c.is_ascii_digit());
     let has_heading = headings.get(index).is_some_and(is_word)
         && headings.iter().all(|cell| address(cell).is_none());
-    let mut found = Found::default();
+    let mut found = ParsedList::default();
     for (row, (line, text)) in rows.enumerate() {
-        let remark = || Remark { line, text: text.trim().chars().take(SHOWN).collect() };
+        let remark = || FlaggedLine { line, text: text.trim().chars().take(SHOWN).collect() };
         match cells(text, mark).nth(index).and_then(address) {
             Some((address, is_doubtful)) => {
                 found.addresses.insert(address);
@@ -96,12 +100,12 @@ fn parse(text: &str, column: Option<&str>) -> Result<Found, String> {
     Ok(found)
 }
 
-/// What editors and spreadsheets put around a value.
+/// Returns whether editors and spreadsheets put this character around a value.
 fn is_padding(c: char) -> bool {
     c.is_whitespace() || matches!(c, '"' | '\'' | '\u{feff}' | '\u{200b}'..='\u{200f}')
 }
 
-/// The cells of a row, without their padding. A mark between double quotes divides nothing.
+/// Splits a row into cells without padding. A separator inside double quotes does not split.
 fn cells(line: &str, mark: char) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
     let divides = move |c: char| {
@@ -126,10 +130,11 @@ fn named(column: &str, headings: &[&str]) -> Result<usize, String> {
     let by_number = || column.parse::<usize>().ok()?.checked_sub(1);
     let mut all = headings.iter();
     let by_name = all.position(|heading| heading.eq_ignore_ascii_case(column));
-    by_name.or_else(by_number).ok_or_else(|| format!("its first row has no heading {column:?}"))
+    by_name.or_else(by_number).ok_or_else(|| format!("the first row has no heading {column:?}"))
 }
 
-/// A second column may hold the contracts of tokens, which nobody wants blocked by mistake.
+/// Finds the only column with addresses. A second one may list token contracts, which must not be
+/// blocked by mistake.
 fn only_column<'a>(rows: impl Iterator<Item = &'a str>, mark: char) -> Result<usize, String> {
     let mut columns = BTreeSet::new();
     for row in rows {
@@ -142,7 +147,7 @@ fn only_column<'a>(rows: impl Iterator<Item = &'a str>, mark: char) -> Result<us
     if columns.len() > 1 {
         let numbers = columns.iter().map(|it| it.saturating_add(1).to_string());
         return Err(format!(
-            "columns {} have addresses; name one with --column",
+            "columns {} have addresses; select one with --column",
             Vec::from_iter(numbers).join(", ")
         ));
     }
@@ -163,12 +168,12 @@ mod tests {
         all.map(|text| Address::parse(text).unwrap()).into()
     }
 
-    fn lines(remarks: &[Remark]) -> Vec<usize> {
+    fn lines(remarks: &[FlaggedLine]) -> Vec<usize> {
         remarks.iter().map(|remark| remark.line).collect()
     }
 
     #[test]
-    fn the_same_list_reads_alike_however_it_was_saved() {
+    fn encoding_and_separators_do_not_change_the_list() {
         let (lower, upper) = (ETHEREUM.to_lowercase(), BITCOIN.to_uppercase());
         let plain = format!("# of today\n{lower}\n\n  {upper} # a mixer\n{SOLANA}\n{ETHEREUM}");
         let table = format!(
@@ -189,7 +194,7 @@ mod tests {
             }
         }
         std::fs::write(&path, b"PK\x03\x04\0\0").unwrap();
-        assert!(read(&path, None).unwrap_err().message.contains("no text"));
+        assert!(read(&path, None).unwrap_err().message.contains("not a text file"));
     }
 
     #[test]
@@ -204,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_columns_with_addresses_one_must_be_named() {
+    fn two_address_columns_require_a_choice() {
         let text = format!("token,Wallet\n{ETHEREUM},{BITCOIN}\n{ETHEREUM}\n");
         assert!(parse(&text, None).unwrap_err().contains("columns 1, 2"));
         assert!(parse(&text, Some("owner")).unwrap_err().contains("no heading"));
