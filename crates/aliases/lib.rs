@@ -1,3 +1,3 @@
-//! A package of Quorate under its first name.
+//! A package of Quorate under its original name.
 
 pub use renamed::*;

@@ -52,7 +52,7 @@ type Running = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
 /// See the subcommand's module.
 pub async fn run(cli: Cli, output: Output) -> Result<Reply, Fail> {
     let context = Context { common: cli.common, output };
-    let verb: Running = match cli.command {
+    let running: Running = match cli.command {
         Command::Demo(args) => Box::pin(async move { demo::run(&args, output).await }),
         Command::Cluster(command) => Box::pin(async move { cluster::run(&context, command).await }),
         Command::Node(command) => Box::pin(async move { node::run(&context, command).await }),
@@ -79,5 +79,5 @@ pub async fn run(cli: Cli, output: Output) -> Result<Reply, Fail> {
         Command::Completion(args) => return Ok(help::completion(args.shell)),
         Command::Help(args) => return help::run(&args),
     };
-    verb.await
+    running.await
 }

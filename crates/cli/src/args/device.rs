@@ -35,7 +35,7 @@ pub(crate) struct Pin {
 
 #[derive(Debug, Args)]
 pub(crate) struct Destination {
-    /// A file with a [device] table, which has the same settings as a seal
+    /// A file with a `[device]` table, which has the same settings as a seal
     #[arg(long, value_name = "FILE")]
     pub(crate) device: PathBuf,
     /// Output file for the key reference; must not exist

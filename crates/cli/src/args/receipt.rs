@@ -67,7 +67,7 @@ pub(crate) struct Distrust {
 /// `quorate receipt page`.
 #[derive(Debug, Args)]
 pub(crate) struct ReceiptPageArgs {
-    /// Where to write it; must be new
+    /// Output file; must not exist
     #[arg(long, value_name = "FILE", default_value = "verify.html")]
     pub(crate) out: PathBuf,
 }

@@ -9,7 +9,7 @@ use super::NodeConfig;
 /// `quorate-node seal`: adds, removes, lists and tests the seals of a node's store.
 #[derive(Debug, Subcommand)]
 pub enum SealCommand {
-    /// Add a seal: wrap the store's key with the configured [seal.NAME] or with printed parts; stop
+    /// Add a seal: wrap the store's key with the configured `[seal.NAME]` or with printed parts; stop
     /// the node first
     #[command(
         after_help = "Examples:\n  quorate node seal add hsm --config node.toml\n  quorate node seal add paper --config node.toml --parts 5 --needed 3 --out parts\n  quorate node seal add new-hsm --config node.toml --part part-1.txt --part part-4.txt --part part-5.txt"
@@ -31,7 +31,7 @@ pub enum SealCommand {
 
 #[derive(Debug, Args)]
 pub struct SealAddArgs {
-    /// The NAME of its table, `unlock` for the [unlock] table, or a new name for printed parts
+    /// The NAME of its table, `unlock` for the `[unlock]` table, or a new name for printed parts
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) node: NodeConfig,
