@@ -113,7 +113,7 @@ pub struct Fail {
     pub exit: Exit,
     /// A description of what failed, and where.
     pub message: String,
-    /// Returns the suggested next step.
+    /// The suggested next step.
     pub hint: Option<String>,
 }
 

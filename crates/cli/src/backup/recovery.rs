@@ -16,7 +16,7 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
     shared::write(path, key, passphrase).map_err(Fail::from_shared)
 }
 
-/// Reads what [`write()`] wrote; refuses a file that others can read.
+/// Reads a file from [`write()`]; refuses one that other users can read.
 ///
 /// # Errors
 /// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`](super::Problem::WrongPassphrase), [`Problem::PassphraseMissing`](super::Problem::PassphraseMissing).

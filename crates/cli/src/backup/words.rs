@@ -1,4 +1,4 @@
-//! Parts of a recovery key as words that can be printed, read aloud and typed again.
+//! Encodes parts of a recovery key as words that can be printed, read aloud and retyped.
 
 use std::fmt;
 
