@@ -164,8 +164,8 @@ impl From<Problem> for Fail {
 /// Checks that `found` is the expected package `known`.
 ///
 /// # Errors
-/// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the two is out of date),
-/// [`Problem::OtherSharing`].
+/// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the
+/// two is out of date), [`Problem::OtherSharing`].
 pub fn compare(found: &PublicKeyPackage, known: &PublicKeyPackage) -> Result<(), Problem> {
     shared::compare(found, known).map_err(Problem::from_shared)
 }

@@ -21,8 +21,11 @@ pub fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, 
             IdentityPublic::from_bytes(&node.identity).is_ok_and(|it| it.node_id() == *id)
         });
         node.map(|node| node.index).ok_or_else(|| {
-            Fail::invalid(format_args!("node {id}, which holds key {}, is not in the cluster file", key.name))
-                .hint("keep a node in the cluster file until it holds no shares")
+            Fail::invalid(format_args!(
+                "node {id}, which holds key {}, is not in the cluster file",
+                key.name
+            ))
+            .hint("keep a node in the cluster file until it holds no shares")
         })
     };
     package.nodes().values().map(number).collect()

@@ -9,7 +9,8 @@ use crate::{disk, fail::Fail};
 /// The kinds of holder that get a certificate by name.
 pub(crate) const HOLDERS: [&str; 2] = ["approver", "client"];
 
-/// The name of the coordinator with this number, and of its directory: `coordinator`, `coordinator-2` and so on.
+/// The name of the coordinator with this number, and of its directory: `coordinator`,
+/// `coordinator-2` and so on.
 #[must_use]
 pub fn coordinator_name(number: u16) -> String {
     match number {

@@ -67,13 +67,15 @@ pub(crate) fn write_state(path: &Path, state: &ClusterState) -> Result<(), Fail>
     disk::write_new(path, &bytes)
 }
 
-/// Reads a state file, the file of `policy export`, or a policy document. The last two give only a policy and freezes.
+/// Reads a state file, the file of `policy export`, or a policy document. The last two give only a
+/// policy and freezes.
 pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, Fail> {
     let bytes = Bytes::from(bounded::read(path, MAX_FILE)?);
     let state = if bytes.starts_with(HEADER) {
         ClusterState::decode(bytes.slice(HEADER.len()..)).ok()
     } else {
-        state_from_document(&bytes).or_else(|| state_from_records(&v1::Records::decode(bytes).ok()?))
+        state_from_document(&bytes)
+            .or_else(|| state_from_records(&v1::Records::decode(bytes).ok()?))
     };
     let file = path.display();
     let state = state.ok_or_else(|| {

@@ -30,7 +30,9 @@ pub enum Problem {
     #[error("the backup belongs to cluster {0}")]
     ForeignCluster(String),
     /// The cluster file has no node with this index and these keys.
-    #[error("the keys of node {0} in the cluster file differ from those of the node that made this backup")]
+    #[error(
+        "the keys of node {0} in the cluster file differ from those of the node that made this backup"
+    )]
     ForeignNode(u16),
     /// A readable field contradicts the file's public key package.
     #[error("the field {0} does not match the public key package in the file")]
@@ -56,7 +58,9 @@ pub enum Problem {
     #[error("the backup is from a different sharing of epoch {0} than expected")]
     OtherSharing(u32),
     /// The proof that the ciphertext contains the share is invalid.
-    #[error("the ciphertext for recovery key {recovery} has no valid proof that it contains the share: {why}")]
+    #[error(
+        "the ciphertext for recovery key {recovery} has no valid proof that it contains the share: {why}"
+    )]
     Unproven {
         /// The recovery key.
         recovery: String,
@@ -126,8 +130,8 @@ impl From<Problem> for Fail {
 /// Checks that `found` is the expected package `known`.
 ///
 /// # Errors
-/// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the two is out of date),
-/// [`Problem::OtherSharing`].
+/// [`Problem::WrongKey`], [`Problem::Stale`] (also for a known package that is older: one of the
+/// two is out of date), [`Problem::OtherSharing`].
 pub fn compare(found: &PublicKeyPackage, known: &PublicKeyPackage) -> Result<(), Problem> {
     if found.key_id() != known.key_id() || found.public_key() != known.public_key() {
         return Err(Problem::WrongKey(found.key_id().to_string()));

@@ -1,7 +1,7 @@
 //! Loads `node.toml` and `coordinator.toml` for subcommands that act on them.
 //!
-//! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write. Root therefore refuses one that
-//! another user can write, replace or redirect.
+//! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write.
+//! Root therefore refuses one that another user can write, replace or redirect.
 
 use std::{
     io::{self, Read as _},

@@ -43,8 +43,8 @@ pub fn report_parse_error(error: &clap::Error) -> ExitCode {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "missing subcommand",
             _ => text.trim_start_matches("error: ").split("\n\n").next().unwrap_or(&text),
         };
-        let fail =
-            Fail::new(Exit::Usage, message).hint("`quorate help SUBCOMMAND` shows the options of a subcommand");
+        let fail = Fail::new(Exit::Usage, message)
+            .hint("`quorate help SUBCOMMAND` shows the options of a subcommand");
         return ExitCode::from(Output::new(true, false).finish(Err(fail)));
     }
     // There is nowhere to report a closed pipe.

@@ -15,9 +15,8 @@ use crate::fail::{Exit, Fail};
 pub fn forbid_core_files() -> Result<(), Fail> {
     // RLIMIT_CORE is not enough: the kernel ignores it when it pipes core dumps to a program.
     if harden().contains(&Missing::NotDumpable) {
-        return Err(Fail::failed(Missing::NotDumpable).hint(
-            "a crash would write secrets to a core file; allow this process to call prctl",
-        ));
+        return Err(Fail::failed(Missing::NotDumpable)
+            .hint("a crash would write secrets to a core file; allow this process to call prctl"));
     }
     Ok(())
 }

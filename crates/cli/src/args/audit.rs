@@ -54,7 +54,8 @@ fn source() -> ArgGroup {
 /// Selects entries.
 #[derive(Debug, Args)]
 pub(crate) struct FilterArgs {
-    /// Only entries of these kinds, such as request, verdict, approval, share, signature, policy, freeze, sign-in or evidence
+    /// Only entries of these kinds, such as request, verdict, approval, share, signature, policy,
+    /// freeze, sign-in or evidence
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     pub(crate) kind: Vec<String>,
     /// Only entries at or after this time: 2026-12-01, 2026-12-01T08:00:00Z, or 7d for seven days

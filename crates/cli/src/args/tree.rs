@@ -1,8 +1,8 @@
 //! The command tree that `quorate` parses.
 //!
 //! The public enums, such as [`super::Command`], are released and exhaustive, so they cannot gain a
-//! subcommand or a flag. The private enums here can. They reuse the released argument structs, and a
-//! subcommand that also exists in a released enum takes its help text from there.
+//! subcommand or a flag. The private enums here can. They reuse the released argument structs, and
+//! a subcommand that also exists in a released enum takes its help text from there.
 
 use std::path::PathBuf;
 
@@ -35,7 +35,8 @@ use super::{
     sink::SinkCommand,
 };
 
-/// Builds the complete command tree of `quorate`, including the subcommands and flags that [`Cli`] lacks.
+/// Builds the complete command tree of `quorate`, including the subcommands and flags that [`Cli`]
+/// lacks.
 #[must_use]
 pub fn command() -> clap::Command {
     roles::group_help(inherit_help(CommandLine::command(), &Cli::command()))

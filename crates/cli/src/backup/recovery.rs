@@ -19,7 +19,9 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
 /// Reads a file from [`write()`]; refuses one that other users can read.
 ///
 /// # Errors
-/// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`](super::Problem::WrongPassphrase), [`Problem::PassphraseMissing`](super::Problem::PassphraseMissing).
+/// The file cannot be read, or is not a recovery key;
+/// [`Problem::WrongPassphrase`](super::Problem::WrongPassphrase),
+/// [`Problem::PassphraseMissing`](super::Problem::PassphraseMissing).
 pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail> {
     shared::read(path, passphrase).map_err(Fail::from_shared)
 }

@@ -41,7 +41,11 @@ pub(super) fn addresses(
     all.ok_or_else(|| {
         Fail::new(
             Exit::Usage,
-            format_args!("{} consecutive ports starting at {} are out of range", args.count, first.port()),
+            format_args!(
+                "{} consecutive ports starting at {} are out of range",
+                args.count,
+                first.port()
+            ),
         )
         .hint("choose a lower port with --listen")
     })

@@ -78,9 +78,9 @@ fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
     while reader.size() == query.from {
         std::thread::sleep(POLL);
         reader.refresh().map_err(|error| match error {
-            Error::OtherLog => {
-                source::broken("the log was replaced, truncated or rewritten while it was being read")
-            }
+            Error::OtherLog => source::broken(
+                "the log was replaced, truncated or rewritten while it was being read",
+            ),
             other => fail(other),
         })?;
     }

@@ -107,7 +107,8 @@ fn join(args: &BackupJoinArgs) -> Result<Reply, Fail> {
 fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     let key = recovery::read(&args.recovery_key, args.passphrase.as_deref())?;
     let params = Params::new(args.needed, args.parts).map_err(|e| {
-        Fail::new(Exit::Usage, e).hint("--needed must be between 2 and --parts, which is at most 32")
+        Fail::new(Exit::Usage, e)
+            .hint("--needed must be between 2 and --parts, which is at most 32")
     })?;
     crate::init::new_dir(&args.out)?;
     let public = hex::encode(key.public());

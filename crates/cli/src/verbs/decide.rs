@@ -75,7 +75,10 @@ async fn sign(
                     .hint("write a new body with --ssh-body and sign that one")
             })
         }
-        _ => Err(Fail::invalid(format_args!("the signed body is not a decision to {}", decision.as_str()))),
+        _ => Err(Fail::invalid(format_args!(
+            "the signed body is not a decision to {}",
+            decision.as_str()
+        ))),
     };
     let signed = match people::sign(&args.person, fresh, check)? {
         Signing::Done(signed) => signed,

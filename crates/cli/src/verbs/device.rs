@@ -60,7 +60,9 @@ fn secret(path: &Path) -> Result<SigningKey, Fail> {
             "{} is neither a seed file nor an Ed25519 key from `quorate cert`",
             path.display()
         ))
-        .hint("import other keys with the token's own tools; `quorate device keygen` then uses them")),
+        .hint(
+            "import other keys with the token's own tools; `quorate device keygen` then uses them",
+        )),
         None => people::read_key(path),
     }
 }

@@ -192,9 +192,7 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
         [Some(path), args.policy.as_ref()].into_iter().flatten().find(|file| inside(file))
     {
         return Err(Fail::invalid(format_args!("{} is part of the bundle", file.display()))
-            .hint(
-                "a bundle cannot verify itself: use your own cluster file and policy",
-            ));
+            .hint("a bundle cannot verify itself: use your own cluster file and policy"));
     }
     let about = About::read(dir)?;
     let who = as_text(&format!("{} with {}", about.person, about.credential));

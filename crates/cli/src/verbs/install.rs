@@ -46,7 +46,8 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
         }
         Ok(place)
     };
-    let places = Destinations { settings: within(&args.config_dir)?, state: within(&args.state_dir)? };
+    let places =
+        Destinations { settings: within(&args.config_dir)?, state: within(&args.state_dir)? };
     if places.settings == places.state {
         let message = "--config-dir and --state-dir are the same directory";
         return Err(Fail::new(Exit::Usage, message));
@@ -56,8 +57,9 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
     let user = user.unwrap_or_else(|| format!("quorate-{role}"));
     if !args.dry_run {
         let owner = User::named(&user).map_err(|fail| {
-            Fail::from_shared(fail)
-                .hint("the package creates the users; after installing the tarball, run systemd-sysusers")
+            Fail::from_shared(fail).hint(
+                "the package creates the users; after installing the tarball, run systemd-sysusers",
+            )
         })?;
         let _held = lock(&plan.store)?;
         // Plan again under the lock: the service may have been running until now.
@@ -130,7 +132,9 @@ fn remove_old_state(plan: &Plan, places: &Destinations) -> Result<(), Fail> {
             places.state.display(),
             plan.folder.display()
         ))
-        .hint("delete that directory before you start the service: a store must never be used twice")
+        .hint(
+            "delete that directory before you start the service: a store must never be used twice",
+        )
     })
 }
 

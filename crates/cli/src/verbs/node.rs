@@ -47,8 +47,9 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
             let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
             let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
             if nodes.is_empty() {
-                return Err(Fail::invalid("no such node")
-                    .hint("use the node's index in the cluster file"));
+                return Err(
+                    Fail::invalid("no such node").hint("use the node's index in the cluster file")
+                );
             }
             let human: String = nodes.iter().map(|node| line(node)).collect();
             let nodes: Vec<Value> = nodes.into_iter().map(object).collect();
@@ -230,9 +231,7 @@ pub(crate) fn enroll(
             "node indexes end at {MAX_NODES}, and {} is in use",
             last.unwrap_or(0)
         ))
-        .hint(
-            "`quorate node replace` moves the shares of a lost node to another existing node",
-        ));
+        .hint("`quorate node replace` moves the shares of a lost node to another existing node"));
     }
     if !cluster.minority_threshold && !is_majority(cluster.threshold, count) {
         if !args.minority_threshold {

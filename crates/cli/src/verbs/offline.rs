@@ -1,4 +1,5 @@
-//! `quorate cluster save-state`, `request submit --out`, and sending a statement that `--out` wrote.
+//! `quorate cluster save-state`, `request submit --out`, and sending a statement that `--out`
+//! wrote.
 
 use std::path::Path;
 
@@ -61,10 +62,8 @@ pub(super) async fn send(
     let signed = people::read_statement(file)?;
     let mismatch = || {
         let (file, kind) = (file.display(), signed.statement().kind().first_line());
-        Fail::invalid(format_args!(
-            "{file} does not match this command; it begins with `{kind}`"
-        ))
-        .hint("send it with the same subcommand and arguments that wrote it")
+        Fail::invalid(format_args!("{file} does not match this command; it begins with `{kind}`"))
+            .hint("send it with the same subcommand and arguments that wrote it")
     };
     let request_id = |named: &Option<String>, id: [u8; 32]| {
         let id = RequestId::from_bytes(id);

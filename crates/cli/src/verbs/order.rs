@@ -148,7 +148,9 @@ async fn show_and_sign(
         ));
     }
     let (Some(person), Some(statement)) = (person, statement) else {
-        return Err(Fail::new(Exit::Usage, "no signer given").hint("pass --person and --credential"));
+        return Err(
+            Fail::new(Exit::Usage, "no signer given").hint("pass --person and --credential")
+        );
     };
     confirm(args, matter.word())?;
     let signed = match people::sign(&person, || Ok(statement), check)? {
@@ -288,7 +290,8 @@ async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result
     Ok(status_reply(&end))
 }
 
-/// One line of live status: `hot: attempt 1, round2 (node 1 round2, node 2 asked, node 3 away), 3 of 10 keys done`.
+/// One line of live status: `hot: attempt 1, round2 (node 1 round2, node 2 asked, node 3 away), 3
+/// of 10 keys done`.
 fn stage(key: &OrderKey, order: &OrderStatus) -> String {
     let nodes: Vec<String> = key
         .nodes

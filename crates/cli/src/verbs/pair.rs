@@ -128,9 +128,7 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
         return Err(Fail::invalid(format_args!(
             "nodes {one} and {other} have no setup with each other"
         ))
-        .hint(
-            "a setup is created with an ECDSA key, or when a node joins that key's committee",
-        ));
+        .hint("a setup is created with an ECDSA key, or when a node joins that key's committee"));
     };
     if let Some(convicted) =
         info.convicted.iter().find(|node| **node == place.0 || **node == place.1)
@@ -146,9 +144,8 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
             .hint("`quorate key refresh KEY --fresh-pairs` renews working setups"));
     }
     if let Some(stopped) = sides.iter().find(|report| report.state.status == "stopped") {
-        return Err(
-            Fail::invalid(stopped.words()).hint("free space on that node, then check its status again")
-        );
+        return Err(Fail::invalid(stopped.words())
+            .hint("free space on that node, then check its status again"));
     }
     Ok(sides)
 }

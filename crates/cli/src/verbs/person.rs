@@ -50,9 +50,8 @@ pub(super) fn code(args: &PersonCodeArgs) -> Result<Reply, Fail> {
     // A seed contains no space, and an SSH public key does.
     let public = if text.contains(' ') {
         CredentialKey::parse("ssh", text).map_err(|error| {
-            Fail::invalid(format_args!("{}: {error}", args.file.display())).hint(
-                "pass the .pub file of an SSH key, or a file from `quorate person keygen`",
-            )
+            Fail::invalid(format_args!("{}: {error}", args.file.display()))
+                .hint("pass the .pub file of an SSH key, or a file from `quorate person keygen`")
         })?
     } else {
         CredentialKey::Ed25519(people::read_key(&args.file)?.verifying_key().to_bytes())

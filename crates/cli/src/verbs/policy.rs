@@ -81,10 +81,12 @@ async fn install(
         .collect::<Result<Vec<SignedStatement>, Fail>>()?;
     if let Some(text) = restriction::RestrictionDocument::read(&args.document)? {
         if !activate {
-            let message = "a restriction cannot be proposed; submit it with `quorate policy activate`";
+            let message =
+                "a restriction cannot be proposed; submit it with `quorate policy activate`";
             return Err(Fail::new(Exit::Usage, message));
         }
-        let (client, mut taken) = (context.connect("client").await?, restriction::Submissions::default());
+        let (client, mut taken) =
+            (context.connect("client").await?, restriction::Submissions::default());
         taken.add(&client, &text, &statements).await?;
         return Ok(taken.reply());
     }
@@ -98,7 +100,8 @@ async fn install(
     match answer {
         Ok(info) if activate => Ok(policy_reply(&info)),
         Ok(info) => {
-            Ok(policy_reply(&info).line("nothing was installed: `quorate policy activate` does that"))
+            Ok(policy_reply(&info)
+                .line("nothing was installed: `quorate policy activate` does that"))
         }
         Err(error) => match installed(&client, &document, &bytes, &error).await {
             Some(info) => Ok(policy_reply(&info)),

@@ -79,7 +79,8 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
 }
 
 fn format_row(row: &Row) -> String {
-    let mut text = format!("\n  {} (required from level {})  {}\n", row.id, row.asked_from, row.asks);
+    let mut text =
+        format!("\n  {} (required from level {})  {}\n", row.id, row.asked_from, row.asks);
     let mut add = |label: &str, line: &str| text.push_str(&format!("    {label:<9}{line}\n"));
     row.built_in.iter().for_each(|line| add("built in", line));
     row.seen.iter().for_each(|line| add("seen", line));

@@ -52,8 +52,8 @@ async fn run_coordinator(args: &ServiceRunArgs) -> Outcome {
     Ok(service::stopped())
 }
 
-/// Returns whether a restart would fail in the same way. Errors not listed here may be transient: an
-/// unreachable database, an address that is not configured yet, a full disk.
+/// Returns whether a restart would fail in the same way. Errors not listed here may be transient:
+/// an unreachable database, an address that is not configured yet, a full disk.
 fn is_permanent(error: &RunError) -> bool {
     match error {
         RunError::Clock(fault) => service::is_permanent_clock_fault(fault),

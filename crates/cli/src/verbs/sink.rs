@@ -87,10 +87,14 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
             .hint("start the service with this configuration first"),
         _ => Fail::write(&folder, &error),
     })?;
-    let place =
-        from.map_or_else(|| "from its current position".to_owned(), |from| format!("from entry {from}"));
+    let place = from.map_or_else(
+        || "from its current position".to_owned(),
+        |from| format!("from entry {from}"),
+    );
     Ok(Reply::new(
-        format!("{name} resumes {place}: now if the service is running, otherwise at its next start"),
+        format!(
+            "{name} resumes {place}: now if the service is running, otherwise at its next start"
+        ),
         json!({"name": name, "from": from}),
     ))
 }

@@ -58,7 +58,8 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
     people::sign(&args.person, fresh, check)
 }
 
-/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they are known.
+/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they
+/// are known.
 pub(super) async fn send(
     context: &Context,
     signed: &SignedStatement,

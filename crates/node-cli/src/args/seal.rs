@@ -9,8 +9,8 @@ use super::NodeConfig;
 /// `quorate-node seal`: adds, removes, lists and tests the seals of a node's store.
 #[derive(Debug, Subcommand)]
 pub enum SealCommand {
-    /// Add a seal: wrap the store's key with the configured `[seal.NAME]` or with printed parts; stop
-    /// the node first
+    /// Add a seal: wrap the store's key with the configured `[seal.NAME]` or with printed parts;
+    /// stop the node first
     #[command(
         after_help = "Examples:\n  quorate node seal add hsm --config node.toml\n  quorate node seal add paper --config node.toml --parts 5 --needed 3 --out parts\n  quorate node seal add new-hsm --config node.toml --part part-1.txt --part part-4.txt --part part-5.txt"
     )]

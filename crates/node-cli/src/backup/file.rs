@@ -152,10 +152,7 @@ impl BackupFile {
         let file: Self =
             toml::from_str(text).map_err(|e| Problem::Malformed(e.message().to_owned()))?;
         if file.schema != 1 {
-            return Err(Problem::Malformed(format!(
-                "unsupported schema {}",
-                file.schema
-            )));
+            return Err(Problem::Malformed(format!("unsupported schema {}", file.schema)));
         }
         if file.render() == text {
             Ok(file)

@@ -70,7 +70,8 @@ fn secret_of(passphrase: &Path) -> Result<Secret, Fail> {
 /// Reads a file from [`write()`]; refuses one that other users can read.
 ///
 /// # Errors
-/// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`], [`Problem::PassphraseMissing`].
+/// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`],
+/// [`Problem::PassphraseMissing`].
 pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail> {
     quorate_proto::settings::check_secret_file(path).map_err(Fail::invalid)?;
     let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|e| Fail::read(path, &e))?);

@@ -104,11 +104,8 @@ impl Taken {
         }
         if found.is_empty() {
             let whose = node.map_or_else(String::new, |node| format!(" of node {node}"));
-            return Err(Fail::invalid(format_args!(
-                "no backup{whose} found at {}",
-                of.display()
-            ))
-            .hint("pass a file that `quorate backup create` wrote, or its directory"));
+            return Err(Fail::invalid(format_args!("no backup{whose} found at {}", of.display()))
+                .hint("pass a file that `quorate backup create` wrote, or its directory"));
         }
         for mut backups in found.into_values() {
             let count = backups.len();

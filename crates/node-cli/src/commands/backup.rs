@@ -173,9 +173,8 @@ impl ExpectedKeys {
             return Ok(Self::One(Box::new(package)));
         }
         if against.offline {
-            output.note(
-                "note: checked against the cluster file only; the epoch may be out of date",
-            );
+            output
+                .note("note: checked against the cluster file only; the epoch may be out of date");
             return Ok(Self::Nothing);
         }
         Ok(Self::Cluster(cluster_keys.await?))

@@ -18,8 +18,8 @@ pub(super) async fn run(args: &RunArgs) -> Outcome {
     Ok(service::stopped())
 }
 
-/// Returns whether a restart would fail in the same way. Errors not listed here may be transient: an
-/// unreachable device, a full disk.
+/// Returns whether a restart would fail in the same way. Errors not listed here may be transient:
+/// an unreachable device, a full disk.
 fn is_permanent(error: &RunError) -> bool {
     match error {
         RunError::Open(OpenError::Clock(fault)) => service::is_permanent_clock_fault(fault),

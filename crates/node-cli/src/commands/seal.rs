@@ -86,7 +86,8 @@ fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
         return Ok(changed("added", name, &done));
     };
     let params = Params::new(needed, parts).map_err(|e| {
-        Fail::new(Exit::Usage, e).hint("--needed must be between 2 and --parts, which is at most 32")
+        Fail::new(Exit::Usage, e)
+            .hint("--needed must be between 2 and --parts, which is at most 32")
     })?;
     disk::new_dir(out)?;
     let files: Vec<PathBuf> = (1..=parts).map(|number| page(out, number)).collect();
@@ -141,7 +142,9 @@ fn changed(done: &str, name: &str, change: &Changed) -> Reply {
     let json = json!({"seal": name, "kind": change.kind, "opened_by": change.opened_by, "unrecorded": change.unrecorded});
     let reply = Reply::new(human, json);
     match &change.unrecorded {
-        Some(why) => reply.line(&format!("failed to write the entry for the node's audit log: {why}")),
+        Some(why) => {
+            reply.line(&format!("failed to write the entry for the node's audit log: {why}"))
+        }
         None => reply,
     }
 }

@@ -107,7 +107,8 @@ fn list(config: &Config) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json!({"keys": keys})))
 }
 
-/// Finds the sharing that the arguments select and has the operator confirm it. Returns the key's name and the sharing's id.
+/// Finds the sharing that the arguments select and has the operator confirm it. Returns the key's
+/// name and the sharing's id.
 fn confirm(
     output: Output,
     config: &Config,

@@ -32,9 +32,8 @@ enum ExportError {
 
 pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail> {
     if output.is_json() && args.out.is_none() {
-        return Err(Fail::new(Exit::Usage, "--json requires an output file for the entries").hint(
-            "add --out FILE, or omit --json; --format selects the format of the entries",
-        ));
+        return Err(Fail::new(Exit::Usage, "--json requires an output file for the entries")
+            .hint("add --out FILE, or omit --json; --format selects the format of the entries"));
     }
     let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
     let after = match &args.cursor_file {
@@ -65,7 +64,9 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
     let header = args.out.is_some() || after.is_none();
     let cursor = match export.all(header) {
         Ok(cursor) => cursor.map(|cursor| cursor.to_string()),
-        Err(ExportError::Write(e)) if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() => {
+        Err(ExportError::Write(e))
+            if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() =>
+        {
             None
         }
         Err(ExportError::Write(e)) => return Err(Fail::write(name, &e)),

@@ -30,9 +30,8 @@ impl Source {
     }
 
     fn configured(path: &Path) -> Result<Self, Fail> {
-        let service = ServiceFiles::read(path).map_err(|fail| {
-            fail.hint("pass --log DIR to read a log without a configuration")
-        })?;
+        let service = ServiceFiles::read(path)
+            .map_err(|fail| fail.hint("pass --log DIR to read a log without a configuration"))?;
         Ok(Self { dir: service.log(), cluster: Some(service.cluster) })
     }
 
@@ -54,8 +53,9 @@ pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
 }
 
 pub(super) fn broken(what: impl Display) -> Fail {
-    Fail::new(Exit::Security, what)
-        .hint("preserve the directory unchanged; unless it is a faulty copy, treat this as an incident")
+    Fail::new(Exit::Security, what).hint(
+        "preserve the directory unchanged; unless it is a faulty copy, treat this as an incident",
+    )
 }
 
 pub(crate) fn fail(error: Error) -> Fail {

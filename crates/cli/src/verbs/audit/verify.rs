@@ -50,14 +50,17 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     for held in Held::read_all(&source.dir).map_err(fail)? {
         if held.forked {
             let (log, dir) = (held.checkpoint.origin(), held.dir.display());
-            warnings.push(format!("{dir} contains evidence that the log {log} was truncated or rewritten"));
+            warnings.push(format!(
+                "{dir} contains evidence that the log {log} was truncated or rewritten"
+            ));
         }
     }
     Ok(report(&reader, &cosigners, &against, &warnings))
 }
 
 fn trust(path: &Path) -> Result<Trust, Fail> {
-    let hint = "pass the cluster file with --cluster FILE; logs are verified against its nodes' keys";
+    let hint =
+        "pass the cluster file with --cluster FILE; logs are verified against its nodes' keys";
     let cluster = ClusterFile::parse(&disk::read(path).map_err(|fail| fail.hint(hint))?)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let nodes = cluster.nodes.iter().map(|node| (node.index, node.identity));
@@ -215,9 +218,7 @@ fn report(
             .map(|(path, size)| format!("agrees    with {}: {size} entries", path.display())),
     );
     if verified && witnessed < size {
-        rows.push(format!(
-            "entries from {witnessed} onwards are signed only by the log's owner"
-        ));
+        rows.push(format!("entries from {witnessed} onwards are signed only by the log's owner"));
     }
     if verified && against.is_empty() {
         rows.push("to detect a truncated or restarted log, verify it with --against another service's log directory".to_owned());

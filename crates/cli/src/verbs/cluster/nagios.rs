@@ -136,9 +136,9 @@ fn reply(findings: Findings) -> Reply {
         human.extend(metrics.iter().map(|(name, value)| format!(" {name}={value}")));
     }
     human.extend(lines.map(|line| format!("\n{line}")));
-    let problems = problems
-        .iter()
-        .map(|(level, text)| json!({"level": level.label_and_exit().0.to_lowercase(), "message": text}));
+    let problems = problems.iter().map(
+        |(level, text)| json!({"level": level.label_and_exit().0.to_lowercase(), "message": text}),
+    );
     let mut reply = Reply::new(
         human,
         json!({"level": word.to_lowercase(), "problems": problems.collect::<Vec<_>>()}),

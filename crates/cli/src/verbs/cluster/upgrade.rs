@@ -152,7 +152,9 @@ fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
     let keys = facts.keys.iter().filter(made);
     let keys = keys.map(|key| {
         let name = printable(&key.name);
-        format!("key {name} is being generated: wait until `quorate key show {name}` reports it active")
+        format!(
+            "key {name} is being generated: wait until `quorate key show {name}` reports it active"
+        )
     });
     orders.chain(keys).collect()
 }
@@ -213,7 +215,10 @@ fn signers_without(facts: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 
 }
 
 /// The active keys that cannot sign without this node.
-fn dependent_keys<'a>(facts: &'a ClusterSnapshot, node: &'a NodeInfo) -> impl Iterator<Item = &'a KeyInfo> {
+fn dependent_keys<'a>(
+    facts: &'a ClusterSnapshot,
+    node: &'a NodeInfo,
+) -> impl Iterator<Item = &'a KeyInfo> {
     facts.keys.iter().filter(|key| {
         key.state == "active"
             && node.connected

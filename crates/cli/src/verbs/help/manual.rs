@@ -85,8 +85,5 @@ fn exit_status(page: &mut Roff) {
         page.text([roman(exit.word())]);
     }
     page.control("PP", []);
-    page.text([
-        bold("quorate help exit-codes"),
-        roman(" explains each code and what to do next."),
-    ]);
+    page.text([bold("quorate help exit-codes"), roman(" explains each code and what to do next.")]);
 }

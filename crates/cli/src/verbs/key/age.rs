@@ -51,8 +51,7 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
     let next = if key.state == "retired" {
         "never: the key is retired".to_owned()
     } else if key.refresh_due_ms == 0 {
-        "manual only; set refresh_every on a wallet of this key to refresh automatically"
-            .to_owned()
+        "manual only; set refresh_every on a wallet of this key to refresh automatically".to_owned()
     } else {
         let due = format_utc(key.refresh_due_ms);
         let every = format_duration(key.refresh_every_ms);

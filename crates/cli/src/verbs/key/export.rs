@@ -131,7 +131,11 @@ pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Resul
     };
     let text = serde_json::to_vec_pretty(&gifts).map_err(Fail::failed)?;
     write_new(&args.out, &text)?;
-    let human = format!("wrote the encrypted shares of {} nodes to {}", gifts.gifts.len(), args.out.display());
+    let human = format!(
+        "wrote the encrypted shares of {} nodes to {}",
+        gifts.gifts.len(),
+        args.out.display()
+    );
     let json = json!({"file": args.out, "gifts": gifts.gifts.len(), "state": found.state});
     Ok(Reply::new(human, json))
 }
@@ -147,7 +151,8 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
     let bytes = |text: &str| hex::decode(text).map_err(|_| bad("not hexadecimal"));
     let statement = SignedStatement::decode(&bytes(&file.statement)?)
         .map_err(|error| bad(&error.to_string()))?;
-    let matter = Matter::of(statement.statement()).ok_or_else(|| bad("the statement is not a key operation"))?;
+    let matter = Matter::of(statement.statement())
+        .ok_or_else(|| bad("the statement is not a key operation"))?;
     let matter = exportation(matter)?;
     let package = PublicKeyPackage::decode(&bytes(&file.package)?)
         .map_err(|error| bad(&error.to_string()))?;
@@ -200,7 +205,8 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
 fn names(refused: &[RefusedGift], package: &PublicKeyPackage) -> Vec<String> {
     let name = |one: &RefusedGift| {
         let member = one.node.and_then(|node| package.index_of(&node));
-        let who = member.map_or_else(|| "an unknown node".to_owned(), |index| format!("member {index}"));
+        let who =
+            member.map_or_else(|| "an unknown node".to_owned(), |index| format!("member {index}"));
         format!("share {}, from {who}: {}", one.position.saturating_add(1), one.why)
     };
     refused.iter().map(name).collect()

@@ -29,7 +29,7 @@ use rand_core::UnwrapErr;
 use serde_json::json;
 
 use self::address::ImportedKey;
-use self::secret::{ImportedSecret, Form};
+use self::secret::{Form, ImportedSecret};
 use crate::{
     args::KeyImportArgs,
     context::Context,
@@ -195,8 +195,8 @@ fn verify_outcome(
 ) -> Result<PublicKey, Fail> {
     let security = |why: &str| Fail::new(Exit::Security, why.to_owned());
     let key = PublicKey::decode(&end.public_package)?;
-    let certificate =
-        certificate.ok_or_else(|| security("the dealer received no certificate signed by all nodes"))?;
+    let certificate = certificate
+        .ok_or_else(|| security("the dealer received no certificate signed by all nodes"))?;
     if certificate.key_id() != KeyId::from_bytes(key.id()) {
         return Err(security("the nodes certified a different key"));
     }
@@ -280,7 +280,11 @@ fn not_a_scalar() -> Fail {
 }
 
 /// Checks the key against `--expect-address`.
-fn expected(args: &KeyImportArgs, known: &ImportedKey<'_>, imported: &ImportedSecret) -> Result<(), Fail> {
+fn expected(
+    args: &KeyImportArgs,
+    known: &ImportedKey<'_>,
+    imported: &ImportedSecret,
+) -> Result<(), Fail> {
     let Some(expected) = args.expect_address.as_deref().map(str::trim) else {
         return Ok(());
     };

@@ -76,7 +76,8 @@ fn from_json(json: &Value) -> Result<Parts, Fail> {
     }
     let owner = account.get("owner").and_then(Value::as_str);
     if let Some(owner) = owner.filter(|owner| *owner != SYSTEM) {
-        let message = format!("the account belongs to program {owner}, so it is not a nonce account");
+        let message =
+            format!("the account belongs to program {owner}, so it is not a nonce account");
         return Err(Fail::new(Exit::CheckFailed, message));
     }
     let data = account.get("data").ok_or_else(unknown)?;

@@ -45,7 +45,9 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     }
     let edited = edit(context, editor.as_ref(), &path).await;
     let (bytes, document) = edited.map_err(|fail| {
-        fail.hint(format_args!("your changes are saved in {file}; run the same command to continue"))
+        fail.hint(format_args!(
+            "your changes are saved in {file}; run the same command to continue"
+        ))
     })?;
     follows(&document, &base, &path)?;
     let (hash, comparison) = (PolicyHash::of(&bytes), compare(&base.document, &document));

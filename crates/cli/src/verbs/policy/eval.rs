@@ -32,10 +32,8 @@ pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
         (None, 32) => Some(Scheme::Ed25519),
         (None, _) => Some(Scheme::Ecdsa),
     };
-    let keys = RootKey {
-        scheme: scheme.ok_or_else(|| Fail::invalid("unknown --scheme"))?,
-        public_key,
-    };
+    let keys =
+        RootKey { scheme: scheme.ok_or_else(|| Fail::invalid("unknown --scheme"))?, public_key };
     let approvals = args
         .approvals
         .iter()

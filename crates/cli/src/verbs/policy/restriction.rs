@@ -50,7 +50,8 @@ impl RestrictionDocument {
         if !Restriction::is_one(&bytes) {
             return Ok(None);
         }
-        let restriction = Restriction::parse(&bytes).map_err(|error| document_errors(path, &error))?;
+        let restriction =
+            Restriction::parse(&bytes).map_err(|error| document_errors(path, &error))?;
         Ok(Some(Self { bytes, restriction, is_resubmission: false }))
     }
 }
@@ -101,7 +102,11 @@ impl PolicySession {
     }
 
     /// Builds the restriction for a measure, which is given as TOML.
-    pub(super) fn write(&self, order: &OrderArgs, measure: &str) -> Result<RestrictionDocument, Fail> {
+    pub(super) fn write(
+        &self,
+        order: &OrderArgs,
+        measure: &str,
+    ) -> Result<RestrictionDocument, Fail> {
         let mut text = format!(
             "{FIRST_LINE}\npolicy_id = \"{}\"\ncluster_id = \"{}\"\nissued = \"{}\"\n",
             self.policy.policy_id(),
@@ -125,7 +130,11 @@ impl PolicySession {
     }
 
     /// Signs restrictions and submits them in turn, or writes them to files.
-    pub(super) async fn order(&self, order: &OrderArgs, texts: &[RestrictionDocument]) -> Result<Reply, Fail> {
+    pub(super) async fn order(
+        &self,
+        order: &OrderArgs,
+        texts: &[RestrictionDocument],
+    ) -> Result<Reply, Fail> {
         let signer = order.guardian.as_ref().zip(order.key.as_deref());
         let signer = signer.map(|(name, key)| people::read_key(key).map(|key| (name, key)));
         let signer = signer.transpose()?;

@@ -28,7 +28,10 @@ use crate::{
 /// The number of digits of a record id that a denial reason shows, which are enough to select it.
 const SHORT: usize = 16;
 
-pub(in crate::verbs) async fn run(context: &Context, command: &TightenCommand) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    command: &TightenCommand,
+) -> Result<Reply, Fail> {
     let (order, measure) = match command {
         TightenCommand::Limit(WithState { args, .. }) => (&args.order, limit(args)),
         TightenCommand::Delay(WithState { args, .. }) => {

@@ -15,8 +15,9 @@ pub(super) async fn raw(
     let text = match (&args.message, &args.message_file) {
         (Some(text), _) => text.clone(),
         (None, Some(path)) => {
-            let text = input::text(&disk::read(path)?)
-                .ok_or_else(|| Fail::invalid(format_args!("{}: not a text file", path.display())))?;
+            let text = input::text(&disk::read(path)?).ok_or_else(|| {
+                Fail::invalid(format_args!("{}: not a text file", path.display()))
+            })?;
             // Editors end a file with a line break that is not part of the message.
             let text = text.strip_suffix('\n').unwrap_or(&text);
             text.strip_suffix('\r').unwrap_or(text).to_owned()

@@ -121,7 +121,8 @@ mod tests {
 
     #[test]
     fn an_address_is_found_at_the_key_and_below_it() {
-        // BIP 84 and BIP 86, test vectors: the account's extended public key, and addresses below it.
+        // BIP 84 and BIP 86, test vectors: the account's extended public key, and addresses below
+        // it.
         let xpub = "xpub6BgBgsespWvERF3LHQu6CnqdvfEvtMcQjYrcRzx53QJjSxarj2afYWcLteoGVky7D3UKDP9QyrLprQ3VCECoY49yfdDEHGCtMMj92pReUsQ";
         let account: Xpub = xpub.parse().expect("an extended key");
         let public_key = account.public_key.serialize();

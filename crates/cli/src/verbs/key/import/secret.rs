@@ -121,18 +121,18 @@ fn ed25519(text: &str, is_seed: bool) -> Result<ImportedSecret, Fail> {
             Ok(bare(&mut scalar, Form::Scalar))
         }
         32 if is_list || is_seed => seed(&bytes),
-        32 => Err(Fail::invalid(
-            "32 bytes in base58 are ambiguous: they may be a seed or an address",
-        )
-        .hint("if it is the seed, pass it with --seed-file")),
+        32 => {
+            Err(Fail::invalid("32 bytes in base58 are ambiguous: they may be a seed or an address")
+                .hint("if it is the seed, pass it with --seed-file"))
+        }
         64 => {
             let (secret, public) = bytes.split_at(32);
             let imported = seed(secret)?;
             if public_key(secret).as_ref().map(<[u8; 32]>::as_slice) != Some(public) {
-                return Err(Fail::invalid(
-                    "the public key in this file does not match its secret",
-                )
-                .hint("the file is damaged or is not a key file: export it from the wallet again"));
+                return Err(Fail::invalid("the public key in this file does not match its secret")
+                    .hint(
+                        "the file is damaged or is not a key file: export it from the wallet again",
+                    ));
             }
             Ok(imported)
         }
