@@ -48,7 +48,7 @@ pub(crate) enum BlocklistCommand {
     #[command(
         after_help = "Examples:\n  quorate blocklist import sdn.txt --name sdn --source treasury.example --date 2026-12-01 --guardian svc:siem --key siem.key\n  quorate blocklist import scams.csv --column wallet --name scams --source fraud-desk --date 2026-12-01 --out scams.toml"
     )]
-    Import(WithState<ImportArgs>),
+    Import(Box<WithState<ImportArgs>>),
     /// List the active block lists, or the addresses of one
     #[command(after_help = "Examples:\n  quorate blocklist list\n  quorate blocklist list sdn")]
     List(ListArgs),

@@ -19,10 +19,7 @@ use super::{
     tighten,
 };
 use crate::{
-    args::{
-        defence::{BlocklistCommand, ImportArgs},
-        offline::WithState,
-    },
+    args::defence::{BlocklistCommand, ImportArgs},
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -36,7 +33,7 @@ pub(in crate::verbs) async fn run(
     command: &BlocklistCommand,
 ) -> Result<Reply, Fail> {
     match command {
-        BlocklistCommand::Import(WithState { args, .. }) => import(context, args).await,
+        BlocklistCommand::Import(it) => import(context, &it.args).await,
         BlocklistCommand::List(args) => {
             let all = context.connect("client").await?.restrictions().await?;
             let Some(name) = &args.name else {
