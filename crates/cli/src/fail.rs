@@ -1,42 +1,46 @@
-//! How a verb fails: what happened, what to do next, and the exit code that says so.
+//! The failure of a subcommand: a message, a hint and an exit code.
 
 use std::{fmt, io, path::Path};
 
 use quorate_client::{Ask, Error, Fix, Retry};
+use quorate_keystore::DeviceError;
+use quorate_node_cli::fail as shared;
+use quorate_signer_node::{engine::retained::ShareError, seal::change::ChangeError};
 
-/// What the exit code of `quorate` means. `docs/reference/exit-codes.md` is the same table for people.
+/// The exit codes of the CLI, documented in `docs/reference/exit-codes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done as asked.
+    /// Success.
     Done,
-    /// An error of this program or this machine.
+    /// An internal or system error.
     Failed,
-    /// The command line itself.
+    /// The command line is invalid.
     Usage,
-    /// A file, an id or a document is wrong; sending it again cannot help.
+    /// A file, id or document is invalid; retrying cannot help.
     Invalid,
-    /// The policy, or a freeze, says no.
+    /// Denied by the policy or a freeze.
     Denied,
-    /// Approvals or time are missing; nothing is wrong.
+    /// The request is waiting for approvals or a delay; this is not an error.
     Waiting,
-    /// The service was not reached or is busy: the same command may work later.
+    /// The service is unreachable or busy; the same command may succeed later.
     Unavailable,
-    /// This certificate, role or credential may not ask that.
+    /// The certificate, role or credential is not authorised.
     NotAuthorised,
-    /// Something newer or other is there already.
+    /// The request conflicts with existing or newer state.
     Conflict,
     /// The request ended without a signature.
     Ended,
-    /// Something that must never be retried: a signature that does not verify, a broken protocol.
+    /// A security failure that must never be retried, such as an invalid signature or a protocol
+    /// violation.
     Security,
-    /// A check that was asked for did not hold.
+    /// A requested check failed.
     CheckFailed,
-    /// SIGINT.
+    /// Interrupted by a signal.
     Interrupted,
 }
 
 impl Exit {
-    /// Every exit code, ascending.
+    /// All exit codes, in ascending order.
     pub const ALL: [Self; 13] = [
         Self::Done,
         Self::Failed,
@@ -53,95 +57,107 @@ impl Exit {
         Self::Interrupted,
     ];
 
-    /// The number that the process exits with.
+    /// The numeric exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
+        self.shared().code()
+    }
+
+    /// The name used in JSON output.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        self.shared().word()
+    }
+
+    pub(crate) const fn shared(self) -> shared::Exit {
         match self {
-            Self::Done => 0,
-            Self::Failed => 1,
-            Self::Usage => 2,
-            Self::Invalid => 3,
-            Self::Denied => 4,
-            Self::Waiting => 5,
-            Self::Unavailable => 6,
-            Self::NotAuthorised => 7,
-            Self::Conflict => 8,
-            Self::Ended => 9,
-            Self::Security => 10,
-            Self::CheckFailed => 11,
-            Self::Interrupted => 130,
+            Self::Done => shared::Exit::Done,
+            Self::Failed => shared::Exit::Failed,
+            Self::Usage => shared::Exit::Usage,
+            Self::Invalid => shared::Exit::Invalid,
+            Self::Denied => shared::Exit::Denied,
+            Self::Waiting => shared::Exit::Waiting,
+            Self::Unavailable => shared::Exit::Unavailable,
+            Self::NotAuthorised => shared::Exit::NotAuthorised,
+            Self::Conflict => shared::Exit::Conflict,
+            Self::Ended => shared::Exit::Ended,
+            Self::Security => shared::Exit::Security,
+            Self::CheckFailed => shared::Exit::CheckFailed,
+            Self::Interrupted => shared::Exit::Interrupted,
         }
     }
 
-    /// The word for it in JSON.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Done => "done",
-            Self::Failed => "failed",
-            Self::Usage => "usage",
-            Self::Invalid => "invalid",
-            Self::Denied => "denied",
-            Self::Waiting => "waiting",
-            Self::Unavailable => "unavailable",
-            Self::NotAuthorised => "not-authorised",
-            Self::Conflict => "conflict",
-            Self::Ended => "ended",
-            Self::Security => "security",
-            Self::CheckFailed => "check-failed",
-            Self::Interrupted => "interrupted",
+    const fn from_shared(exit: shared::Exit) -> Self {
+        match exit {
+            shared::Exit::Done => Self::Done,
+            shared::Exit::Failed => Self::Failed,
+            shared::Exit::Usage => Self::Usage,
+            shared::Exit::Invalid => Self::Invalid,
+            shared::Exit::Denied => Self::Denied,
+            shared::Exit::Waiting => Self::Waiting,
+            shared::Exit::Unavailable => Self::Unavailable,
+            shared::Exit::NotAuthorised => Self::NotAuthorised,
+            shared::Exit::Conflict => Self::Conflict,
+            shared::Exit::Ended => Self::Ended,
+            shared::Exit::Security => Self::Security,
+            shared::Exit::CheckFailed => Self::CheckFailed,
+            shared::Exit::Interrupted => Self::Interrupted,
         }
     }
 }
 
-/// A verb's failure: one line of what, one line of what next.
+/// The failure of a subcommand: what failed, and what to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
-    /// Which exit code.
+    /// The exit code.
     pub exit: Exit,
-    /// What happened, and where.
+    /// A description of what failed, and where.
     pub message: String,
-    /// What to do next.
+    /// The suggested next step.
     pub hint: Option<String>,
 }
 
 impl Fail {
-    /// A failure with no hint yet.
+    /// Creates a failure without a hint.
     pub fn new(exit: Exit, message: impl fmt::Display) -> Self {
         Self { exit, message: message.to_string(), hint: None }
     }
 
-    /// A wrong file, id or document.
+    /// Creates a failure for an invalid file, id or document.
     pub fn invalid(message: impl fmt::Display) -> Self {
         Self::new(Exit::Invalid, message)
     }
 
-    /// An error of this machine.
+    /// Creates a failure for an internal or system error.
     pub fn failed(message: impl fmt::Display) -> Self {
         Self::new(Exit::Failed, message)
     }
 
-    /// Adds what to do next.
+    /// Sets the suggested next step.
     #[must_use]
     pub fn hint(mut self, hint: impl fmt::Display) -> Self {
         self.hint = Some(hint.to_string());
         self
     }
 
-    /// A file that could not be read.
+    /// Creates a failure for an unreadable file.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {
-        Self::invalid(format_args!("cannot read {}: {error}", path.display()))
+        Self::from_shared(shared::Fail::read(path, error))
     }
 
-    /// A file that could not be written, or is there already.
+    /// Creates a failure for a file that could not be written or already exists.
     #[must_use]
     pub fn write(path: &Path, error: &io::Error) -> Self {
-        if error.kind() == io::ErrorKind::AlreadyExists {
-            return Self::invalid(format_args!("{} exists already", path.display()))
-                .hint("nothing is ever overwritten: choose another name, or move it away");
-        }
-        Self::failed(format_args!("cannot write {}: {error}", path.display()))
+        Self::from_shared(shared::Fail::write(path, error))
+    }
+
+    pub(crate) fn from_shared(fail: shared::Fail) -> Self {
+        Self { exit: Exit::from_shared(fail.exit), message: fail.message, hint: fail.hint }
+    }
+
+    pub(crate) fn into_shared(self) -> shared::Fail {
+        shared::Fail { exit: self.exit.shared(), message: self.message, hint: self.hint }
     }
 }
 
@@ -152,6 +168,24 @@ impl fmt::Display for Fail {
 }
 
 impl std::error::Error for Fail {}
+
+impl From<ChangeError> for Fail {
+    fn from(error: ChangeError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
+
+impl From<DeviceError> for Fail {
+    fn from(error: DeviceError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
+
+impl From<ShareError> for Fail {
+    fn from(error: ShareError) -> Self {
+        Self::from_shared(error.into())
+    }
+}
 
 impl From<Error> for Fail {
     fn from(error: Error) -> Self {
@@ -189,13 +223,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_written_table_names_every_code_and_word() {
+    fn the_documented_table_lists_every_exit_code() {
         let table = include_str!("../help/exit-codes.md");
         let rows = table.lines().filter(|l| l.starts_with("| ")).count();
         assert_eq!(rows, Exit::ALL.len() + 1, "header and one row per code");
         for exit in Exit::ALL {
             let row = format!("| {} | `{}` |", exit.code(), exit.word());
             assert!(table.contains(&row), "{row} is missing");
+        }
+    }
+
+    #[test]
+    fn every_exit_survives_conversion_to_the_shared_type() {
+        for exit in Exit::ALL {
+            assert_eq!(Exit::from_shared(exit.shared()), exit);
         }
     }
 

@@ -1,4 +1,5 @@
-//! How many foreign crates the libraries bring; docs/internals/dependencies.md says how they are counted.
+//! Bounds on the number of third-party dependencies; docs/internals/dependencies.md explains the
+//! count.
 #![cfg(test)]
 
 use std::collections::BTreeSet;
@@ -7,8 +8,8 @@ use std::process::Command;
 const LINKED: &str = "normal,no-proc-macro";
 const COMPILED: &str = "normal,build";
 
-/// Their names, for a package without its default features.
-fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
+/// The names of all crates in the tree of a package without its default features.
+fn tree_of(package: &str, edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["tree", "--locked", "--no-default-features", "--prefix=none"])
@@ -17,9 +18,26 @@ fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
         .expect("cargo runs");
     assert!(output.status.success(), "{output:?}");
     let tree = String::from_utf8(output.stdout).expect("text");
-    let names = tree.lines().filter_map(|line| line.split(' ').next());
-    let foreign = names.filter(|name| !name.starts_with("quorate"));
-    foreign.map(str::to_owned).collect()
+    tree.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+/// The third-party crates of that tree.
+fn third_party_crates(package: &str, edges: &str) -> BTreeSet<String> {
+    let mut names = tree_of(package, edges);
+    names.retain(|name| !name.starts_with("quorate"));
+    names
+}
+
+/// The process that holds key shares must not link code that it has no use for.
+#[test]
+fn the_node_binary_has_no_coordinator_or_client_code() {
+    let crates = tree_of("quorate-node-cli", COMPILED);
+    assert!(crates.contains("quorate-signer-node"), "the tree was read: {crates:?}");
+    for forbidden in
+        ["quorate", "quorate-coordinator", "quorate-client", "askama", "postgres", "tokio-postgres"]
+    {
+        assert!(!crates.contains(forbidden), "quorate-node depends on {forbidden}");
+    }
 }
 
 #[test]
@@ -28,19 +46,20 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-core", COMPILED, 50),
         ("quorate-client", LINKED, 120),
         ("quorate-client", COMPILED, 152),
+        ("quorate-node-cli", LINKED, 230),
     ] {
-        let crates = brought_by(package, edges);
+        let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");
         let count = crates.len();
         assert!(count <= bound, "{package}, {edges}: {count}: {crates:?}");
     }
 }
 
-/// A node that lacked a decoder would judge otherwise than its peers.
+/// A node without a decoder would evaluate requests differently from its peers.
 #[test]
-fn the_services_cannot_be_built_with_less() {
+fn the_services_always_include_every_decoder() {
     for package in ["quorate-signer-node", "quorate-coordinator"] {
-        let crates = brought_by(package, LINKED);
+        let crates = third_party_crates(package, LINKED);
         for needed in ["alloy-consensus", "bitcoin", "ssh-key"] {
             assert!(crates.contains(needed), "{package} lacks {needed}");
         }

@@ -1,4 +1,5 @@
-//! `quorate cluster save-state`, `request submit --out`, and sending a statement that `--out` wrote.
+//! `quorate cluster save-state`, `request submit --out`, and sending a statement that `--out`
+//! wrote.
 
 use std::path::Path;
 
@@ -27,7 +28,7 @@ pub(super) async fn save_state(context: &Context, args: &SaveStateArgs) -> Resul
     offline::write_state(&args.out, &state)?;
     let version = state.policy.map(|info| info.version);
     let human = format!(
-        "wrote {}; it holds no secret\nsign with it offline by adding: --state {} --out FILE",
+        "wrote {}; it contains no secret\nsign with it offline by adding: --state {} --out FILE",
         args.out.display(),
         shell_word(&args.out)
     );
@@ -61,10 +62,8 @@ pub(super) async fn send(
     let signed = people::read_statement(file)?;
     let mismatch = || {
         let (file, kind) = (file.display(), signed.statement().kind().first_line());
-        Fail::invalid(format_args!(
-            "{file} is not the statement that this command names; it begins with `{kind}`"
-        ))
-        .hint("send it with the same subcommand and arguments that wrote it")
+        Fail::invalid(format_args!("{file} does not match this command; it begins with `{kind}`"))
+            .hint("send it with the same subcommand and arguments that wrote it")
     };
     let request_id = |named: &Option<String>, id: [u8; 32]| {
         let id = RequestId::from_bytes(id);

@@ -19,10 +19,10 @@ use crate::{
     people::{self, Signing},
 };
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The statement is refused, or the coordinator is not there.
+/// The statement is refused, or the coordinator is unreachable.
 pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
     match sign(context, args)? {
         Signing::Done(signed) => {
@@ -36,7 +36,7 @@ pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
 pub(super) fn write(context: &Context, args: &SuspendArgs, out: &Path) -> Result<Reply, Fail> {
     Ok(match sign(context, args)? {
         Signing::Done(signed) => freeze::write_order(out, &signed, "suspend")?.line(
-            "changes that this credential signed and that still wait will take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
+            "waiting changes that this credential signed will still take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
         ),
         Signing::Written => freeze::written(&args.person),
     })
@@ -58,20 +58,21 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
     people::sign(&args.person, fresh, check)
 }
 
-/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they are known.
+/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they
+/// are known.
 pub(super) async fn send(
     context: &Context,
     signed: &SignedStatement,
     suspended: (&str, &str),
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
-    let client = context.connect("client").await.map_err(freeze::past_the_coordinator)?;
+    let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
     let list = client.suspend(signed).await;
-    let list = list.map_err(|error| freeze::past_the_coordinator(error.into()))?;
+    let list = list.map_err(|error| freeze::hint_bypass(error.into()))?;
     let lines = list.suspended.iter().map(|one| {
         let since = format_utc(one.since_ms);
         format!(
-            "credential {} of {} counts no more since {since}, by {}: record {}\n",
+            "credential {} of {} is suspended since {since}, by {}: record {}\n",
             one.credential,
             one.person,
             one.by,

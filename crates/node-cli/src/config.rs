@@ -1,7 +1,7 @@
 //! Loads `node.toml` and `coordinator.toml` for subcommands that act on them.
 //!
-//! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write. Root therefore refuses one that
-//! another user can write, replace or redirect.
+//! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write.
+//! Root therefore refuses one that another user can write, replace or redirect.
 
 use std::{
     io::{self, Read as _},
@@ -13,13 +13,17 @@ use quorate_proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
 
 use crate::fail::Fail;
 
-/// A configuration that is not in order.
-pub(crate) fn config_error(error: impl std::fmt::Display) -> Fail {
+/// A service's `Config::examine_text`.
+pub type Examine<T> = fn(&Path, &str) -> (Option<T>, Vec<Problem>);
+
+/// Converts a configuration error to a failure.
+pub fn config_error(error: impl std::fmt::Display) -> Fail {
     Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
 }
 
-/// The text of a configuration file, and who could have chosen it.
-pub(crate) struct ConfigFile<'a> {
+/// The text of a configuration file, and any untrusted owner of its path.
+#[expect(missing_debug_implementations, reason = "the text may contain a password")]
+pub struct ConfigFile<'a> {
     path: &'a Path,
     text: String,
     /// The part of the path that another user controls, if root runs this process.
@@ -28,7 +32,7 @@ pub(crate) struct ConfigFile<'a> {
 
 impl<'a> ConfigFile<'a> {
     /// Reads the file, and refuses it if root runs this process and another user controls its path.
-    pub(crate) fn trusted(path: &'a Path) -> Result<Self, Fail> {
+    pub fn trusted(path: &'a Path) -> Result<Self, Fail> {
         let file = Self::read(path)?;
         match &file.untrusted {
             Some(untrusted) => Err(refusal(untrusted)),
@@ -36,14 +40,14 @@ impl<'a> ConfigFile<'a> {
         }
     }
 
-    /// The user for whom root acts on this file, or 0 if there is none. Root refuses a file that
-    /// a group or everybody could have chosen.
+    /// Returns the user on whose behalf root acts on this file, or 0 if there is none. Root refuses
+    /// a file whose path a group or all users can modify.
     pub(crate) fn owner(&self) -> Result<u32, Fail> {
         let untrusted = self.untrusted.as_ref();
         untrusted.map_or(Ok(0), |it| it.owner().ok_or_else(|| refusal(it)))
     }
 
-    /// Reads the file, whoever owns it.
+    /// Reads the file, regardless of its owner.
     pub(crate) fn read(path: &'a Path) -> Result<Self, Fail> {
         let read = || {
             let mut text = String::new();
@@ -67,30 +71,26 @@ impl<'a> ConfigFile<'a> {
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))
     }
 
-    /// A node's configuration, with every file that it names in order.
-    pub(crate) fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
-        self.strict(quorate_signer_node::Config::examine_text(self.path, &self.text))
+    /// Parses a node's configuration and checks every file that it names.
+    pub fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
+        self.strict(quorate_signer_node::Config::examine_text)
     }
 
-    /// A node's configuration, even if files that it names are missing.
+    /// Parses a node's configuration, even if files that it names are missing.
     pub(crate) fn node_settings(&self) -> Result<quorate_signer_node::Config, Fail> {
-        let (config, problems) = quorate_signer_node::Config::examine_text(self.path, &self.text);
-        config.ok_or_else(|| invalid(self.path, problems))
+        self.lenient(quorate_signer_node::Config::examine_text)
     }
 
-    /// A coordinator's configuration, with every file that it names in order.
-    pub(crate) fn coordinator(&self) -> Result<quorate_coordinator::Config, Fail> {
-        self.strict(quorate_coordinator::Config::examine_text(self.path, &self.text))
-    }
-
-    /// A coordinator's configuration, even if files that it names are missing.
-    pub(crate) fn coordinator_settings(&self) -> Result<quorate_coordinator::Config, Fail> {
-        let (config, problems) = quorate_coordinator::Config::examine_text(self.path, &self.text);
-        config.ok_or_else(|| invalid(self.path, problems))
-    }
-
-    fn strict<T>(&self, (config, problems): (Option<T>, Vec<Problem>)) -> Result<T, Fail> {
+    /// Parses the configuration and fails on any problem, including one with a file that it names.
+    pub fn strict<T>(&self, examine: Examine<T>) -> Result<T, Fail> {
+        let (config, problems) = examine(self.path, &self.text);
         let config = config.filter(|_| problems.is_empty());
+        config.ok_or_else(|| invalid(self.path, problems))
+    }
+
+    /// Parses the configuration and ignores problems with the files that it names.
+    pub fn lenient<T>(&self, examine: Examine<T>) -> Result<T, Fail> {
+        let (config, problems) = examine(self.path, &self.text);
         config.ok_or_else(|| invalid(self.path, problems))
     }
 }

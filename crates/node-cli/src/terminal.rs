@@ -1,0 +1,75 @@
+//! Prompts on the user's terminal, even if standard error is redirected.
+
+use std::{
+    fs::File,
+    io::{self, IsTerminal as _, Write as _},
+    os::fd::AsFd as _,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use crate::fail::{Exit, Fail};
+
+/// Returns whether standard input is a terminal.
+#[must_use]
+pub fn is_attended() -> bool {
+    io::stdin().is_terminal()
+}
+
+fn is_redirected() -> bool {
+    is_attended() && !io::stderr().is_terminal()
+}
+
+/// Required output that went to a pipe or file instead of the terminal. Global, because a process
+/// has one terminal.
+fn unseen() -> MutexGuard<'static, String> {
+    static UNSEEN: Mutex<String> = Mutex::new(String::new());
+    UNSEEN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Saves a line to repeat above the next prompt, if standard error is redirected.
+pub(crate) fn keep_for_prompt(line: &str) {
+    if is_redirected() {
+        unseen().extend([line, "\n"]);
+    }
+}
+
+/// Opens the user's terminal, or standard error if there is none.
+pub fn screen() -> io::Result<File> {
+    if !is_redirected() {
+        return io::stderr().as_fd().try_clone_to_owned().map(File::from);
+    }
+    // Under `su -c` there is no controlling terminal.
+    let controlling = File::options().write(true).open("/dev/tty");
+    controlling.or_else(|_| io::stdin().as_fd().try_clone_to_owned().map(File::from))
+}
+
+/// Prompts and returns the trimmed answer, or `None` at the end of input.
+pub fn ask_blocking(question: &str) -> Result<Option<String>, Fail> {
+    let unseen = std::mem::take(&mut *unseen());
+    let answer = screen()
+        .and_then(|mut screen| write!(screen, "{unseen}{question}"))
+        .and_then(|()| io::stdin().lines().next().transpose())
+        .map_err(|e| Fail::failed(format_args!("failed to prompt: {e}")))?;
+    crate::interrupt::check()?;
+    Ok(answer.map(|line| line.trim().to_owned()))
+}
+
+/// Asks the user to type `word`, unless `certain` is set.
+///
+/// # Errors
+/// There is no terminal, or the user types something else.
+pub fn confirm(certain: bool, word: &str) -> Result<(), Fail> {
+    if certain {
+        return Ok(());
+    }
+    if !is_attended() {
+        return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
+            .hint("run it on a terminal, or add --yes"));
+    }
+    let asked = format!("Type `{word}` to continue: ");
+    if ask_blocking(&asked)?.as_deref() == Some(word) {
+        Ok(())
+    } else {
+        Err(Fail::new(Exit::Interrupted, "nothing was done"))
+    }
+}
