@@ -1,7 +1,8 @@
-//! What this process believes about the time; the only place that reads its host's clocks.
+//! The process's trusted time. No other module reads the host's clocks.
 //!
-//! The rules are those of the nodes, see [`quorate_proto::clock`]. A host has one clock, so a process has one belief, whatever runs in it. While the
-//! time is not believed, timers go on by the boot clock, no request is taken in and nothing is signed: see [`believed`].
+//! The rules are the same as for nodes, see [`quorate_proto::clock`]. A host has one clock, so the
+//! state is global to the process. While the clock is not trusted, timers follow the boot clock, no
+//! request is accepted and nothing is signed: see [`believed`].
 
 use std::{
     ffi::OsString,
@@ -21,18 +22,18 @@ use quorate_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How often the mark is stored.
-const KEEP: Duration = Duration::from_secs(30);
+/// Interval between writes of the clock checkpoint.
+const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// More than any mark has, in bytes.
+/// Upper bound on the size of a checkpoint file, in bytes.
 const MARK_BYTES: u64 = 256;
 
-/// What is believed, and on what grounds.
+/// The clock state and the times reported by nodes.
 struct Guard {
     clock: Clock,
     boot: [u8; 16],
     witnesses: Witnesses,
-    /// How many nodes bear a time out.
+    /// Number of nodes needed to confirm a time.
     enough: u16,
 }
 
@@ -48,20 +49,20 @@ impl Guard {
         }
     }
 
-    /// The time, or what it must be where the wall clock is not believed.
+    /// Returns the time, or an estimate while the wall clock is not trusted.
     fn now(&mut self, reading: Reading) -> u64 {
         let waited = self.clock.wait().is_some();
         let others_ms = self.witnesses.time(self.enough, reading.boot_ms);
         match self.clock.now_among(reading, others_ms) {
             Ok(now) => {
                 if waited {
-                    tracing::warn!("the clock is believed again");
+                    tracing::warn!("the clock is trusted again");
                 }
                 now.wall_ms
             }
             Err(fault) => {
                 if !waited {
-                    tracing::error!(%fault, "clock alarm: no request is taken in and nothing is signed");
+                    tracing::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
                 }
                 self.clock.estimate(&reading)
             }
@@ -69,7 +70,8 @@ impl Guard {
     }
 }
 
-/// Hands the guard to somebody, with the time as it is now. Without a readable clock the time is 0, which is before every request.
+/// Calls `ask` with the guard and the current time. Fails if the clock is unreadable; [`now_ms`]
+/// then returns 0, which precedes every request.
 fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
     let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
     let boot = guard.as_ref().map_or_else(Reading::kernel_boot, |guard| guard.boot);
@@ -79,16 +81,17 @@ fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
     Ok(ask(guard, now_ms))
 }
 
-/// Takes up what the last run has stored beside its store. `enough` nodes bear a time out: one more than may lie.
+/// Resumes from the checkpoint that the last run saved next to its store. `enough` nodes confirm a
+/// time: one more than may be dishonest.
 ///
 /// # Errors
-/// [`ClockFault`]: the system gives no time, or a boot clock that somebody moves.
+/// [`ClockFault`] if the system clock is unreadable or the boot clock can be shifted.
 pub(crate) fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
     check_namespace()?;
     let reading = Reading::take(Reading::kernel_boot())?;
     let path = file(store);
     let stored = read(&path).unwrap_or_else(|error| {
-        tracing::warn!(file = %path.display(), %error, "the mark of the clock does not read and begins anew");
+        tracing::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
         None
     });
     let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
@@ -102,9 +105,9 @@ pub(crate) fn now_ms() -> u64 {
     with(|_, now_ms| now_ms).unwrap_or_default()
 }
 
-/// Takes note of what a node says about the time on its own link.
+/// Records the time that a node reported on its own link.
 pub(crate) fn heard(node: [u8; 32], said_ms: u64) {
-    // Without a clock there is nothing to hold it against.
+    // Without a readable clock there is nothing to compare it with.
     let _unread = with(|guard, _| {
         let boot_ms = guard.clock.mark().boot_ms;
         guard.witnesses.hear(node, said_ms, boot_ms);
@@ -115,23 +118,24 @@ fn waits() -> Option<Wait> {
     with(|guard, _| guard.clock.wait()).ok().flatten()
 }
 
-/// Whether the time is believed.
+/// Checks that the clock is trusted.
 ///
 /// # Errors
-/// `UNAVAILABLE`, with the reason and until when.
+/// `UNAVAILABLE`, with the reason and the end of the wait.
 pub(crate) fn believed() -> Result<(), Failure> {
     let Some(wait) = waits() else {
         return Ok(());
     };
     let message = format!("the coordinator waits for its clock: {}", wait.fault);
     let hint = format!(
-        "set the clock of its host right; it goes on by itself then, or when that clock says {}",
+        "correct the clock of its host; it resumes automatically then, or when that clock reaches {}",
         format_utc(wait.until_ms)
     );
     Err(Failure::new(FailureCode::Unavailable, message).hint(hint))
 }
 
-/// What an operator should know of this clock. `offsets_ms`: how far each node's clock is ahead of it.
+/// Returns the clock problem to show to operators, if any. `offsets_ms` holds how far each node's
+/// clock is ahead of this one.
 pub(crate) fn state(offsets_ms: Vec<i64>) -> Option<ClockState> {
     if let Some(wait) = waits() {
         return Some(ClockState {
@@ -149,7 +153,7 @@ pub(crate) fn state(offsets_ms: Vec<i64>) -> Option<ClockState> {
     })
 }
 
-/// The middle one; of two in the middle the one nearer to zero.
+/// Returns the median. Of two middle values it picks the one nearer to zero.
 fn median(mut values: Vec<i64>) -> Option<i64> {
     values.sort_unstable();
     let upper = values.len() / 2;
@@ -158,7 +162,8 @@ fn median(mut values: Vec<i64>) -> Option<i64> {
     middle.min_by_key(|value| value.unsigned_abs())
 }
 
-/// Where the mark is: in a file of its own, because it is about this host and not about what the store holds.
+/// Returns the checkpoint's path. It is a separate file because it describes this host, not the
+/// store's contents.
 fn file(store: &Path) -> PathBuf {
     let mut name = OsString::from(store);
     name.push(".clock");
@@ -183,7 +188,7 @@ fn write(path: &Path, mark: &Mark) -> io::Result<()> {
     fs::rename(&draft, path)
 }
 
-/// Stores the mark now and then, and at the end.
+/// Saves the checkpoint periodically and at shutdown.
 pub(crate) async fn keep(store: PathBuf, stopping: CancellationToken) {
     loop {
         let last = stopping.is_cancelled();
@@ -192,13 +197,13 @@ pub(crate) async fn keep(store: PathBuf, stopping: CancellationToken) {
         let written =
             tokio::task::spawn_blocking(move || write(&path, &mark.map_err(io::Error::other)?));
         if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "the mark of the clock was not stored");
+            tracing::warn!(%error, "failed to save the clock checkpoint");
         }
         if last {
             return;
         }
         tokio::select! {
-            () = tokio::time::sleep(KEEP) => {}
+            () = tokio::time::sleep(SAVE_INTERVAL) => {}
             () = stopping.cancelled() => {}
         }
     }
@@ -215,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_held_against_the_middle_of_its_nodes() {
+    fn the_clock_is_compared_with_the_median_of_the_nodes() {
         assert_eq!(median(Vec::new()), None);
         assert_eq!(median(vec![7]), Some(7));
         assert_eq!(median(vec![28_800_000, 5, -9]), Some(5));
@@ -226,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_survives_and_a_damaged_one_is_an_error() {
+    fn the_checkpoint_round_trips_and_a_damaged_one_is_an_error() {
         let home = tempfile::tempdir().unwrap();
         let path = file(&home.path().join("coordinator.db"));
         assert_eq!(read(&path).unwrap(), None);

@@ -1,4 +1,4 @@
-//! `coordinator.toml`: what a coordinator is told by its operator.
+//! The coordinator's configuration file, `coordinator.toml`.
 //!
 //! Unknown keys are refused and every problem of a file is reported at once with its line. Relative paths are relative
 //! to the file that names them.
@@ -27,21 +27,21 @@ mod http;
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../coordinator.full.toml");
 
-/// How long the store keeps what has ended unless it is told otherwise, and at most, in milliseconds.
-const KEPT_MS: (u64, u64) = (400 * 86_400_000, 36_500 * 86_400_000);
+/// Default and maximum retention period, in milliseconds.
+const RETENTION_MS: (u64, u64) = (400 * 86_400_000, 36_500 * 86_400_000);
 
-/// The address of a database. It may hold a password, so its debug output says nothing.
+/// A database URL. It may contain a password, so its debug output is redacted.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct DatabaseUrl(String);
 
 impl DatabaseUrl {
-    /// The text.
+    /// Returns the URL.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether there is none.
+    /// Returns whether no URL is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -54,7 +54,7 @@ impl core::fmt::Debug for DatabaseUrl {
     }
 }
 
-/// Certificates of the outer channel, all PEM.
+/// Certificates for the cluster's mutual TLS, all PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tls {
@@ -68,31 +68,31 @@ pub struct Tls {
     pub key: PathBuf,
 }
 
-/// Bounds on what callers can make this coordinator do.
+/// Limits on the load that callers can cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
     /// Calls per second and client certificate, sustained.
     pub requests_per_second: u32,
-    /// Calls per client certificate, at once.
+    /// Burst of calls per client certificate.
     pub burst: u32,
-    /// Requests that have not ended.
+    /// Maximum number of unfinished requests.
     pub live_requests: usize,
-    /// Calls answered at one time.
+    /// Maximum number of concurrent calls.
     pub concurrent_calls: usize,
     /// Open connections, nodes included.
     pub connections: usize,
     /// Open `WatchRequest` streams.
     pub watchers: usize,
-    /// Bytes of answers per client certificate that it has asked for and not read.
+    /// Maximum bytes of unread responses per client certificate.
     pub unread: usize,
-    /// The same over all client certificates.
+    /// Maximum bytes of unread responses over all client certificates.
     pub unread_total: usize,
-    /// How long `Submit` waits for a signature that needs nobody.
+    /// Time that `Submit` waits for a signature that needs no approval.
     pub submit_wait: Duration,
     /// The longest time one call may take.
     pub call_timeout: Duration,
-    /// How long signatures under way may take at shutdown.
+    /// Time allowed at shutdown for signatures in progress.
     pub drain: Duration,
 }
 
@@ -100,20 +100,20 @@ pub struct Limits {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Signing {
-    /// When a node without an answer is passed over.
+    /// Time after which a node that has not responded is skipped.
     pub answer_timeout: Duration,
-    /// When another quorum is tried besides one that is late.
+    /// Time after which a second signer set is tried in parallel with a slow one.
     pub late_after: Duration,
-    /// First pause between tries, in milliseconds.
+    /// Initial retry delay, in milliseconds.
     pub retry_first_ms: u64,
-    /// Longest pause between tries, in milliseconds.
+    /// Maximum retry delay, in milliseconds.
     pub retry_max_ms: u64,
     /// Unused commitments below which more are fetched, per key and node.
     pub nonces_low: usize,
     /// Unused commitments kept, per key and node.
     pub nonces_high: usize,
-    /// Signatures that did not verify are forgotten if the last one of their set is older, Unix milliseconds: what an operator has
-    /// looked into and wants to try again.
+    /// A signer set's invalid signatures are ignored if the last one predates this time, in Unix
+    /// milliseconds. An operator sets it after investigating, to try the set again.
     pub forgive_failures_before_ms: u64,
 }
 
@@ -121,15 +121,15 @@ pub struct Signing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Links {
-    /// When an unproved link is dropped.
+    /// Time after which an unauthenticated link is dropped.
     pub hello_timeout: Duration,
-    /// Pause between two status questions.
+    /// Interval between status requests.
     pub heartbeat: Duration,
-    /// When a silent node is disconnected.
+    /// Time after which an unresponsive node is disconnected.
     pub heartbeat_timeout: Duration,
-    /// Frames waiting for one node.
+    /// Maximum number of frames queued for one node.
     pub queue: usize,
-    /// The longest key generation.
+    /// Maximum duration of a key generation.
     pub dkg_timeout: Duration,
 }
 
@@ -142,15 +142,15 @@ impl Links {
     }
 }
 
-/// How long the store keeps what has ended, and where it goes then.
+/// Retention periods and the archive location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Retention {
     /// Finished requests, in milliseconds after their last change.
     pub requests_ms: u64,
-    /// Rows of the audit trail, in milliseconds.
+    /// Rows of the event table, in milliseconds.
     pub events_ms: u64,
-    /// The folder for what is taken out of the store.
+    /// The folder for archived rows.
     pub archive: PathBuf,
 }
 
@@ -158,15 +158,15 @@ pub struct Retention {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Config {
-    /// The public description of the cluster.
+    /// The cluster file.
     pub cluster: PathBuf,
-    /// Where to listen; port 0 takes a free one.
+    /// The listen address; port 0 picks a free port.
     pub listen: SocketAddr,
-    /// The SQLite file. With a database on a server only its folder counts.
+    /// The SQLite file. With PostgreSQL, only its folder is used.
     pub store: PathBuf,
     /// The PostgreSQL database that several coordinators share; empty for none.
     pub postgres: DatabaseUrl,
-    /// The authority of the server's certificate; empty for a server on this machine.
+    /// The CA of the database server's certificate; empty for a local server.
     pub postgres_ca: PathBuf,
     /// Filter for the log.
     pub log: String,
@@ -178,15 +178,15 @@ pub struct Config {
     pub signing: Signing,
     /// Links to nodes.
     pub links: Links,
-    /// What the store keeps.
+    /// Retention periods.
     pub retention: Retention,
     /// The audit log.
     pub audit: quorate_service::record::Settings,
     /// The HTTP API and the console, if they are served.
     pub http: Option<Http>,
-    /// Where the figures go.
+    /// Metrics export.
     pub metrics: quorate_service::metrics::Settings,
-    /// Where the risk gate of the policy is asked.
+    /// The endpoint of the policy's risk gate.
     pub(crate) gate: Option<quorate_service::outbound::Target>,
 }
 
@@ -210,7 +210,7 @@ impl Default for Limits {
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { requests_ms: KEPT_MS.0, events_ms: KEPT_MS.0, archive: "archive".into() }
+        Self { requests_ms: RETENTION_MS.0, events_ms: RETENTION_MS.0, archive: "archive".into() }
     }
 }
 
@@ -241,7 +241,7 @@ impl Default for Links {
 }
 
 impl Config {
-    /// Reads and validates a configuration file, and that the files it names can be used.
+    /// Reads and validates a configuration file, and checks that the files it names are usable.
     ///
     /// # Errors
     /// [`ConfigError`] with every problem found.
@@ -252,7 +252,8 @@ impl Config {
         }
     }
 
-    /// Does the same and gives the configuration also where only the files that it names are not in order.
+    /// Like [`Self::load`], but also returns the configuration if the only problems are with the
+    /// files that it names.
     #[must_use]
     pub fn examine(path: &Path) -> (Option<Self>, Vec<Problem>) {
         match read_text(path) {
@@ -278,7 +279,7 @@ impl Config {
         (config, problems)
     }
 
-    /// Takes each public file from where it is.
+    /// Resolves the location of each public file.
     fn find_files(mut self, settings: &Path) -> Self {
         for path in [&mut self.cluster, &mut self.tls.ca, &mut self.tls.crl] {
             *path = public_file(settings, std::mem::take(path));
@@ -297,7 +298,7 @@ impl Config {
         (config.filter(|_| problems.is_empty()), problems)
     }
 
-    /// The files of the HTTP listener, if it ends TLS itself.
+    /// Returns the TLS files of the HTTP listener, if it terminates TLS itself.
     #[must_use]
     pub fn http_files(&self) -> Option<Files> {
         let HttpTls::Files { cert, key, .. } = &self.http.as_ref()?.tls else {
@@ -380,7 +381,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
 
 fn read_retention(reader: &mut Reader<'_>, base: &Path) -> Option<Retention> {
     let usual = Retention::default();
-    let mut period = |key, usual| reader.duration("retention", key, usual, 3_600_000, KEPT_MS.1);
+    let mut period = |key, usual| reader.duration("retention", key, usual, 3_600_000, RETENTION_MS.1);
     let requests_ms = period("requests", usual.requests_ms);
     let events_ms = period("events", usual.events_ms);
     let archive = reader.text("retention", "archive", usual.archive.to_str());
@@ -431,7 +432,7 @@ fn millis(
     Some(Duration::from_millis(value))
 }
 
-/// Room for answers, of which the largest must fit.
+/// Reads a limit on unread responses, which must fit the largest response.
 fn answers(reader: &mut Reader<'_>, key: &str, default: usize) -> Option<usize> {
     let value = reader.size("limits", key, u64::try_from(default).ok()?, 1 << 40)?;
     let value = usize::try_from(value).ok()?;

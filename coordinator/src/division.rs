@@ -1,8 +1,8 @@
-//! What the nodes that keep limits would let pass now, and which of them is to book which part of a request.
+//! Checks a request against the nodes' remaining quota and splits it into quota shares.
 //!
-//! The verdict here is the nodes' own arithmetic on what they have booked, as far as it is known, and besides it the whole of a limit held
-//! against everything that was spent. It is for refusing at once what the nodes would refuse, and for asking the right ones; each node
-//! decides for itself.
+//! The check applies the nodes' own arithmetic to their known reservations, and also compares the
+//! whole limit with the total spent. It serves to refuse early what the nodes would refuse, and to
+//! ask the right nodes. Each node still decides for itself.
 
 mod account;
 #[cfg(test)]
@@ -33,29 +33,29 @@ use crate::store::{
 
 use account::Account;
 
-/// The nodes as a decision sees them, by number.
+/// The state of the nodes at the time of a decision, by node number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nodes {
-    /// Which nodes have kept the limits, and when.
+    /// The quota holders over time.
     pub(crate) keepers: Arc<Keepers>,
-    /// Those that can be asked now.
+    /// Nodes that are reachable now.
     pub(crate) up: BTreeSet<u16>,
-    /// Those of them that book as they sign and do not vouch for anything before.
+    /// Reachable nodes that reserve quota only while signing and issue no reservation proofs.
     pub(crate) mute: BTreeSet<u16>,
-    /// Those that said they have no room, and not how much they have.
+    /// Nodes that reported insufficient quota without saying how much remains.
     pub(crate) full: BTreeSet<u16>,
     /// All members of the key.
     pub(crate) committee: BTreeSet<u16>,
-    /// Members that can be asked to sign. The first of these sets is preferred; each holds the one before it.
+    /// Candidate sets of signers, most preferred first. Each contains the previous one.
     pub(crate) signers: Vec<BTreeSet<u16>>,
-    /// How many sign.
+    /// The key's threshold.
     pub(crate) threshold: u16,
-    /// The higher threshold of key and cluster.
+    /// The greater of the key's and the cluster's threshold.
     pub(crate) highest: u16,
 }
 
 impl Nodes {
-    /// As if every node could be asked.
+    /// Returns a copy in which every node is reachable.
     pub(crate) fn all_up(&self, now_ms: u64) -> Self {
         let keepers = self.keepers.at(now_ms).into_iter().flatten().copied();
         Self {
@@ -67,11 +67,11 @@ impl Nodes {
     }
 }
 
-/// The ledger of a case, with limits over time held against what the nodes would let pass.
+/// A ledger view that checks rolling limits against the nodes' remaining quota.
 pub(crate) struct Weigher<'a> {
     case: &'a Case<'a>,
     nodes: &'a Nodes,
-    /// What was read once.
+    /// Cache of the reservations read so far.
     booked: RefCell<BTreeMap<Meter, Rc<Booked>>>,
 }
 
@@ -94,13 +94,14 @@ impl<'a> Weigher<'a> {
         conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
     }
 
-    /// What a limit has left for a request, if every node can be asked.
+    /// Returns the amount that a limit has left for a request if every node is reachable.
     pub(crate) fn left(&self, asked: &Metered, uses: &[ConflictKey]) -> Amount {
         let account = self.account(asked, self.version(uses));
         account.left(account.start_ms())
     }
 
-    /// Divides a request that the policy approves. `None` if the nodes that can be asked have no room for it on all meters at once.
+    /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
+    /// quota for it on all counters at once.
     pub(crate) fn divide(&self, metered: &[Metered], uses: &[ConflictKey]) -> Option<Plan> {
         let version = self.version(uses);
         if metered.is_empty() {
@@ -129,8 +130,9 @@ impl<'a> Weigher<'a> {
                     .filter(|division| division.parts.is_some() == vouched)
             })
         };
-        // Without vouchers where that leaves the rooms even; with them; and otherwise as it comes: nothing is uneven to a highest
-        // threshold of one.
+        // Prefer a split without reservation proofs that keeps the remaining quotas balanced, then
+        // one with proofs, then any: with a highest threshold of one, every split counts as
+        // balanced.
         let nobody = BTreeSet::new();
         let mut chosen = choose(nodes.highest, &nobody, false)
             .or_else(|| choose(nodes.highest, &nodes.mute, true))

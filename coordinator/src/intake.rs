@@ -1,4 +1,4 @@
-//! What a submitted intent must be before anything is stored for it.
+//! Validates a submitted intent before anything is stored, and builds its policy evaluation.
 
 use std::sync::Arc;
 
@@ -28,7 +28,8 @@ use crate::{
 pub(crate) mod limit;
 pub(crate) mod unread;
 
-/// An intent whose bytes, size, cluster, initiator and wallet hold. What the policy says of it is another matter.
+/// An intent with valid encoding, size, cluster, initiator and wallet. The policy has not evaluated
+/// it yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Intake {
     /// Digest of the intent.
@@ -39,7 +40,7 @@ pub(crate) struct Intake {
     pub(crate) signed: Arc<SignedIntent>,
     /// The key of its wallet.
     pub(crate) key: Arc<Key>,
-    /// What approvers see.
+    /// The transaction summary shown to approvers.
     pub(crate) lines: Vec<String>,
     /// Digests of the nonce or the outpoints that the transaction uses.
     pub(crate) conflict_keys: Vec<[u8; 32]>,
@@ -49,7 +50,7 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
     Failure::new(code, message).hint(hint)
 }
 
-/// Reads a submitted intent.
+/// Decodes and validates a submitted intent.
 ///
 /// # Errors
 /// `MALFORMED` for bytes that are no signed intent; `NOT_AUTHORISED` for another cluster, an unknown initiator or a
@@ -99,7 +100,7 @@ pub(crate) fn read(
             "use another wallet for new payments; one that was sent before may have been paid",
         ));
     }
-    // What cannot be decoded is refused by the verdict, with the decoder's own words.
+    // The policy evaluation refuses an undecodable transaction later, with the decoder's message.
     let own = PackageKeys(&key.package);
     let (lines, conflict_keys) =
         transaction::decode(wallet.chain, &intent.raw_tx, &own, &wallet.path)
@@ -117,16 +118,18 @@ pub(crate) fn read(
     })
 }
 
-/// How far a request has come when it is judged.
+/// The stage at which a request is evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It is new: what time alone could change is still a refusal, so that the caller learns it at once.
+    /// Just submitted. Even a temporary obstacle is a refusal, so that the caller learns of it at
+    /// once.
     New,
-    /// It waits, or is being signed: what time alone could change means waiting on.
+    /// Waiting or being signed. After a temporary obstacle it keeps waiting.
     Waiting,
 }
 
-/// A judge that asks the policy. Limits over time are held against what these nodes would let pass, and the request is divided among them.
+/// Returns a [`Judge`] that evaluates the policy. It checks rolling limits against the quota of
+/// `nodes` and splits the request among them.
 pub(crate) fn judge(
     policy: Arc<Installed>,
     freeze: Option<String>,
@@ -160,7 +163,7 @@ pub(crate) fn judge(
             let mut told = v1::Reason::from(reason);
             if let (Code::Frozen, Some(freeze)) = (reason.code, &freeze) {
                 told.message.clone_from(freeze);
-                told.remedy = thaw(policy.document(), stage, alone);
+                told.remedy = unfreeze_remedy(policy.document(), stage, alone);
             }
             told
         };
@@ -190,8 +193,9 @@ pub(crate) fn judge(
     })
 }
 
-/// Who lifts a freeze, and what becomes of the request then. One that nothing else stands against is forgotten by the store.
-fn thaw(document: &Document, stage: Stage, alone: bool) -> String {
+/// Builds the remedy for a freeze: who can lift it, and what then happens to the request. The store
+/// discards a request that was refused only for a freeze.
+fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
     let clause = &document.authority().unfreeze;
     let quorum: Vec<String> =
         clause.quorum.iter().map(|one| format!("{} of {}", one.min, one.group)).collect();
@@ -210,19 +214,19 @@ fn thaw(document: &Document, stage: Stage, alone: bool) -> String {
     format!("signing goes on {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
 }
 
-/// Each limit has room for the request at some nodes, but not all limits at the same ones.
+/// The reason given when each limit has enough quota at some nodes, but not all at the same ones.
 fn no_division() -> v1::Reason {
     v1::Reason {
         code: Code::Limit.as_str().to_owned(),
         rule: String::new(),
-        message: "each limit has room for this at some nodes, but not all limits at enough of them"
+        message: "each limit has enough quota at some nodes, but too few nodes have enough for all limits"
             .to_owned(),
-        remedy: "ask for less, or wait until all nodes that keep the limits are back".to_owned(),
+        remedy: "request a smaller amount, or wait until all quota holders are online".to_owned(),
     }
 }
 
 impl Intake {
-    /// The row that the store is to keep.
+    /// Returns the row to store.
     pub(crate) fn row(&self, policy: &Installed, live_bound: usize) -> NewRequest {
         let intent = self.signed.intent();
         NewRequest {

@@ -1,9 +1,9 @@
-//! What a coordinator must not forget, behind one trait.
+//! The coordinator's durable state, behind the [`Store`] trait.
 //!
-//! Every method is one atomic and durable step: when it answers, the step survives a crash; when it fails, nothing of
-//! it happened. The decision about a request is taken *inside* the step that debits the ledger, on the ledger as it is
-//! at that moment, so two requests can never both pass a limit that has room for one. Every step that changes
-//! something also appends to the hash-chained audit trail.
+//! Every method is one atomic, durable step: on success it survives a crash, and on failure it has
+//! no effect. A request is decided *inside* the step that debits the ledger, against the current
+//! ledger, so two requests can never both pass a limit that has enough left for one. Every step
+//! that changes something also appends to the hash-chained event table.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,17 +48,17 @@ use search::{Found, Indexed, KeyFinder, Search};
 pub use sqlite::Sqlite;
 use versions::{ConflictQuery, ConflictingRequest};
 
-/// Digest of an intent, 32 bytes: what a request is called everywhere after submission.
+/// The 32-byte digest of an intent, which identifies its request after submission.
 pub type RequestId = quorate_core::id::RequestId;
 
-/// Why a step did not happen. Nothing of it is in the store.
+/// Error of a store step. The step had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The request is not here any more; its line is in the archive.
+    /// The request was moved to the archive.
     #[error("the request has ended as {state} and was archived")]
     Archived {
-        /// How it ended.
+        /// Its final state.
         state: State,
     },
     /// The initiator has used this idempotency key for another intent.
@@ -67,12 +67,12 @@ pub enum StoreError {
         /// The request that has the key.
         existing: RequestId,
     },
-    /// There is more of this than the configured bound; some must end first.
+    /// A configured limit is reached; some entries must finish first.
     #[error("{what} has reached its bound of {bound}")]
     Full {
-        /// What is full.
+        /// The quantity that is limited.
         what: &'static str,
-        /// How many there may be.
+        /// The limit.
         bound: usize,
     },
     /// A newer build has written the store.
@@ -85,32 +85,32 @@ pub enum StoreError {
         /// The newest layout that this build reads.
         known: usize,
     },
-    /// Another coordinator that uses the same database is at work on the request.
-    #[error("another coordinator is at work on the request")]
+    /// Another coordinator that shares the database owns the request.
+    #[error("another coordinator is processing the request")]
     Elsewhere,
     /// No such row.
     #[error("not found")]
     NotFound,
-    /// Disk, lock or engine trouble; the same call may succeed later.
+    /// A disk, lock or database failure; a retry may succeed.
     #[error("store unavailable: {0}")]
     Unavailable(String),
-    /// The initiator has used this idempotency key, and what it was used for is archived.
+    /// The initiator has used this idempotency key for a request that is now archived.
     #[error(
         "idempotency key was used for request {existing}, which has ended as {state} and was archived"
     )]
     Used {
         /// The request that has the key.
         existing: RequestId,
-        /// How it ended.
+        /// Its final state.
         state: State,
     },
-    /// The request is in another state than the step needs.
+    /// The request's state does not allow the step.
     #[error("request is {found}, which does not allow this")]
     WrongState {
-        /// Where it stands.
+        /// The current state.
         found: State,
     },
-    /// What was read back is not what this software writes.
+    /// The stored data is invalid.
     #[error("store is damaged: {0}")]
     Damaged(&'static str),
     /// A search by a Solana address would miss some of its token accounts.
@@ -118,27 +118,27 @@ pub enum StoreError {
         "asset is needed with a Solana address: payments were asked for in more than {bound} tokens that the policy does not name"
     )]
     TooManyTokens {
-        /// How many are tried.
+        /// The maximum number of tokens that are tried.
         bound: usize,
     },
 }
 
-/// A request as it stands.
+/// A stored request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     /// Digest of the intent.
     pub id: RequestId,
-    /// Where it stands; equals `status.state`.
+    /// The state; equals `status.state`.
     pub state: State,
-    /// Who submitted it.
+    /// The initiator's name.
     pub initiator: String,
-    /// When it may no longer be signed, Unix milliseconds.
+    /// Expiry time, Unix milliseconds.
     pub expires_ms: u64,
-    /// What callers are shown, signed intent included.
+    /// The status shown to callers, including the signed intent.
     pub status: v1::RequestStatus,
     /// Encoded signed statements, in the order of arrival.
     pub approvals: Vec<Bytes>,
-    /// Encoded first-seen receipts by party index.
+    /// Encoded first-seen acknowledgements by party index.
     pub receipts: BTreeMap<u16, Bytes>,
 }
 
@@ -147,9 +147,9 @@ pub struct Record {
 pub struct NewRequest {
     /// Digest of the intent.
     pub id: RequestId,
-    /// Who signed it.
+    /// The initiator's name.
     pub initiator: String,
-    /// The initiator's own name for it, unique per initiator.
+    /// The idempotency key, unique per initiator.
     pub idempotency_key: String,
     /// Wallet of the intent.
     pub wallet: String,
@@ -157,36 +157,36 @@ pub struct NewRequest {
     pub signed_intent: Bytes,
     /// Hash of the raw transaction, 32 bytes.
     pub transaction: [u8; 32],
-    /// When the intent's own lifetime ends, Unix milliseconds.
+    /// Expiry time of the intent, Unix milliseconds.
     pub expires_ms: u64,
-    /// The coordinator's rendering, for people.
+    /// The transaction summary as the coordinator decoded it.
     pub lines: Vec<String>,
-    /// Hash of the policy it was first judged by, 32 bytes.
+    /// Hash of the policy under which it was first evaluated, 32 bytes.
     pub policy_hash: Bytes,
-    /// How many requests may be live; one more is refused with [`StoreError::Full`].
+    /// Maximum number of live requests; one more is refused with [`StoreError::Full`].
     pub live_bound: usize,
 }
 
 /// A vote whose signature has been verified.
 #[derive(Clone, Debug)]
 pub struct NewApproval {
-    /// Who, with what, when, and yes or no.
+    /// The approver, credential, time and decision.
     pub info: v1::ApprovalInfo,
     /// The encoded signed statement.
     pub statement: Bytes,
 }
 
-/// What a [`Judge`] is shown: the facts at the moment of the step.
+/// The input of a [`Judge`]: the facts at the time of the step.
 pub struct Case<'a> {
-    /// The moment, Unix milliseconds.
+    /// The current time, Unix milliseconds.
     pub now_ms: u64,
-    /// When the store first held the request; `now_ms` for a new one.
+    /// Time at which the request was first stored; `now_ms` for a new one.
     pub first_seen_ms: u64,
     /// Encoded signed statements, the newest included.
     pub approvals: &'a [Bytes],
     /// Every debit but those of this request.
     pub ledger: &'a dyn LedgerView,
-    /// What nodes have booked of limits.
+    /// The nodes' quota reservations.
     pub books: &'a dyn Books,
 }
 
@@ -200,27 +200,28 @@ impl fmt::Debug for Case<'_> {
     }
 }
 
-/// What is to become of a request.
+/// The decision about a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Decision {
-    /// It is refused for good.
+    /// The request is refused permanently.
     Deny(Vec<v1::Reason>),
-    /// People or time are missing.
+    /// The request waits for approvals or for a delay.
     Wait(Vec<v1::Reason>, v1::Needs),
-    /// It may be signed once these amounts are debited, and what it uses up on its chain is held, by name.
+    /// The request may be signed once these amounts are debited and these conflict keys (digests of
+    /// nonces or outpoints) are held.
     Approve(Vec<Debit>, Vec<[u8; 32]>),
 }
 
 /// A decision, with the token that a signature needs if it is positive.
 #[derive(Debug)]
 pub struct Judgement {
-    /// What is to be done.
+    /// The decision.
     pub decision: Decision,
-    /// Only a policy verdict can make one.
+    /// Proof of approval; only a policy verdict can create one.
     pub token: Option<Box<Approved>>,
 }
 
-/// Decides a request on the ledger as it is inside the step. It may be called more than once for one step.
+/// Decides a request against the ledger inside the step. It may be called more than once per step.
 pub type Judge = Arc<dyn Fn(&Case<'_>) -> Judgement + Send + Sync>;
 
 /// The outcome of a step that may have decided a request.
@@ -232,56 +233,56 @@ pub struct Decided {
     pub changed: bool,
     /// Present exactly if this step reserved it.
     pub token: Option<Box<Approved>>,
-    /// How it is divided among the nodes that keep limits; present exactly if this step reserved it.
+    /// The split among quota holders; present exactly if this step reserved the request.
     pub plan: Option<Plan>,
 }
 
-/// A decision about a request that is reserved already, and how it is divided from now on.
+/// A new evaluation of a reserved request, with its new split among quota holders.
 #[derive(Debug)]
 pub struct Divided {
-    /// What the judge says now. The request stays as it is, whatever that is.
+    /// The new evaluation. It never changes the request's state.
     pub judgement: Judgement,
-    /// What is booked from now on; empty unless the decision is positive.
+    /// The new quota reservations; empty unless the decision is positive.
     pub plan: Plan,
 }
 
-/// How far a positive decision goes at once.
+/// The state to which an approved request advances in the same step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Stop at `Reserved`: nobody can be asked now.
+    /// Stop at `Reserved`: no signers are available now.
     Reserve,
-    /// Go on to `Signing`: nodes are asked as soon as the step is durable.
+    /// Continue to `Signing`: nodes are asked as soon as the step is durable.
     Sign,
 }
 
-/// One guarded move of a request.
+/// A state transition of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Move {
-    /// What happened; the state table decides whether it may.
+    /// The event; the state table decides whether it is allowed.
     pub event: Event,
-    /// When, Unix milliseconds.
+    /// Time of the event, Unix milliseconds.
     pub now_ms: u64,
-    /// Why, for an end that needs a reason.
+    /// The cause, for a final state that needs one.
     pub failure: Option<v1::Failure>,
-    /// The product, for [`Event::Release`].
+    /// The signatures, for [`Event::Release`].
     pub release: Option<Release>,
 }
 
 impl Move {
-    /// A move without a reason or a product.
+    /// Creates a transition without a failure or signatures.
     #[must_use]
     pub const fn plain(event: Event, now_ms: u64) -> Self {
         Self { event, now_ms, failure: None, release: None }
     }
 
-    /// A move to `Failed`.
+    /// Creates a transition to `Failed`.
     #[must_use]
     pub const fn failed(failure: v1::Failure, now_ms: u64) -> Self {
         Self { event: Event::Fail, now_ms, failure: Some(failure), release: None }
     }
 }
 
-/// Verified signatures and what was made of them.
+/// Verified signatures and the signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     /// One for each task of the request, in order: 64 bytes, or 65 with a recovery id.
@@ -294,42 +295,43 @@ pub struct Release {
     pub timings_us: BTreeMap<String, u64>,
 }
 
-/// Which requests to list, newest first.
+/// Filter for a list of requests, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Only those that stand here.
+    /// Only requests in this state.
     pub state: Option<State>,
-    /// Only those of this wallet.
+    /// Only requests of this wallet.
     pub wallet: Option<String>,
-    /// At most so many.
+    /// Maximum number of requests.
     pub limit: u32,
 }
 
-/// What happened at another coordinator that uses the same database.
+/// A notification about another coordinator that shares the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
-    /// It took a step; what is stored may be other than what is known here.
+    /// It committed a step, so cached state may be stale.
     Step {
-        /// The word that the audit trail has for it.
+        /// The step's kind in the event table.
         kind: String,
-        /// The request that it is about, if it is about one.
+        /// The affected request, if any.
         request: Option<RequestId>,
     },
-    /// It says nothing any more: others go on with its requests.
+    /// Its heartbeat has stopped, so the others take over its requests.
     Gone,
 }
 
-/// A step's answer.
+/// The future result of a step.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
-/// Durable memory of a coordinator.
+/// Durable storage of a coordinator.
 pub trait Store: Send + Sync + fmt::Debug {
-    /// Waits for the next thing that happens at another coordinator; for ever where there can be none.
+    /// Waits for the next notification about another coordinator. Never completes if the database
+    /// is not shared.
     fn news(&self) -> BoxFuture<'_, News> {
         Box::pin(core::future::pending())
     }
 
-    /// Says how its writes go.
+    /// Adds the write metrics to a scrape.
     fn report(&self, _scrape: &mut quorate_service::metrics::Scrape) {}
 
     /// Commits a write that changes no data, and so keeps [`Store::is_writable`] up to date.
@@ -337,26 +339,29 @@ pub trait Store: Send + Sync + fmt::Debug {
         Box::pin(async { Ok(()) })
     }
 
-    /// Whether recent writes have neither failed nor stalled. Does not wait for the database.
+    /// Returns whether recent writes have neither failed nor stalled. Does not wait for the
+    /// database.
     fn is_writable(&self) -> bool {
         true
     }
 
-    /// Whether this coordinator is to do what one is to do for all.
+    /// Returns whether this coordinator is the leader, which runs the tasks that only one may run.
     fn leads(&self) -> bool {
         true
     }
 
-    /// How often coordinators have taken a request over from each other; nodes follow the latest one.
+    /// Returns how often a request has changed owner between coordinators. Nodes follow the latest
+    /// owner.
     fn turn(&self, _id: RequestId) -> Answer<'_, u32> {
         Box::pin(core::future::ready(Ok(0)))
     }
 
-    /// Takes a request in and decides it, or answers with the request that is already there.
+    /// Stores and decides a request, or returns the existing one.
     ///
-    /// The same initiator, key and intent always finds the same request, whatever its state; the judge is not asked
-    /// again. The same initiator and key with another intent is [`StoreError::Conflict`], and [`StoreError::Used`] once the request is
-    /// archived. Only a request that was refused for a freeze and for nothing else is forgotten: its key is free for the next one.
+    /// The same initiator, key and intent always return the same request, whatever its state,
+    /// without calling the judge again. The same initiator and key with another intent is
+    /// [`StoreError::Conflict`], or [`StoreError::Used`] once the request is archived. Only a
+    /// request that was refused solely for a freeze is discarded, which frees its key.
     fn submit(
         &self,
         new: NewRequest,
@@ -365,7 +370,7 @@ pub trait Store: Send + Sync + fmt::Debug {
         now_ms: u64,
     ) -> Answer<'_, Decided>;
 
-    /// Adds an approval, if one is given, and decides an announced request anew.
+    /// Adds an approval, if one is given, and re-evaluates an announced request.
     ///
     /// An approval that is already there changes nothing. A request that is not `Announced` is
     /// [`StoreError::WrongState`].
@@ -378,42 +383,47 @@ pub trait Store: Send + Sync + fmt::Debug {
         now_ms: u64,
     ) -> Answer<'_, Decided>;
 
-    /// Moves a request if its state allows the event.
+    /// Applies a transition if the request's state allows the event.
     fn advance(&self, id: RequestId, step: Move) -> Answer<'_, Record>;
 
-    /// Runs a judge on the live ledger without changing anything. A stored request is shown with its approvals and the
-    /// time it was first seen; its own debits are left out.
+    /// Runs a judge on the live ledger without changing anything. For a stored request the judge
+    /// sees its approvals and first-seen time, but not its own debits.
     fn weigh(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Judgement>;
 
-    /// Asks a judge about a reserved request again, and books it anew as it is divided now.
+    /// Re-evaluates a reserved request and reserves quota according to the new split.
     ///
-    /// What nodes had booked before stays booked, unless nobody has been asked yet.
+    /// Earlier reservations remain, unless no node has been asked yet.
     fn divide(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Divided>;
 
-    /// Books what a plan says besides what is booked already: other signers stepped in.
+    /// Adds a plan's reservations to the existing ones, after other signers stepped in.
     fn book(&self, id: RequestId, plan: Plan, now_ms: u64) -> Answer<'_, ()>;
 
-    /// Nodes have said that they booked nothing of a request.
+    /// Removes a request's reservations for nodes that reported having none.
     fn unbook(&self, id: RequestId, nodes: Vec<u16>) -> Answer<'_, ()>;
 
-    /// Takes a node's word for what it has booked on these meters, in the place of what was thought. Windows that begin before
-    /// `full_before_ms` are full there. What is planned for requests that nobody has been asked for is added.
+    /// Replaces a node's known reservations on these counters with its own report, plus those
+    /// planned for requests that no node has been asked for yet. The node has no quota in windows
+    /// that start before `full_before_ms`.
     fn learn(&self, node: u16, told: Vec<Told>, full_before_ms: u64) -> Answer<'_, ()>;
 
-    /// Forgets bookings that no window reaches any more.
+    /// Deletes reservations that have left every window.
     fn forget(&self, now_ms: u64) -> Answer<'_, ()>;
 
-    /// Requests that ended without a signature after nodes had been asked, and whose amounts still count.
+    /// Returns the requests awaiting a refund: they ended without a signature after nodes were
+    /// asked, and their amounts still count.
     fn owed(&self, now_ms: u64) -> Answer<'_, Vec<RequestId>>;
 
-    /// Gives back what such a request took: every member of its key has said that it gave no share and never will. `kept` holds the nodes
-    /// that have said until when, in Unix milliseconds, they keep something booked; zero for nothing. True if no node is missing.
+    /// Refunds such a request after every member of its key has given a non-signing commitment.
+    /// `kept` maps each node that replied to the time until which it keeps a reservation, in Unix
+    /// milliseconds, or zero for none. Returns true if no node is missing.
     fn give_back(&self, id: RequestId, kept: BTreeMap<u16, u64>, now_ms: u64) -> Answer<'_, bool>;
 
-    /// Such a request may have been signed: what it took stays taken.
+    /// Gives up the refund of such a request because it may have been signed. Its amounts keep
+    /// counting.
     fn keep(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()>;
 
-    /// Notes which nodes the cluster file has today, and answers with all sets that it ever had, each with the time from which it had it.
+    /// Records the cluster file's current nodes and returns every set of nodes it has had, each
+    /// with its start time.
     fn node_sets(&self, today: BTreeSet<u16>, now_ms: u64)
     -> Answer<'_, Vec<(u64, BTreeSet<u16>)>>;
 
@@ -429,46 +439,50 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// Requests, newest first.
     fn list(&self, filter: Filter) -> Answer<'_, Vec<Record>>;
 
-    /// One page of requests, newest first. Reads no more than it shows.
+    /// Returns one page of requests, newest first. Reads only the rows that it needs.
     fn page(&self, query: Query) -> Answer<'_, Page>;
 
-    /// Adds a batch of requests to the index of payments: new ones first, then those of before.
+    /// Adds a batch of requests to the payment index: new ones first, then older ones.
     fn index_payments(&self, _keys: KeyFinder) -> Answer<'_, Indexed> {
         Box::pin(core::future::ready(Ok(Indexed::All)))
     }
 
-    /// One page of the payments that are indexed, newest first, for a search that passes [`Search::check`]. A store need not have an index.
-    /// `known` are the assets that the policy names; they do not count towards [`StoreError::TooManyTokens`].
+    /// Returns one page of indexed payments, newest first, for a search that passes
+    /// [`Search::check`]. The index is optional. `known` are the assets that the policy names; they
+    /// do not count towards [`StoreError::TooManyTokens`].
     fn search(&self, _search: Search, _known: BTreeSet<Asset>) -> Answer<'_, Found> {
         let none = StoreError::Unavailable("this store has no index of payments".into());
         Box::pin(core::future::ready(Err(none)))
     }
 
-    /// Requests that ended before a moment and of which nothing is left to be done, oldest first: at most `limit`, and at most so many
-    /// bytes together. Without regard to its size the first one is among them.
+    /// Returns requests that ended before `before_ms` and need no further work, oldest first: at
+    /// most `limit`, and at most `bytes` in total. The first is included whatever its size.
     fn ended(&self, before_ms: u64, limit: u32, bytes: usize) -> Answer<'_, Vec<Record>>;
 
-    /// Leaves of these requests only what their idempotency keys, their raw transactions and the ledger stand on. One that is not exactly as
-    /// given here stays whole. How many were archived.
+    /// Reduces these requests to the data needed for idempotency keys, duplicate detection and the
+    /// ledger. A request that differs from the given record is left whole. Returns the number
+    /// archived.
     fn archive(&self, records: Vec<Record>, now_ms: u64) -> Answer<'_, usize>;
 
-    /// Forgets archived requests that were submitted before a moment, at most `limit`: their keys are free again. One that may still be
-    /// signed or that a limit can still reach stays. How many were forgotten.
+    /// Deletes at most `limit` archived requests submitted before `before_ms`, which frees their
+    /// idempotency keys. A request stays if it may still be signed or may still count towards a
+    /// limit. Returns the number deleted.
     fn forget_archived(&self, before_ms: u64, limit: u32, now_ms: u64) -> Answer<'_, usize>;
 
     /// Every request that has not ended.
     fn live(&self) -> Answer<'_, Vec<Record>>;
 
-    /// Keeps a node's first-seen receipt; the first one of a node stands.
+    /// Stores a node's first-seen acknowledgement. Later ones from the same node are ignored.
     fn add_receipt(&self, id: RequestId, node: u16, receipt: Bytes, now_ms: u64) -> Answer<'_, ()>;
 
-    /// Keeps an accepted policy document. One that is there already is refused.
+    /// Stores an accepted policy document. A duplicate is refused.
     fn add_policy(&self, row: PolicyRow) -> Answer<'_, ()>;
 
     /// Every accepted policy document, in the order of acceptance.
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>>;
 
-    /// Keeps a policy document with the encoded [`Acceptance`](quorate_policy::records::Acceptance) of it, which replaces an earlier one.
+    /// Stores a policy document with its encoded
+    /// [`Acceptance`](quorate_policy::records::Acceptance), replacing an earlier acceptance.
     fn accept_policy(&self, row: PolicyRow, _acceptance: Bytes) -> Answer<'_, ()> {
         self.add_policy(row)
     }
@@ -481,13 +495,15 @@ pub trait Store: Send + Sync + fmt::Debug {
         })
     }
 
-    /// Changes what waits for the rest of its quorum, and forgets what has expired. It decides nothing, so the audit trail does not have it.
+    /// Updates the proposals and statements that await their quorum, and deletes expired ones. This
+    /// decides nothing, so it adds no event.
     fn gather_consent(&self, _step: proposals::Step, _now_ms: u64) -> Answer<'_, ()> {
         let none = StoreError::Unavailable("this store keeps no proposals".into());
         Box::pin(core::future::ready(Err(none)))
     }
 
-    /// The proposals that continue a policy, oldest first, and all statements that wait for others.
+    /// Returns the proposals based on a policy, oldest first, and all statements that await their
+    /// quorum.
     fn proposals(
         &self,
         _base: [u8; 32],
@@ -501,47 +517,50 @@ pub trait Store: Send + Sync + fmt::Debug {
         Box::pin(core::future::ready(Err(StoreError::NotFound)))
     }
 
-    /// Keeps an accepted freeze or unfreeze order.
+    /// Stores an accepted governance action, such as a freeze or unfreeze.
     fn add_order(&self, row: OrderRow, kind: &'static str) -> Answer<'_, ()>;
 
-    /// Every order, oldest first.
+    /// Returns every governance action, oldest first.
     fn orders(&self) -> Answer<'_, Vec<OrderRow>>;
 
     /// Begins a key generation.
     fn add_key(&self, row: KeyRow) -> Answer<'_, ()>;
 
-    /// Moves a key generation on; [`StoreError::NotFound`] if it is not at the stage that the step starts from.
+    /// Advances a key generation; [`StoreError::NotFound`] if it is not at the step's starting
+    /// stage.
     fn step_key(&self, request_id: [u8; 32], step: KeyStep, now_ms: u64) -> Answer<'_, KeyRow>;
 
     /// Every key generation, oldest first.
     fn keys(&self) -> Answer<'_, Vec<KeyRow>>;
 
-    /// Keeps an order about keys as it stands now, in the place of what was known of it.
+    /// Inserts or replaces a key operation.
     fn put_key_order(&self, row: KeyOrderRow) -> Answer<'_, ()>;
 
-    /// The newest orders about keys, at most `limit`, oldest first.
+    /// Returns the newest `limit` key operations, oldest first.
     fn key_orders(&self, limit: u32) -> Answer<'_, Vec<KeyOrderRow>>;
 
-    /// Keeps the certificate of a sharing; one that is there already stays.
+    /// Stores the certificate of a sharing, unless it is already stored.
     fn add_sharing(&self, row: SharingRow) -> Answer<'_, ()>;
 
     /// Every certified sharing, lowest first for each key.
     fn sharings(&self) -> Answer<'_, Vec<SharingRow>>;
 
-    /// Has a node chosen no more, or again.
+    /// Drains a node, or returns it to signer selection.
     fn set_drained(&self, node: u16, drained: bool, now_ms: u64) -> Answer<'_, ()>;
 
-    /// The nodes that are not chosen.
+    /// Returns the drained nodes.
     fn drained(&self) -> Answer<'_, Vec<u16>>;
 
-    /// Takes its turn with the steps that write, and changes nothing.
+    /// Passes through the write queue without changing anything.
     fn write_nothing(&self) -> Answer<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Keeps the sign counter of a verified answer if it is its passkey's highest. False, with a row in the audit trail, if it should be and
-    /// is not. It need not be if the passkey has only ever said zero, if this very answer showed the highest, or if `issued_ms` is given;
-    /// if that is after the highest was seen, the row is written all the same.
+    /// Stores the signature counter of a verified assertion if it is the passkey's highest. Returns
+    /// false, and adds an event, if the counter should have increased and did not. It need not
+    /// increase if the passkey has only ever reported zero, if this same assertion set the highest
+    /// value, or if `issued_ms` is given. If `issued_ms` is after the highest value was seen, the
+    /// event is still added.
     fn advance_sign_count(
         &self,
         _passkey: Passkey,
@@ -553,13 +572,13 @@ pub trait Store: Send + Sync + fmt::Debug {
         Box::pin(core::future::ready(Err(error)))
     }
 
-    /// Keeps evidence against a node.
+    /// Stores evidence against a node.
     fn add_evidence(&self, row: EvidenceRow) -> Answer<'_, ()>;
 
     /// All evidence, oldest first.
     fn evidence(&self) -> Answer<'_, Vec<EvidenceRow>>;
 
-    /// Counts a signature of these signers that does not verify; how often that has happened.
+    /// Counts an invalid signature by this signer set and returns the set's total.
     fn count_failure(
         &self,
         signers: Vec<u16>,
@@ -567,10 +586,10 @@ pub trait Store: Send + Sync + fmt::Debug {
         now_ms: u64,
     ) -> Answer<'_, u32>;
 
-    /// Every set with such signatures.
+    /// Returns every signer set that has produced invalid signatures.
     fn failed_sets(&self) -> Answer<'_, Vec<FailedSet>>;
 
-    /// Appends to the audit trail.
+    /// Appends to the event table.
     fn note(
         &self,
         kind: &'static str,
@@ -579,12 +598,14 @@ pub trait Store: Send + Sync + fmt::Debug {
         now_ms: u64,
     ) -> Answer<'_, ()>;
 
-    /// Rows of the audit trail after `after`, oldest first; from the first one that is not archived if that comes later.
+    /// Returns the events after `after`, oldest first, starting no earlier than the first
+    /// unarchived one.
     fn events(&self, after: u64, limit: u32) -> Answer<'_, Vec<EventRow>>;
 
-    /// Removes the rows of the audit trail up to this one, which must be there as given. The rest goes on from its hash.
+    /// Deletes the events up to `last`, which must match the stored row. The chain continues from
+    /// its hash.
     fn cut_trail(&self, last: EventRow, now_ms: u64) -> Answer<'_, ()>;
 
-    /// Counts a start of the process, from 1: a number that no earlier start had.
+    /// Counts a process start and returns its unique number, from 1.
     fn begin(&self, now_ms: u64) -> Answer<'_, u64>;
 }

@@ -19,29 +19,29 @@ const TABLE: &str = "http";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Http {
-    /// Where to listen.
+    /// The listen address.
     pub listen: SocketAddr,
-    /// Under which browsers and clients reach it.
+    /// The origin at which browsers and clients reach the listener.
     pub origin: Origin,
-    /// What protects the way there.
+    /// The TLS mode.
     pub tls: HttpTls,
     /// Whether the console is served beside the API.
     pub console: bool,
-    /// Names of the policy whose tokens may make operators' calls.
+    /// Names in the policy whose tokens may make operator calls.
     pub operators: Vec<String>,
     /// Other origins whose pages may call the API.
     pub cors_origins: Vec<Origin>,
     /// Open connections.
     pub connections: usize,
-    /// How long a client may take for each of handshake, headers, body, and reading an answer.
+    /// Time allowed to a client for each of: handshake, headers, body, and reading a response.
     pub client_timeout: Duration,
 }
 
-/// What protects the way to the HTTP listener.
+/// The TLS mode of the HTTP listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HttpTls {
-    /// The coordinator ends TLS itself.
+    /// The coordinator terminates TLS itself.
     #[non_exhaustive]
     Files {
         /// The certificate chain of the origin, PEM.
@@ -51,9 +51,9 @@ pub enum HttpTls {
         /// Whether clients are asked for a certificate of the cluster.
         client_certificates: bool,
     },
-    /// A proxy ends TLS.
+    /// A proxy terminates TLS.
     Proxy(Proxies),
-    /// Nothing: the listener is on a loopback address.
+    /// No TLS: the listener is on a loopback address.
     None,
 }
 
@@ -62,14 +62,15 @@ pub enum HttpTls {
 pub struct Proxies(Vec<IpNet>);
 
 impl Proxies {
-    /// Whether an address is that of a proxy.
+    /// Returns whether an address belongs to a proxy.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(&address.to_canonical()))
     }
 }
 
-/// Scheme, host and port as a browser writes them. Without TLS only this machine has one.
+/// Scheme, host and port as a browser writes them. Plain HTTP is allowed only for the local
+/// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     text: String,
@@ -108,26 +109,26 @@ impl Origin {
         self.authority.host()
     }
 
-    /// The host, with the port unless that is the usual one.
+    /// The host, with the port unless it is the default.
     #[must_use]
     pub fn authority(&self) -> &str {
         self.authority.as_str()
     }
 
-    /// Whether it is reached over TLS.
+    /// Returns whether the origin uses TLS.
     #[must_use]
     pub fn is_https(&self) -> bool {
         self.text.starts_with("https:")
     }
 }
 
-/// Whether a host is this machine whatever a name server says (RFC 6761, section 6.3).
+/// Returns whether a host is the local machine regardless of DNS (RFC 6761, section 6.3).
 pub(crate) fn is_this_machine(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || host.ends_with(".localhost") || address.is_ok_and(|it| it.is_loopback())
 }
 
-/// `None` where there is no such table, or the reader has been told what is wrong with it.
+/// Returns `None` if the table is absent, or invalid; problems are reported to the reader.
 pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
     if !reader.has_table(TABLE) {
         return None;
@@ -193,7 +194,7 @@ fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
             text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
         });
     let (choice, cert, key, client_certificates) = (choice?, cert?, key?, client_certificates?);
-    // An option that does nothing would let its operator believe in a protection that is not there.
+    // Refuse options without effect: they would suggest a protection that does not exist.
     for (name, is_given, needs) in [
         ("cert", !cert.is_empty(), "files"),
         ("key", !key.is_empty(), "files"),

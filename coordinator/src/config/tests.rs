@@ -1,4 +1,4 @@
-//! `coordinator.toml`: the shipped example, all problems at once, files that cannot be used.
+//! Tests of `coordinator.toml`: the shipped example, problem reports and unusable files.
 
 use super::*;
 
@@ -36,7 +36,7 @@ fn the_shipped_example_names_every_option() {
 }
 
 #[test]
-fn all_problems_come_at_once_with_their_lines() {
+fn all_problems_are_reported_together_with_their_lines() {
     let text = "schema = 2\ncluster = \"c.toml\"\nlisten = \"here\"\nextra = 1\n[tls]\nca = \"a\"\ncrl = \"b\"\ncert = \"c\"\n[limits]\nburst = 0\ndrain = 3\n[signing]\nnonces_low = 9\nnonces_high = 9\n[what]\nx = 1\n";
     let (config, problems) = Config::parse(text, Path::new(""));
     assert_eq!(config, None);
@@ -61,7 +61,7 @@ fn all_problems_come_at_once_with_their_lines() {
 }
 
 #[test]
-fn bounds_of_sizes_and_times_are_told() {
+fn out_of_range_sizes_and_times_report_their_bounds() {
     let text = format!(
         "{LEAST}[limits]\nunread = \"3MiB\"\n[retention]\nrequests = \"30m\"\nevents = \"40000d\"\n"
     );

@@ -1,4 +1,4 @@
-//! One meter: what is left of its limit, and what would pass now.
+//! Computes, for one limit counter, the remaining limit and the largest amount that would pass now.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,7 @@ use crate::store::{
     bookings::{Booked, EVERYBODY},
 };
 
-/// What a request asks on a meter, and what is booked there.
+/// A request's amount on one limit counter, with the existing reservations.
 pub(super) struct Account<'a> {
     pub(super) asked: &'a Metered,
     pub(super) nodes: &'a Nodes,
@@ -26,7 +26,7 @@ pub(super) struct Account<'a> {
 }
 
 impl Account<'_> {
-    /// When the window begins.
+    /// Returns the start of the window.
     pub(super) fn start_ms(&self) -> u64 {
         window_start(self.case.now_ms, self.asked.meter.window())
     }
@@ -35,7 +35,8 @@ impl Account<'_> {
         self.case.now_ms
     }
 
-    /// The room that nodes have if the window begins at some moment. Whoever keeps no limits has none.
+    /// Returns each node's remaining quota for a window that starts at `since_ms`. Nodes that are
+    /// not quota holders are omitted.
     pub(super) fn rooms(&self, nodes: &BTreeSet<u16>, since_ms: u64) -> BTreeMap<u16, Part> {
         let keepers = &self.nodes.keepers;
         let now_ms = self.case.now_ms;
@@ -55,7 +56,7 @@ impl Account<'_> {
         rooms.collect()
     }
 
-    /// What the whole limit has left, whoever has booked it.
+    /// Returns the remainder of the whole limit, over all nodes.
     fn unspent(&self, since_ms: u64) -> Amount {
         let complete = self.booked.complete_since;
         let spent = if complete.is_some_and(|complete| complete <= since_ms) {
@@ -64,11 +65,13 @@ impl Account<'_> {
             self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
         };
         let limit = Part::of(self.asked.limit, 1);
-        // What has no end is never used up, and nothing is left where what was spent has none.
+        // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
+        // nothing.
         if spent == Part::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
     }
 
-    /// The largest request that would pass if these nodes could be asked, and these members to sign.
+    /// Returns the largest amount that would pass if `up` are reachable and `vouching` issue
+    /// reservation proofs.
     fn most(&self, up: &BTreeSet<u16>, vouching: &BTreeSet<u16>, since_ms: u64) -> Amount {
         let vouched = passes(self.rooms(vouching, since_ms).into_values(), self.nodes.highest);
         let signers = self.nodes.committee.intersection(up).copied().collect();
@@ -80,14 +83,14 @@ impl Account<'_> {
         vouched.max(alone).min(self.unspent(since_ms))
     }
 
-    /// What would pass now.
+    /// Returns the largest amount that would pass now.
     pub(super) fn passes(&self, since_ms: u64) -> Amount {
         let nodes = self.nodes;
         let vouching = nodes.up.difference(&nodes.mute).copied().collect();
         self.most(&nodes.up, &vouching, since_ms)
     }
 
-    /// What would pass if every node could be asked.
+    /// Returns the largest amount that would pass if every node were reachable.
     pub(super) fn left(&self, since_ms: u64) -> Amount {
         let all = self.nodes.all_up(self.case.now_ms).up;
         self.most(&all, &all, since_ms)

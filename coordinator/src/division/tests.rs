@@ -13,16 +13,16 @@ use crate::store::bookings::Books;
 const NOW: u64 = 1_796_083_200_000;
 const HOUR: u64 = 3_600_000;
 
-/// What nodes have booked in one hour, and everything that was spent.
+/// The nodes' reservations, all made an hour ago, and the total spent.
 #[derive(Default)]
-struct Shelf {
+struct FakeBooks {
     nodes: BTreeMap<u16, u64>,
     full_before: BTreeMap<u16, u64>,
     spent: u64,
     plan: RefCell<Option<Plan>>,
 }
 
-impl Books for Shelf {
+impl Books for FakeBooks {
     fn booked(&self, _: &Meter, _: Option<[u8; 32]>, _: u64) -> Booked {
         let steps = self.nodes.iter();
         let steps = steps.map(|(node, units)| (*node, vec![(NOW - HOUR, part(*units))]));
@@ -50,7 +50,7 @@ fn set(nodes: &[u16]) -> BTreeSet<u16> {
     nodes.iter().copied().collect()
 }
 
-/// Three keepers, all members of the key, two of which sign.
+/// Three quota holders, all members of a key with threshold two.
 fn nodes(up: &[u16]) -> Nodes {
     let mut keepers = Keepers::default();
     keepers.change(0, set(&[1, 2, 3]));
@@ -76,20 +76,20 @@ fn metered(asked: u64, limit: u64) -> Metered {
     }
 }
 
-fn with<T>(shelf: &Shelf, nodes: &Nodes, work: impl FnOnce(&Weigher<'_>) -> T) -> T {
+fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&Weigher<'_>) -> T) -> T {
     let ledger = Ledger::new();
     let case = Case {
         now_ms: NOW,
         first_seen_ms: NOW,
         approvals: &[],
         ledger: &ledger.view([1; 32]),
-        books: shelf,
+        books,
     };
     work(&Weigher::new(&case, nodes))
 }
 
-fn weigh(shelf: &Shelf, nodes: &Nodes, asked: &Metered) -> Weighed {
-    with(shelf, nodes, |weigher| weigher.weigh(asked, &[]).unwrap())
+fn weigh(books: &FakeBooks, nodes: &Nodes, asked: &Metered) -> Weighed {
+    with(books, nodes, |weigher| weigher.weigh(asked, &[]).unwrap())
 }
 
 fn exceeds(message: &str, remedy: &str) -> Weighed {
@@ -97,21 +97,21 @@ fn exceeds(message: &str, remedy: &str) -> Weighed {
 }
 
 #[test]
-fn what_would_pass_is_said_with_the_reason_why_it_is_not_more() {
-    let shelf = Shelf::default();
+fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
+    let books = FakeBooks::default();
     let two = nodes(&[1, 2]);
-    assert_eq!(weigh(&shelf, &two, &metered(20, 30)), Weighed::Fits);
+    assert_eq!(weigh(&books, &two, &metered(20, 30)), Weighed::Fits);
     assert_eq!(
-        weigh(&shelf, &two, &metered(25, 30)),
+        weigh(&books, &two, &metered(25, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; node 3 is away, so at most 20 would pass now; this asks 25",
             "ask for at most 20, or wait until node 3 is back"
         )
     );
     let three = nodes(&[1, 2, 3]);
-    assert_eq!(weigh(&shelf, &three, &metered(30, 30)), Weighed::Fits);
+    assert_eq!(weigh(&books, &three, &metered(30, 30)), Weighed::Fits);
     assert_eq!(
-        weigh(&shelf, &three, &metered(31, 30)),
+        weigh(&books, &three, &metered(31, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; this asks 31",
             "ask for at most 30"
@@ -120,12 +120,12 @@ fn what_would_pass_is_said_with_the_reason_why_it_is_not_more() {
 }
 
 #[test]
-fn a_full_window_says_when_there_is_room_again() {
-    let shelf =
-        Shelf { nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]), spent: 30, ..Shelf::default() };
-    let Weighed::Exceeds { message, remedy } = weigh(&shelf, &nodes(&[1, 2, 3]), &metered(1, 30))
+fn an_exhausted_window_reports_when_quota_returns() {
+    let books =
+        FakeBooks { nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]), spent: 30, ..FakeBooks::default() };
+    let Weighed::Exceeds { message, remedy } = weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
     else {
-        panic!("there is no room");
+        panic!("the limit should be exceeded");
     };
     assert_eq!(message, "1d limit of native on solana:devnet has 0 left; this asks 1");
     let remedy = remedy.unwrap();
@@ -134,18 +134,18 @@ fn a_full_window_says_when_there_is_room_again() {
 }
 
 #[test]
-fn what_was_spent_counts_though_nodes_say_they_booked_nothing() {
-    let shelf = Shelf { spent: 25, ..Shelf::default() };
+fn spending_counts_even_if_nodes_report_no_reservations() {
+    let books = FakeBooks { spent: 25, ..FakeBooks::default() };
     let all = nodes(&[1, 2, 3]);
-    assert_eq!(weigh(&shelf, &all, &metered(5, 30)), Weighed::Fits);
-    assert!(matches!(weigh(&shelf, &all, &metered(6, 30)), Weighed::Exceeds { .. }));
+    assert_eq!(weigh(&books, &all, &metered(5, 30)), Weighed::Fits);
+    assert!(matches!(weigh(&books, &all, &metered(6, 30)), Weighed::Exceeds { .. }));
 }
 
 #[test]
-fn small_requests_need_no_vouchers_and_large_ones_take_from_all() {
+fn small_requests_need_no_proofs_and_large_ones_use_all_quotas() {
     let all = nodes(&[1, 2, 3]);
-    let shelf = Shelf::default();
-    let divide = |asked| with(&shelf, &all, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
+    let books = FakeBooks::default();
+    let divide = |asked| with(&books, &all, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
     let small = divide(2).unwrap();
     assert!(!small.vouched);
     assert_eq!(small.signers.len(), 3);
@@ -158,14 +158,14 @@ fn small_requests_need_no_vouchers_and_large_ones_take_from_all() {
 }
 
 #[test]
-fn nodes_that_do_not_vouch_sign_what_two_of_them_have_room_for() {
-    let shelf = Shelf::default();
+fn without_reservation_proofs_only_the_signers_quota_is_available() {
+    let books = FakeBooks::default();
     let old = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
-    assert_eq!(weigh(&shelf, &old, &metered(20, 30)), Weighed::Fits);
-    let plan = with(&shelf, &old, |weigher| weigher.divide(&[metered(20, 30)], &[]).unwrap());
+    assert_eq!(weigh(&books, &old, &metered(20, 30)), Weighed::Fits);
+    let plan = with(&books, &old, |weigher| weigher.divide(&[metered(20, 30)], &[]).unwrap());
     assert!(!plan.vouched);
     assert_eq!(
-        weigh(&shelf, &old, &metered(21, 30)),
+        weigh(&books, &old, &metered(21, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; nodes 1, 2 and 3 do not vouch, so at most 20 would pass now; this asks 21",
             "ask for at most 20"
@@ -174,30 +174,30 @@ fn nodes_that_do_not_vouch_sign_what_two_of_them_have_room_for() {
 }
 
 #[test]
-fn near_signers_are_preferred_while_they_leave_the_rooms_even() {
-    let shelf = Shelf { nodes: BTreeMap::from([(2, 1), (3, 1)]), ..Shelf::default() };
+fn near_signers_are_preferred_while_quotas_stay_balanced() {
+    let books = FakeBooks { nodes: BTreeMap::from([(2, 1), (3, 1)]), ..FakeBooks::default() };
     let near = Nodes { signers: vec![set(&[2, 3]), set(&[1, 2, 3])], ..nodes(&[1, 2, 3]) };
     let signers = |asked| {
-        let plan = with(&shelf, &near, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
+        let plan = with(&books, &near, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
         let plan = plan.unwrap();
         let signers = plan.signers.into_iter().take(2);
         (signers.collect::<BTreeSet<u16>>(), plan.vouched)
     };
     assert_eq!(signers(2), (set(&[2, 3]), false));
-    // Of 28 that are left nodes 2 and 3 would have no more than 8 afterwards, and node 1 ten.
+    // 28 remain. Signing with nodes 2 and 3 would leave them at most 8, and node 1 ten.
     assert_eq!(signers(10), (set(&[1, 2]), false));
 }
 
 #[test]
-fn who_is_new_or_knows_nothing_of_the_window_has_no_room() {
+fn new_and_restored_nodes_have_no_quota() {
     let mut keepers = Keepers::default();
     keepers.change(0, set(&[1, 2]));
     keepers.change(NOW - HOUR, set(&[1, 2, 3]));
     let new = Nodes { keepers: Arc::new(keepers), ..nodes(&[1, 2, 3]) };
-    // A third each of the two that have kept the limit for a day.
-    assert_eq!(weigh(&Shelf::default(), &new, &metered(20, 30)), Weighed::Fits);
-    assert!(matches!(weigh(&Shelf::default(), &new, &metered(21, 30)), Weighed::Exceeds { .. }));
-    let restored = Shelf { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..Shelf::default() };
+    // Each of the two nodes that have held quota for a day has a third.
+    assert_eq!(weigh(&FakeBooks::default(), &new, &metered(20, 30)), Weighed::Fits);
+    assert!(matches!(weigh(&FakeBooks::default(), &new, &metered(21, 30)), Weighed::Exceeds { .. }));
+    let restored = FakeBooks { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..FakeBooks::default() };
     let two = nodes(&[1, 2]);
     assert!(matches!(weigh(&restored, &two, &metered(1, 30)), Weighed::Exceeds { .. }));
 }

@@ -1,4 +1,5 @@
-//! A refusal by a limit over time, in words: what is left, what would pass now, why not more, and what helps.
+//! Builds the message for a refusal by a rolling limit: the remaining limit, the amount available
+//! now, the reason for a difference, and the remedy.
 
 use core::fmt;
 
@@ -53,11 +54,11 @@ fn requests(account: &Account<'_>, left: Amount, why: Option<&Hindrance>) -> Str
     format!("{name} is {limit} transactions and has {left} left{hindered}")
 }
 
-/// Why less would pass now than is left.
+/// The reason why less than the remaining limit is available now.
 struct Hindrance {
-    /// Nodes that keep limits and are not connected.
+    /// Quota holders that are not connected.
     away: Vec<u16>,
-    /// Those that do not vouch for what they book.
+    /// Quota holders that issue no reservation proofs.
     mute: Vec<u16>,
 }
 
@@ -71,7 +72,7 @@ impl Hindrance {
         }
     }
 
-    /// What would take it away.
+    /// Describes the event that would remove the shortfall, if waiting helps.
     fn back(&self) -> Option<String> {
         let plain = self.mute.is_empty();
         listed(&self.away, "is back", "are back").filter(|_| plain)

@@ -1,4 +1,4 @@
-//! How often one caller may call.
+//! Per-caller rate limiting.
 
 use std::{
     hash::Hash,
@@ -17,25 +17,27 @@ use quorate_proto::{
     v1::{Failure, FailureCode},
 };
 
-/// After this many calls those who have been quiet are forgotten.
+/// Number of calls between removals of idle callers.
 const SWEEP_EVERY: usize = 4_096;
 
-/// Whom calls, connections, bodies and unread answers are counted for. Never a person: who has stolen one key or session must not use up
-/// what its owner needs to suspend it.
+/// The identity to which calls, connections, bodies and unread responses are charged. It is never a
+/// person: the thief of one key or session must not exhaust the allowance that its owner needs to
+/// suspend it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Account {
     Certificate(SpkiPin),
-    /// That signs tokens.
+    /// A key that signs tokens.
     Key([u8; 32]),
-    /// By the hash of its key. It has the connections and bodies of all its sessions, since it can begin any number.
+    /// A passkey, by the hash of its key. It is charged for the connections and bodies of all its
+    /// sessions, since it can open any number.
     Passkey([u8; 32]),
-    /// Of the console, by the hash of its token.
+    /// A console session, by the hash of its token.
     Session([u8; 32]),
-    /// Of somebody unknown.
+    /// The address of an unauthenticated caller.
     Address(IpAddr),
 }
 
-/// A bucket of calls per caller.
+/// A token bucket per caller.
 #[derive(Debug)]
 pub(crate) struct CallLimit<K: Clone + Eq + Hash = Account> {
     buckets: RateLimiter<K, HashMapStateStore<K>, DefaultClock>,
@@ -70,7 +72,7 @@ impl<K: Clone + Eq + Hash> CallLimit<K> {
         self.buckets.check_key(caller).map_err(|not_until| {
             let wait = not_until.wait_time_from(self.clock.now());
             let wait_ms = wait.as_millis().max(1);
-            Failure::new(FailureCode::Limit, "this caller calls too often")
+            Failure::new(FailureCode::Limit, "rate limit exceeded for this caller")
                 .hint(format!("call again in {wait_ms} ms"))
         })
     }

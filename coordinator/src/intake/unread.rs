@@ -1,7 +1,8 @@
-//! How much of what a caller has asked for may wait to be read.
+//! Limits the bytes of responses that a caller has requested but not read.
 //!
-//! HTTP/2 holds an answer in memory until its caller takes it. Each answer is counted from the moment at which it is encoded until its last
-//! byte has left, for the certificate that asked, over all of its connections.
+//! HTTP/2 holds a response in memory until the caller reads it. Each response counts from its
+//! encoding until its last byte is sent, against the caller's certificate, over all of its
+//! connections.
 
 use std::{
     collections::BTreeMap,
@@ -28,14 +29,14 @@ use tower::Service;
 use super::limit::Account;
 use crate::config;
 
-/// Bytes of answers that have not left.
+/// Bytes of unsent responses.
 #[derive(Debug, Default)]
 struct Table {
     total: usize,
     callers: BTreeMap<Account, usize>,
 }
 
-/// The count, and its bounds.
+/// The unread-byte counters and their limits.
 #[derive(Debug)]
 pub(crate) struct Unread {
     most: usize,
@@ -56,10 +57,11 @@ impl Unread {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a caller has unread with so many bytes more.
+    /// Returns the caller's unread bytes after adding `bytes`.
     ///
     /// # Errors
-    /// `LIMIT` if that is too much. There is always room for one answer, whatever others leave unread.
+    /// `LIMIT` if that exceeds a limit. One response is always allowed, whatever other callers
+    /// leave unread.
     fn check(&self, table: &Table, caller: &Account, bytes: usize) -> Result<usize, Failure> {
         let own = table.callers.get(caller).copied().unwrap_or_default();
         let after = own.saturating_add(bytes);
@@ -67,9 +69,9 @@ impl Unread {
         if own == 0 || after <= ANSWER || (after <= self.most && total <= self.most_total) {
             return Ok(after);
         }
-        let message = format!("{own} bytes of answers wait for this caller to read them");
+        let message = format!("this caller has {own} bytes of unread responses");
         Err(Failure::new(FailureCode::Limit, message)
-            .hint("read the answers you have asked for, then ask again"))
+            .hint("read the pending responses, then retry"))
     }
 
     /// Counts bytes until they are dropped.
@@ -94,7 +96,7 @@ impl Unread {
     }
 }
 
-/// Bytes that are counted as long as they are here.
+/// Bytes that count as unread until they are dropped.
 struct Held {
     unread: Arc<Unread>,
     caller: Account,
@@ -113,7 +115,7 @@ impl Drop for Held {
     }
 }
 
-/// Services whose answers are counted.
+/// Middleware that counts unread responses.
 #[derive(Clone, Debug)]
 pub(crate) struct Counted<S> {
     services: S,
@@ -142,12 +144,12 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let peer = request.extensions().get::<Peer>();
-        // What waits for a node is bounded by its link.
+        // A node's link has its own queue limit.
         let peer = peer.filter(|peer| peer.role.kind() != RoleKind::Node);
         let Some(caller) = peer.map(|peer| Account::Certificate(peer.pin)) else {
             return self.services.call(request).boxed();
         };
-        // Whoever is full already is not worth the work.
+        // Skip the work for a caller that is already at its limit.
         if let Err(failure) = self.unread.check(&self.unread.table(), &caller, 1) {
             return future::ready(Ok(Status::from(failure).into_http())).boxed();
         }
@@ -157,7 +159,7 @@ where
     }
 }
 
-/// The body of an answer: what there is no room for is refused in its place.
+/// A response body that ends with an error status if its data would exceed the limit.
 struct Answer {
     body: Body,
     caller: Account,
@@ -221,13 +223,13 @@ mod tests {
     }
 
     #[test]
-    fn answers_count_until_their_last_part_is_gone() {
+    fn responses_count_until_their_last_byte_is_dropped() {
         let (unread, caller) = (unread(), Account::Key([1; 32]));
         let mut held: Vec<Bytes> = (0..4).map(|_| unread.hold(caller, answer()).unwrap()).collect();
         assert_eq!(held[0], answer());
         let refused = unread.hold(caller, answer()).unwrap_err();
         assert_eq!(refused.code(), FailureCode::Limit);
-        assert!(refused.hint.starts_with("read the answers"), "{refused:?}");
+        assert!(refused.hint.starts_with("read the pending responses"), "{refused:?}");
         let rest = held[0].split_off(ANSWER - 1);
         held.remove(0);
         assert!(unread.hold(caller, answer()).is_err(), "a byte is left");
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_kept_from_one_answer_by_what_others_leave() {
+    fn every_caller_gets_one_response_whatever_others_leave_unread() {
         let unread = unread();
         let callers = [1, 2, 3].map(|byte| Account::Key([byte; 32]));
         let most = (0..4).map(|_| unread.hold(callers[0], answer()).unwrap());

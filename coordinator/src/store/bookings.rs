@@ -1,52 +1,59 @@
-//! What the nodes that keep limits have booked of each request, as far as the coordinator knows.
+//! The coordinator's view of each node's quota reservations.
 //!
-//! The nodes decide for themselves and have their own books. These here are for asking the right nodes for the right parts, and for
-//! saying beforehand what cannot pass. Whenever a node says what it has booked, its word replaces what was thought of it.
+//! The nodes keep their own reservations and decide for themselves. This copy serves to ask the
+//! right nodes for the right quota shares, and to refuse early what cannot pass. A node's own
+//! report always replaces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
 
-/// Under this number, which no node has, stands the whole of what everybody has booked together.
+/// The pseudo node number under which the total over all nodes is stored.
 pub const EVERYBODY: u16 = 0;
 
-/// What a request asks on one meter, and who is to book which part of it.
+/// A request's amount on one limit counter, split into quota shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
-    /// The meter.
+    /// The limit counter.
     pub meter: Meter,
-    /// What the request asks there.
+    /// The request's amount on it.
     pub asked: Amount,
-    /// By the number of the node.
+    /// Quota shares by node number.
     pub parts: BTreeMap<u16, Part>,
 }
 
-/// How a request is divided among the nodes that keep limits.
+/// The split of a request among the quota holders.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Who may sign, by number, those with the most room first. Empty for a request that no limit over time is about.
+    /// Candidate signers by node number, most remaining quota first. Empty if no rolling limit
+    /// applies.
     pub signers: Vec<u16>,
-    /// Whether these nodes are to vouch for their parts before anybody signs. Otherwise signers book them as they sign.
+    /// Whether the nodes must issue reservation proofs before signing starts. Otherwise signers
+    /// reserve their quota shares as they sign.
     pub vouched: bool,
-    /// The meters that the request counts on.
+    /// The limit counters that apply to the request.
     pub divisions: Vec<Division>,
-    /// Names all requests of which the chain takes at most one, where it is not this one alone: they count once.
+    /// Identifies the versions of one payment, which count once because the chain confirms at most
+    /// one. `None` if there can be no other version.
     pub version: Option<[u8; 32]>,
 }
 
-/// What is booked on a meter, without the request under decision and its other versions.
+/// The reservations on a limit counter, excluding the request under decision and its other
+/// versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Booked {
-    /// By the number of the node: when, as the beginning of a step of the window, and how much.
+    /// By node number: the start of each time bucket and the amount reserved in it.
     pub steps: BTreeMap<u16, Vec<(u64, Part)>>,
-    /// Nodes that say nothing of earlier times: windows that begin before this moment are full there.
+    /// By node number: the start of the node's known history. It has no quota in windows that start
+    /// earlier.
     pub full_before: BTreeMap<u16, u64>,
-    /// From this moment on everything that was spent is among the steps of [`EVERYBODY`]; absent where nothing is.
+    /// The time from which the buckets of [`EVERYBODY`] include all spending; `None` if they never
+    /// do.
     pub complete_since: Option<u64>,
 }
 
 impl Booked {
-    /// What counts at a node since a moment that a step begins at.
+    /// Returns a node's total since `since_ms`, which is the start of a bucket.
     #[must_use]
     pub fn since(&self, node: u16, since_ms: u64) -> Part {
         let steps = self.steps.get(&node).into_iter().flatten();
@@ -55,12 +62,13 @@ impl Booked {
     }
 }
 
-/// What a [`Judge`](super::Judge) may read of bookings, and where it leaves how it divides a request.
+/// A [`Judge`](super::Judge)'s access to the reservations, and the receiver of its split.
 pub trait Books {
-    /// What is booked on a meter since a moment. `version` is that of [`Plan::version`].
+    /// Returns the reservations on a counter since a time. `version` is that of [`Plan::version`].
     fn booked(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Booked;
 
-    /// Everything that was spent on a meter since a moment by other requests, each for itself: for what [`Booked`] does not reach.
+    /// Returns the total that other requests spent on a counter since a time, counting every
+    /// version. Covers periods for which [`Booked`] is incomplete.
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part;
 
     /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a version,
@@ -77,14 +85,14 @@ pub trait Books {
     /// Reports the digests of the request's conflict keys, which the store keeps whatever the decision.
     fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}
 
-    /// Leaves the division of a request that is approved; the step that reserves it books it.
+    /// Reports the split of an approved request. The step that reserves the request stores it.
     fn divide(&self, plan: Plan);
 }
 
-/// What a node says it has booked on a meter: when, and how much.
+/// A node's report of its reservations on a limit counter: times and amounts.
 pub type Told = (Meter, Vec<(u64, Part)>);
 
-/// The beginning of the step of a meter's window that a moment is in.
+/// Returns the start of the counter's time bucket that contains `at_ms`.
 #[must_use]
 pub const fn step_ms(meter: &Meter, at_ms: u64) -> u64 {
     let step = bucket_ms(meter.window());
@@ -94,7 +102,7 @@ pub const fn step_ms(meter: &Meter, at_ms: u64) -> u64 {
     }
 }
 
-/// The first moment at which no window of the meter reaches a booking of `at_ms` any more.
+/// Returns the first time at which a reservation made at `at_ms` has left the counter's window.
 #[must_use]
 pub const fn until_ms(meter: &Meter, at_ms: u64) -> u64 {
     let next = step_ms(meter, at_ms).saturating_add(bucket_ms(meter.window()));
@@ -102,7 +110,8 @@ pub const fn until_ms(meter: &Meter, at_ms: u64) -> u64 {
 }
 
 impl Plan {
-    /// Until when the request counts on some meter if it is booked at this moment; zero if it counts on none.
+    /// Returns the time until which the request counts on any counter if it is reserved now; zero
+    /// if no counter applies.
     #[must_use]
     pub fn until_ms(&self, now_ms: u64) -> u64 {
         let all = self.divisions.iter();
@@ -110,7 +119,8 @@ impl Plan {
         all.max().unwrap_or_default()
     }
 
-    /// What these nodes book when they sign besides those that were chosen: a signer's whole share each.
+    /// Returns the plan for nodes that sign in addition to the chosen ones. Each reserves a full
+    /// signer's quota share.
     #[must_use]
     pub fn of_others(&self, nodes: &[u16], threshold: u16) -> Self {
         let division = |division: &Division| {
@@ -128,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_booking_counts_until_the_window_has_left_its_step() {
+    fn a_reservation_counts_until_the_window_has_left_its_bucket() {
         let hour = Period::from_ms(3_600_000);
         let meter = Meter::named("wallet/hot/native", hour, Counted::Amounts).unwrap();
         let at_ms = 1_796_083_200_000 + 61_000;

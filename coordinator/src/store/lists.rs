@@ -1,25 +1,26 @@
-//! Lists of requests, page by page.
+//! Paginated lists of requests.
 
 use quorate_proto::v1;
 
 use crate::state::State;
 
-/// Which requests a page shows, newest first.
+/// Filter and bounds for one page of requests, newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    /// Only those that stand here.
+    /// Only requests in this state.
     pub state: Option<State>,
-    /// Only those of this wallet.
+    /// Only requests of this wallet.
     pub wallet: Option<String>,
-    /// Only those submitted at this moment or later, Unix milliseconds.
+    /// Only requests submitted at or after this time, Unix milliseconds.
     pub from_ms: u64,
-    /// Only those submitted before this moment, Unix milliseconds.
+    /// Only requests submitted before this time, Unix milliseconds.
     pub until_ms: u64,
-    /// Only those that follow this place.
+    /// Only requests after this cursor.
     pub after: Option<Place>,
-    /// At most so many.
+    /// Maximum number of requests.
     pub limit: u32,
-    /// At most so many bytes together. The first one is shown whatever its size, so that every page leads on.
+    /// Maximum total size in bytes. The first request is included whatever its size, so that paging
+    /// always advances.
     pub bytes: usize,
 }
 
@@ -38,24 +39,24 @@ impl Default for Query {
     }
 }
 
-/// A place in the list of all requests. It stays the same while requests come and go.
+/// A cursor into the list of all requests. It stays valid as requests are added and removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// When the request there was submitted, Unix milliseconds.
+    /// Submission time of the request, Unix milliseconds.
     pub created_ms: u64,
-    /// Its number in the store: one moment may have several.
+    /// Its row number, which orders requests with the same time.
     pub number: u64,
 }
 
 impl Place {
-    /// As callers keep it: 16 bytes.
+    /// Encodes the cursor for callers, in 16 bytes.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 16] {
         let both = (u128::from(self.created_ms) << 64) | u128::from(self.number);
         both.to_be_bytes()
     }
 
-    /// Reads what [`Place::to_bytes`] made; `None` for anything of another length.
+    /// Decodes the output of [`Place::to_bytes`]; `None` for any other length.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (created_ms, number) = bytes.split_first_chunk::<8>()?;
@@ -69,9 +70,9 @@ impl Place {
 /// One page of a list.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Page {
-    /// The requests as callers are shown them.
+    /// The statuses of the requests.
     pub requests: Vec<v1::RequestStatus>,
-    /// Where the next page goes on; absent on the last one.
+    /// The cursor for the next page; `None` on the last page.
     pub next: Option<Place>,
 }
 
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_sixteen_bytes_and_nothing_else_is_one() {
+    fn a_cursor_is_exactly_sixteen_bytes() {
         let place = Place { created_ms: 1, number: 258 };
         let bytes = [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 2];
         assert_eq!(place.to_bytes(), bytes);

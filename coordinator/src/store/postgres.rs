@@ -1,7 +1,7 @@
-//! The store on a PostgreSQL server, which several coordinators use at a time.
+//! The PostgreSQL store, which several coordinators can share.
 //!
-//! The database decides who is busy with what, never what may be signed: every node decides that for itself. One coordinator writes at a
-//! time, so that each step sees the ledger as it is.
+//! The database decides which coordinator owns a request, never what may be signed: every node
+//! decides that for itself. One coordinator writes at a time, so each step sees the current ledger.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ pub use address::Address;
 use connection::Server;
 pub use peers::Peers;
 
-/// How many read at one time.
+/// Maximum number of concurrent readers.
 const READERS: usize = 8;
 
 /// A store on a PostgreSQL server. Dropping it finishes the steps that were accepted.
@@ -29,12 +29,13 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Connects, brings the tables up to date and announces this coordinator to the others.
+    /// Connects, migrates the tables and registers this coordinator with the others.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] if the server cannot be used as the address says; [`StoreError::Newer`] if a newer build has been there.
+    /// [`StoreError::Unavailable`] if the server is unusable at this address; [`StoreError::Newer`]
+    /// if a newer build has migrated the database.
     pub fn open(address: &Address) -> Result<Self, StoreError> {
-        // The driver waits in its own way, which no asynchronous thread allows.
+        // The driver blocks on its own runtime, which is not allowed on an async thread.
         std::thread::scope(|scope| {
             let opened = scope.spawn(|| Self::connect(address));
             opened
@@ -43,10 +44,11 @@ impl Postgres {
         })
     }
 
-    /// Reads `url`, as PostgreSQL's own tools do. A server on another machine needs the authority of its certificate.
+    /// Parses `url` as PostgreSQL's own tools do. A remote server requires `authority`, the CA of
+    /// its certificate.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] with what is wrong.
+    /// [`StoreError::Unavailable`] if the URL or the CA is invalid, or a required CA is missing.
     pub fn address(url: &str, authority: Option<&Path>) -> Result<Address, StoreError> {
         Address::new(url, authority)
     }

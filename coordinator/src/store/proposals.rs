@@ -1,48 +1,49 @@
-//! Policies and statements that wait for the rest of their quorum. Nothing here counts for anything until it is handed in whole.
+//! Policies and statements that await the rest of their quorum. They have no effect until they are
+//! submitted with a full quorum.
 
-/// How many proposals one person may have open.
+/// Maximum number of open proposals per person.
 pub const PER_AUTHOR: usize = 16;
 
-/// A document that is put before people to sign.
+/// A policy document proposed for signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
     /// Its hash.
     pub id: [u8; 32],
-    /// The hash of the policy that it continues.
+    /// Hash of the policy that it is based on.
     pub base: [u8; 32],
-    /// Who has proposed it, or given the invitation.
+    /// The person who proposed it or issued the invitation.
     pub author: String,
-    /// Whose passkey it enrols, if it comes from an invitation.
+    /// The person whose passkey it enrols, if it comes from an invitation.
     pub invitee: Option<String>,
-    /// Whether it takes the quorum of a loosening.
+    /// Whether it needs the quorum for a loosening.
     pub loosens: bool,
-    /// When it is forgotten, Unix milliseconds.
+    /// Expiry time, Unix milliseconds.
     pub expires_ms: u64,
 }
 
-/// One person's verified statement about a proposal, or about the end of a freeze.
+/// One person's verified statement about a proposal or an unfreeze.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consent {
-    /// What it is about.
+    /// Identifies the proposal or unfreeze.
     pub subject: [u8; 32],
-    /// Who has signed.
+    /// The signer.
     pub person: String,
     /// The encoded signed statement.
     pub statement: Vec<u8>,
-    /// When that expires, Unix milliseconds.
+    /// Expiry time of the statement, Unix milliseconds.
     pub expires_ms: u64,
 }
 
-/// A change to what is gathered.
+/// A change to the collected proposals and statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Step {
-    /// Keeps a statement, in the place of that person's earlier one.
+    /// Stores a statement, replacing that person's earlier one.
     Consent(Consent),
     /// As [`Self::Drop`], but does nothing if anybody other than this person has signed.
     Discard([u8; 32], String),
-    /// Forgets a subject with its statements.
+    /// Deletes a subject with its statements.
     Drop([u8; 32]),
-    /// Keeps a document, and forgets those that continue another policy.
+    /// Stores a document and deletes those based on another policy.
     Propose(Proposal, String),
 }

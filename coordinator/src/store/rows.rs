@@ -1,4 +1,4 @@
-//! What is kept beside requests: policies, orders, keys, evidence and the audit trail.
+//! Row types other than requests: policies, governance actions, keys, evidence and events.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ pub struct PolicyRow {
     pub document: Bytes,
     /// Encoded signed statements.
     pub signatures: Vec<Bytes>,
-    /// When it was installed here, Unix milliseconds.
+    /// Time of installation at this coordinator, Unix milliseconds.
     pub installed_ms: u64,
 }
 
-/// A freeze or unfreeze order that was accepted.
+/// An accepted governance action, such as a freeze or unfreeze.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderRow {
-    /// When it was accepted here, Unix milliseconds.
+    /// Time of acceptance at this coordinator, Unix milliseconds.
     pub accepted_ms: u64,
     /// Encoded signed statements.
     pub statements: Vec<Bytes>,
@@ -33,46 +33,46 @@ pub struct OrderRow {
     pub state: Bytes,
 }
 
-/// How far a key has come.
+/// The stage of a key generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyStage {
     /// The nodes are generating it.
     Running,
     /// All certificate parts are stored, so that every node can activate it.
     Certified,
-    /// Its public key package is known as well: it can be used.
+    /// Its public key package is also stored, so the key is usable.
     Active,
-    /// It came to nothing.
+    /// The generation was aborted.
     Aborted,
 }
 
-/// What happens to a key generation next.
+/// A transition of a key generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyStep {
-    /// From `Running`: all certificate parts are there, by party index.
+    /// From `Running`: stores all certificate parts, by party index.
     Certify(BTreeMap<u16, Bytes>),
     /// From `Certified`: the encoded public key package.
     Activate(Bytes),
-    /// From `Running`: no key comes of it.
+    /// From `Running`: the generation failed.
     Abort,
-    /// From `Aborted` to `Running`: the nodes have finished it all the same.
+    /// From `Aborted` to `Running`: the nodes completed it after all.
     Resume,
 }
 
 /// A key generation and the key it made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRow {
-    /// 32 fresh bytes that name the generation.
+    /// 32 random bytes that identify the generation.
     pub request_id: [u8; 32],
     /// The operator's name for the key.
     pub name: String,
     /// `bip340`, `ecdsa`, `ecdsa-raw` or `ed25519`.
     pub scheme: String,
-    /// How many must sign.
+    /// Number of nodes needed to sign.
     pub threshold: u16,
-    /// How far it has come.
+    /// The stage of the generation.
     pub stage: KeyStage,
-    /// When it was asked for, Unix milliseconds.
+    /// Time of the request, Unix milliseconds.
     pub created_ms: u64,
     /// The encoded public key package, once active.
     pub package: Bytes,
@@ -80,7 +80,7 @@ pub struct KeyRow {
     pub parts: BTreeMap<u16, Bytes>,
     /// The nodes it is generated on, by number, ascending; empty for all nodes of the cluster.
     pub nodes: Vec<u16>,
-    /// Whether a dealer brings it: whoever kept a copy can sign alone.
+    /// Whether the key is imported. Anyone who kept a copy can sign alone.
     pub imported: bool,
 }
 
@@ -89,35 +89,35 @@ pub struct KeyRow {
 pub struct SharingRow {
     /// The key, 32 bytes.
     pub key_id: [u8; 32],
-    /// How often the shares have been replaced.
+    /// The epoch of the sharing.
     pub epoch: u32,
-    /// Which attempt at that epoch.
+    /// The attempt within that epoch.
     pub attempt: u32,
     /// The encoded activation certificate.
     pub certificate: Bytes,
-    /// When it was stored here, Unix milliseconds.
+    /// Time at which it was stored, Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// An order of people about keys, or a refresh by the policy's interval.
+/// A key operation, either signed by governors or a refresh scheduled by the policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct KeyOrderRow {
-    /// 32 fresh bytes that name it.
+    /// 32 random bytes that identify it.
     pub request_id: [u8; 32],
-    /// What callers are shown, the signed statements included.
+    /// The status shown to callers, including the signed statements.
     pub status: v1::OrderStatus,
 }
 
-/// One row of the audit trail.
+/// One row of the event table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventRow {
     /// From 1, without gaps.
     pub seq: u64,
-    /// When, Unix milliseconds.
+    /// Time of the event, Unix milliseconds.
     pub at_ms: u64,
-    /// What kind of thing happened.
+    /// The kind of event.
     pub kind: String,
-    /// Which request, if it was about one.
+    /// The affected request, if any.
     pub request: Option<RequestId>,
     /// Details as JSON text; never a secret.
     pub detail: String,
@@ -128,25 +128,25 @@ pub struct EventRow {
 /// A proof or a report that a node broke the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvidenceRow {
-    /// Party index of the culprit.
+    /// Party index of the blamed node.
     pub node: u16,
-    /// When it was noticed, Unix milliseconds.
+    /// Time of detection, Unix milliseconds.
     pub at_ms: u64,
     /// The request it happened in, if any.
     pub request: Option<RequestId>,
-    /// Encoded evidence; empty if the fault is only seen here and cannot be shown to others.
+    /// Encoded evidence; empty if third parties cannot verify the fault.
     pub evidence: Bytes,
-    /// The fault in words.
+    /// Description of the fault.
     pub fault: String,
 }
 
-/// A set of signers that has made signatures that do not verify, and nobody can say through whom.
+/// A signer set that produced invalid signatures for which no single node can be blamed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedSet {
     /// Party indices, ascending.
     pub signers: Vec<u16>,
-    /// How often.
+    /// Number of invalid signatures.
     pub failures: u32,
-    /// When last, Unix milliseconds.
+    /// Time of the last one, Unix milliseconds.
     pub at_ms: u64,
 }

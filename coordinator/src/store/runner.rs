@@ -1,4 +1,4 @@
-//! Runs the steps of a store, whatever its database: one thread writes, a few connections read.
+//! Runs store steps on any database, with one writer thread and a pool of read connections.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -14,15 +14,15 @@ use super::{
     writer::{self, Finish, Job, WriteMonitor},
 };
 
-/// Steps that wait for the writer; further callers wait for room.
+/// Capacity of the writer's queue; further callers wait.
 const QUEUE: usize = 4_096;
 
-/// A store that runs its steps like this.
+/// A store that is backed by a [`Runner`].
 pub trait Runs: Send + Sync {
-    /// What runs them.
+    /// Returns the runner.
     fn runner(&self) -> &Runner;
 
-    /// What is known of other coordinators that use the database.
+    /// Returns the watcher of other coordinators, if the database is shared.
     fn peers(&self) -> Option<&Peers> {
         None
     }
@@ -41,7 +41,7 @@ pub struct Runner {
 struct Readers {
     open: Box<Open>,
     idle: Mutex<Vec<Box<dyn Database>>>,
-    /// Bounds what is read and not used yet; further callers wait for their turn.
+    /// Limits the reads in progress or not yet consumed; further callers wait.
     turns: Arc<Semaphore>,
 }
 
@@ -51,16 +51,16 @@ impl core::fmt::Debug for Runner {
     }
 }
 
-/// What a database says where nothing better can be said of it.
+/// Wraps any error as [`StoreError::Unavailable`].
 pub(super) fn unavailable(error: &dyn core::fmt::Display) -> StoreError {
     StoreError::Unavailable(error.to_string())
 }
 
 impl Runner {
-    /// Writes on `writer`, and opens at most so many connections to read.
+    /// Starts the writer thread on `writer`. At most `readers` read connections are opened.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] if there is no thread to be had.
+    /// [`StoreError::Unavailable`] if the thread cannot be spawned.
     pub(super) fn start(
         writer: Box<dyn Database>,
         readers: usize,
@@ -85,7 +85,7 @@ impl Runner {
         })
     }
 
-    /// Runs `work` in the next group of steps; answers when the group is on disk.
+    /// Runs `work` in the next group commit and returns once that is durable.
     pub(super) async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
@@ -95,7 +95,7 @@ impl Runner {
             let result = work(db);
             let error = result.as_ref().err().cloned();
             let finish: Finish = Box::new(move |stored| {
-                // A caller that has gone away needs no answer; the step stands either way.
+                // The caller may have gone; the step's outcome is the same either way.
                 let _gone = sender.send(stored.and(result));
             });
             (error, finish)
@@ -113,13 +113,14 @@ impl Runner {
         Ok(())
     }
 
-    /// Runs `work` on a reading connection, away from the asynchronous threads.
+    /// Runs `work` on a read connection, on a blocking thread.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let readers = Arc::clone(&self.readers);
-        // Held until the caller goes on, so that nothing piles up behind a busy one; and by the work, which outlives a caller that leaves.
+        // The permit is held until the caller resumes, so that results do not pile up behind a busy
+        // caller. The task holds it meanwhile, because it outlives a cancelled caller.
         let turn = Arc::clone(&readers.turns).acquire_owned().await;
         let turn = turn.map_err(|error| unavailable(&error))?;
         let read = tokio::task::spawn_blocking(move || {
@@ -138,14 +139,14 @@ impl Runner {
 
 impl Drop for Runner {
     fn drop(&mut self) {
-        // The last connection to close removes SQLite's write-ahead log, which one that only reads cannot do. Connections to a server must
-        // not be closed on an asynchronous thread.
+        // Close the readers first: the last connection removes SQLite's write-ahead log, which a
+        // read-only one cannot do. PostgreSQL connections must not be closed on an async thread.
         let idle = core::mem::take(&mut *self.readers.idle());
         let closed = std::thread::spawn(move || drop(idle)).join();
         drop(self.jobs.take());
         let written = self.thread.take().map_or(Ok(()), JoinHandle::join);
         if closed.and(written).is_err() {
-            tracing::error!("a thread of the store ended badly");
+            tracing::error!("a store thread panicked");
         }
     }
 }

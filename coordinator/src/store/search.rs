@@ -1,6 +1,7 @@
-//! Search over payments: what can be asked, and what is found.
+//! Query and result types of the payment search.
 //!
-//! The index follows the requests in batches, so that no payment waits for it. It holds nothing that cannot be made again from them.
+//! The index is updated in batches, so that no payment waits for it. It can be rebuilt entirely
+//! from the requests.
 
 use std::sync::Arc;
 
@@ -16,67 +17,68 @@ use crate::state::State;
 
 pub(super) mod terms;
 
-/// The longest text, in bytes.
+/// Maximum length of the search text, in bytes.
 pub const MAX_TEXT: usize = 256;
 
-/// The most words of a text.
+/// Maximum number of words in the search text.
 pub const MAX_WORDS: usize = 32;
 
-/// Payments on one page at most.
+/// Maximum number of payments on a page.
 pub const MAX_LIMIT: u32 = 500;
 
-/// Payments on a page that does not say how many.
-const USUAL_LIMIT: u32 = 100;
+/// Default number of payments on a page.
+const DEFAULT_LIMIT: u32 = 100;
 
-/// Which payments a page shows. All that is given must hold; recipient, asset and amount for one and the same transfer.
+/// A payment search. All given conditions must hold; recipient, asset and amount must hold for the
+/// same transfer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Search {
     /// Whole words of note, idempotency key or initiator, in any case and order; or at least the first 8 digits of a request id; or a
     /// recipient.
     pub text: Option<String>,
-    /// Submitted at this moment or later, Unix milliseconds.
+    /// Submitted at or after this time, Unix milliseconds.
     pub from_ms: Option<u64>,
-    /// Submitted before this moment, Unix milliseconds.
+    /// Submitted before this time, Unix milliseconds.
     pub until_ms: Option<u64>,
     /// Of this wallet.
     pub wallet: Option<String>,
-    /// Standing here.
+    /// In this state.
     pub state: Option<State>,
     /// On this chain.
     pub chain: Option<Chain>,
-    /// To this address, or on Solana to a token account that follows from it.
+    /// To this address, or on Solana to a token account derived from it.
     pub recipient: Option<Address>,
     /// Of this asset.
     pub asset: Option<Asset>,
-    /// Of at least so many base units.
+    /// Minimum amount, in base units.
     pub min_amount: Option<Amount>,
-    /// Of at most so many base units.
+    /// Maximum amount, in base units.
     pub max_amount: Option<Amount>,
-    /// Following this place.
+    /// After this cursor.
     pub after: Option<Place>,
-    /// At most so many, and never more than [`MAX_LIMIT`]; 0 is 100.
+    /// Page size, capped at [`MAX_LIMIT`]; 0 means 100.
     pub limit: u32,
     /// Lists each payment once, under its primary version, instead of listing every request.
     pub group_versions: bool,
 }
 
-/// A search that cannot be meant.
+/// An invalid search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field} {why}")]
 #[non_exhaustive]
 pub struct BadSearch {
     /// The field of [`Search`].
     pub field: &'static str,
-    /// What is wrong with it.
+    /// The reason why it is invalid.
     pub why: &'static str,
 }
 
 impl Search {
-    /// Whether it is within its bounds.
+    /// Validates the search.
     ///
     /// # Errors
-    /// The first field that is not.
+    /// [`BadSearch`] for the first invalid field.
     pub fn check(&self) -> Result<(), BadSearch> {
         let text = self.text.as_deref().unwrap_or_default();
         let (field, why) = if text.len() > MAX_TEXT {
@@ -97,7 +99,7 @@ impl Search {
 
     pub(super) fn page_size(&self) -> u32 {
         match self.limit {
-            0 => USUAL_LIMIT,
+            0 => DEFAULT_LIMIT,
             limit => limit.min(MAX_LIMIT),
         }
     }
@@ -109,37 +111,38 @@ impl Search {
 pub struct Found {
     /// Newest first.
     pub payments: Vec<Payment>,
-    /// Where the next page goes on. Only its absence says that there is no more.
+    /// The cursor for the next page. Only its absence means that there are no more results.
     pub next: Option<Place>,
-    /// The page ends because a bound of its work was reached, or the end of what is indexed so far. It may be short or empty.
+    /// Whether the page ended at its work limit or at the end of the indexed range. It may then be
+    /// short or empty.
     pub partial: bool,
 }
 
-/// What a list shows of a request.
+/// A request as listed in search results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Payment {
     /// Digest of the intent.
     pub id: RequestId,
-    /// Where it stands.
+    /// State of the request.
     pub state: State,
     /// Wallet of the intent.
     pub wallet: String,
     /// Chain of the intent, if it names one.
     pub chain: Option<Chain>,
-    /// Who submitted it.
+    /// The initiator's name.
     pub initiator: String,
-    /// The initiator's own name for it.
+    /// Idempotency key of the request.
     pub idempotency_key: String,
-    /// What the initiator wrote.
+    /// The initiator's note.
     pub note: String,
-    /// When it was submitted, Unix milliseconds.
+    /// Time of submission, Unix milliseconds.
     pub created_ms: u64,
-    /// When it last changed, Unix milliseconds.
+    /// Time of the last change, Unix milliseconds.
     pub updated_ms: u64,
-    /// When it may no longer be signed, Unix milliseconds.
+    /// Expiry time, Unix milliseconds.
     pub expires_ms: u64,
-    /// In the order of the transaction; none if that does not decode.
+    /// Transfers in transaction order; empty if the transaction cannot be decoded.
     pub transfers: Vec<Transfer>,
     /// Approvers of this request and of its signed versions with the same transfers, sorted.
     pub approvers: Vec<String>,
@@ -179,17 +182,17 @@ pub struct Version {
     pub approvals_from: Option<RequestId>,
 }
 
-/// One movement out of a wallet.
+/// One transfer out of a wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transfer {
-    /// What sort of movement.
+    /// The kind of transfer.
     pub kind: Kind,
-    /// What moves.
+    /// The asset.
     pub asset: Asset,
-    /// Who is credited.
+    /// The recipient.
     pub to: Address,
-    /// How much, in base units.
+    /// The amount, in base units.
     pub amount: Amount,
 }
 
@@ -201,17 +204,17 @@ impl Transfer {
     }
 }
 
-/// The public side of the key with this id, without which no transaction can be decoded.
+/// Looks up a key's public data by key ID, which is needed to decode transactions.
 pub type KeyFinder = Arc<dyn Fn(&[u8; 32]) -> Option<Arc<dyn WalletKeys>> + Send + Sync>;
 
-/// How far the index has come.
+/// Progress of the payment index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Indexed {
     /// The newest requests are missing.
     Behind,
-    /// Old requests are missing; a page that gets to them is [partial](Found::partial).
+    /// Old requests are missing; a page that reaches them is [partial](Found::partial).
     Newest,
-    /// None is missing.
+    /// All requests are indexed.
     All,
 }

@@ -1,15 +1,16 @@
-//! The little of SQL that the steps of a store need, for every database that they run on.
+//! A minimal SQL interface over SQLite and PostgreSQL.
 //!
-//! Statements are written once. Their placeholders are `?` in order, or `?1`, `?2` and so on; numbers, text and bytes are all there is.
+//! Statements are written once for both. Placeholders are `?` in order, or `?1`, `?2` and so on.
+//! The only types are integers, text and bytes.
 
 use prost::bytes::Bytes;
 
 use super::{RequestId, StoreError};
 
-/// A value that a statement is given.
+/// A statement parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Param<'a> {
-    /// Nothing.
+    /// SQL `NULL`.
     Null,
     /// A signed number.
     Number(i64),
@@ -19,10 +20,10 @@ pub(super) enum Param<'a> {
     Bytes(&'a [u8]),
 }
 
-/// A value of a row.
+/// A column value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
-    /// Nothing.
+    /// SQL `NULL`.
     Null,
     /// A signed number.
     Number(i64),
@@ -32,9 +33,9 @@ pub(super) enum Value {
     Bytes(Vec<u8>),
 }
 
-/// What can be given to a statement.
+/// A type that can be bound as a statement parameter.
 pub(super) trait AsParam {
-    /// The value as the statement takes it.
+    /// Returns the value as a parameter.
     fn param(&self) -> Param<'_>;
 }
 
@@ -125,9 +126,9 @@ macro_rules! params {
 }
 pub(super) use params;
 
-/// What a column can be read as.
+/// A type that can be read from a column.
 pub(super) trait Column: Sized {
-    /// `None` for a value of another kind.
+    /// Returns `None` for a value of another type.
     fn read(value: Value) -> Option<Self>;
 }
 
@@ -182,24 +183,24 @@ impl<T: Column> Column for Option<T> {
     }
 }
 
-/// One row. Each column is taken out once.
+/// A result row. Each column can be taken once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row(Vec<Value>);
 
 impl Row {
-    /// These columns.
+    /// Creates a row from its columns.
     pub(super) const fn new(columns: Vec<Value>) -> Self {
         Self(columns)
     }
 
-    /// Takes a column out, by its place from 0.
+    /// Takes a column by its zero-based index.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if it is not there or of another kind.
+    /// [`StoreError::Damaged`] if it is missing or has another type.
     pub(super) fn take<T: Column>(&mut self, place: usize) -> Result<T, StoreError> {
         let value = self.0.get_mut(place);
         let value = value.map(|value| core::mem::replace(value, Value::Null));
-        value.and_then(T::read).ok_or(StoreError::Damaged("a column is of another kind"))
+        value.and_then(T::read).ok_or(StoreError::Damaged("a column has an unexpected type"))
     }
 
     /// As [`Row::take`], for a number that is never negative.
@@ -211,7 +212,7 @@ impl Row {
     }
 }
 
-/// Which database it is, for the few steps that are not the same on all.
+/// The database engine, for the few steps that differ between engines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// One file.
@@ -220,21 +221,22 @@ pub(super) enum Kind {
     Postgres,
 }
 
-/// What a transaction is for.
+/// The access mode of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Nothing changes; everything is seen as it is at one moment.
+    /// Read-only, on a consistent snapshot.
     Read,
-    /// Nobody else writes meanwhile.
+    /// Exclusive write access.
     Write,
 }
 
 /// A connection to a database.
 pub(super) trait Database: Send {
-    /// Which one it is.
+    /// Returns the database engine.
     fn kind(&self) -> Kind;
 
-    /// The number under which this coordinator has requests signed; `None` where it is the only one.
+    /// Returns the number under which this coordinator owns requests; `None` if the database is not
+    /// shared.
     fn number(&self) -> Option<i64> {
         None
     }
@@ -257,19 +259,19 @@ pub(super) trait Database: Send {
     /// As [`Database::change`].
     fn run(&self, sql: &str) -> Result<(), StoreError>;
 
-    /// Runs a statement; how many rows it has changed.
+    /// Runs a statement and returns the number of changed rows.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] for whatever the database refuses.
     fn change(&self, sql: &str, values: &[Param<'_>]) -> Result<usize, StoreError>;
 
-    /// Every row of an answer.
+    /// Runs a query and returns all rows.
     ///
     /// # Errors
     /// As [`Database::change`].
     fn rows(&self, sql: &str, values: &[Param<'_>]) -> Result<Vec<Row>, StoreError>;
 
-    /// The first row of an answer.
+    /// Runs a query and returns its first row.
     ///
     /// # Errors
     /// As [`Database::change`].
@@ -277,11 +279,11 @@ pub(super) trait Database: Send {
         Ok(self.rows(sql, values)?.into_iter().next())
     }
 
-    /// What is left to be done before the connection is closed for good.
+    /// Cleans up before the connection is closed permanently.
     fn finish(&self) {}
 }
 
-/// Databases keep signed numbers; none of ours reaches 2^63.
+/// Converts to the databases' signed integers. No valid value reaches 2^63.
 pub(super) fn to_sql(value: u64) -> Result<i64, StoreError> {
     i64::try_from(value).map_err(|_| StoreError::Damaged("a number is above 2^63"))
 }

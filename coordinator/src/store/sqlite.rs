@@ -1,4 +1,5 @@
-//! The store in one SQLite file: write-ahead log, flushed at every commit, one process.
+//! The SQLite store: one file for one process, with a write-ahead log that is synced at every
+//! commit.
 
 use std::{
     fs::{File, TryLockError},
@@ -24,7 +25,7 @@ mod copy;
 #[cfg(test)]
 mod plans;
 
-/// Applied in order, once each; `user_version` counts those that are in.
+/// Applied in order, once each; `user_version` counts the applied ones.
 const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/schema.sql"),
     include_str!("sqlite/held.sql"),
@@ -39,7 +40,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/replacements.sql"),
 ];
 
-/// How many read at one time.
+/// Maximum number of concurrent readers.
 const READERS: usize = 8;
 
 /// The free bytes below which the probe fails. On a full disk its one page may still fit into the
@@ -107,7 +108,7 @@ fn value(found: ValueRef<'_>) -> Result<Value, StoreError> {
         ValueRef::Integer(number) => Value::Number(number),
         ValueRef::Text(text) => Value::Text(String::from_utf8(text.to_vec()).map_err(not_text)?),
         ValueRef::Blob(bytes) => Value::Bytes(bytes.to_vec()),
-        ValueRef::Real(_) => return Err(StoreError::Damaged("a number is not whole")),
+        ValueRef::Real(_) => return Err(StoreError::Damaged("a number is not an integer")),
     })
 }
 
@@ -154,7 +155,8 @@ impl Database for Connection {
         Ok(found)
     }
 
-    /// Everything goes into the one file, also where somebody else still reads it.
+    /// Checkpoints the write-ahead log into the database file, even if another process still has it
+    /// open.
     fn finish(&self) {
         let busy = self.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
         if busy != Ok(false) {
@@ -210,7 +212,8 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     }
     transaction.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?;
     transaction.commit()?;
-    // What takes back one step of a group would go through a temporary file. Migrations, which sort whole tables, may use one.
+    // Keep savepoint journals in memory instead of a temporary file. Set after the migrations,
+    // which sort whole tables and may use one.
     connection.pragma_update(None, "temp_store", "MEMORY")?;
     Ok(connection)
 }

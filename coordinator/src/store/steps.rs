@@ -1,4 +1,4 @@
-//! The steps of a store, written once for every database: each runs in a transaction of its own, in which it sees what it decides on.
+//! Implements [`Store`] once for all databases. Each step reads and writes atomically.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ mod sign_counts;
 pub(super) mod trail;
 mod turns;
 
-/// Whether a statement has an answer.
+/// Returns whether a query has any rows.
 fn exists(db: &dyn Database, sql: &str, values: &[Param<'_>]) -> Result<bool, StoreError> {
     Ok(db.row(sql, values)?.is_some())
 }

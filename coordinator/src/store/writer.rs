@@ -1,5 +1,5 @@
-//! The one thread that writes: it takes every job that waits, runs each in its own savepoint and commits them together,
-//! so that many requests share one flush to disk.
+//! The writer thread. It runs each queued job in its own savepoint and commits them together, so
+//! that many requests share one fsync.
 
 mod monitor;
 
@@ -13,11 +13,11 @@ use super::{
     sql::{Database, Purpose},
 };
 
-/// Jobs in one commit at most; bounds how long the first of them waits.
+/// Maximum number of jobs per commit, which bounds the wait of the first.
 const GROUP: usize = 128;
 
-/// Tells the caller of a job how it ended, once the commit has succeeded or failed. A caller whose job is dropped
-/// before it ran learns that from its closed channel.
+/// Reports a job's outcome to its caller after the commit succeeds or fails. If the job is dropped
+/// before it runs, the caller sees a closed channel.
 pub(super) type Finish = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
 
 /// Runs inside the transaction. Its changes are kept unless it returns an error.
@@ -42,7 +42,7 @@ pub(super) fn run(
         monitor.progress();
         let outcome = commit_group(&mut *db, first, &mut jobs, &mut group, monitor);
         if let Err(error) = &outcome {
-            tracing::error!(%error, jobs = group.len(), "a group of steps was not stored");
+            tracing::error!(%error, jobs = group.len(), "failed to commit a group of writes");
             // If the transaction did not begin, the first job was dropped without running.
             monitor.failed(group.len().max(1));
         } else {
@@ -62,7 +62,7 @@ fn commit_group(
     group: &mut Vec<Pending>,
     monitor: &WriteMonitor,
 ) -> Result<(), StoreError> {
-    // A transaction may have begun also where the wait for the others was too long.
+    // Roll back even if `begin` fails: the transaction may be open after a lock timeout.
     let begun = db.begin(Purpose::Write);
     let stored = begun
         .and_then(|()| run_group(db, first, jobs, group, monitor))

@@ -1,4 +1,4 @@
-//! Where the server is, and how it is recognised.
+//! The server's address and TLS settings.
 
 use std::{
     net::IpAddr,
@@ -21,7 +21,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::super::{StoreError, runner::unavailable};
 
-/// How long the server may take to accept a connection.
+/// Connection timeout.
 const CONNECT: Duration = Duration::from_secs(3);
 
 /// A server and its database. Its debug output leaves the password out.
@@ -33,8 +33,8 @@ pub struct Address {
     generation: Arc<AtomicU64>,
 }
 
-/// Whether nobody can listen on the way there.
-fn is_here(host: &Host) -> bool {
+/// Returns whether the host is local, so that the connection cannot be intercepted.
+fn is_local(host: &Host) -> bool {
     match host {
         Host::Unix(_) => true,
         Host::Tcp(name) => {
@@ -44,7 +44,7 @@ fn is_here(host: &Host) -> bool {
     }
 }
 
-fn trusting(authority: &Path) -> Result<ClientConfig, StoreError> {
+fn tls_config(authority: &Path) -> Result<ClientConfig, StoreError> {
     let wrong = |error: &dyn core::fmt::Display| {
         unavailable(&format_args!("{}: {error}", authority.display()))
     };
@@ -54,7 +54,7 @@ fn trusting(authority: &Path) -> Result<ClientConfig, StoreError> {
         roots.add(certificate).map_err(|error| wrong(&error))?;
     }
     if roots.is_empty() {
-        return Err(wrong(&"no certificate in it"));
+        return Err(wrong(&"the file contains no certificate"));
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let versions =
@@ -68,16 +68,16 @@ impl Address {
         let config = url.parse::<Config>();
         let mut config = config.map_err(|error| unavailable(&format_args!("postgres: {error}")))?;
         let mut addresses = config.get_hostaddrs().iter();
-        let here = config.get_hosts().iter().all(is_here) && addresses.all(IpAddr::is_loopback);
+        let here = config.get_hosts().iter().all(is_local) && addresses.all(IpAddr::is_loopback);
         if authority.is_none() && !here {
-            let message = "the database is on another machine: name the authority of its certificate in `postgres_ca`";
+            let message = "the database is on another machine: set `postgres_ca` to the CA of its certificate";
             return Err(StoreError::Unavailable(message.to_owned()));
         }
-        let tls = authority.map(trusting).transpose()?;
+        let tls = authority.map(tls_config).transpose()?;
         config
             .application_name("quorate")
             .connect_timeout(CONNECT)
-            // Of several hosts, or of the addresses of one name, only the primary is of use.
+            // Among several hosts or resolved addresses, only the primary is usable.
             .target_session_attrs(TargetSessionAttrs::ReadWrite)
             .keepalives_idle(Duration::from_secs(10))
             .tcp_user_timeout(Duration::from_secs(20))

@@ -1,4 +1,4 @@
-//! A connection that the steps run on. One that breaks, or whose server has become read-only, is
+//! A PostgreSQL connection for store steps. If it breaks or its server becomes read-only, it is
 //! replaced at the next transaction.
 
 use std::{
@@ -22,10 +22,11 @@ use super::{
     Address,
 };
 
-/// Applied in order, once each; the table `layout` counts those that are in.
+/// Applied in order, once each; the table `layout` counts the applied ones.
 const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 
-/// Applied where the named table is missing. They are no new layout: coordinators of earlier builds still start on the database.
+/// Applied if the named table is missing. They do not raise the layout version, so earlier builds
+/// still start on the database.
 const ADDITIONS: &[(&str, &str)] = &[
     ("sign_count", include_str!("sign_count.sql")),
     ("payment", include_str!("search.sql")),
@@ -33,26 +34,28 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("request_conflict", include_str!("replacements.sql")),
 ];
 
-/// Held by the one coordinator that writes. The letters `quorate1`.
+/// The advisory lock held by the writing coordinator: `quorate1` in ASCII.
 const WRITING: i64 = 0x7175_6f72_6174_6531;
 
-/// A step that is on disk when it is answered, and a coordinator that stands still without keeping others from writing for long.
+/// Session settings: commits are durable, and a stalled coordinator cannot block other writers for
+/// long.
 const SESSION: &str = "SET synchronous_commit TO on; SET statement_timeout TO '30s'; SET lock_timeout TO '20s'; \
      SET idle_in_transaction_session_timeout TO '10s'";
 
-/// So soon after a failure nobody tries to connect again.
+/// Minimum delay before reconnecting after a failure.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The most statements that stay prepared on a connection. Searches come in thousands of shapes, and each takes memory of the server.
+/// Maximum number of prepared statements per connection. Searches have thousands of shapes, and
+/// each uses server memory.
 const STATEMENTS: usize = 128;
 
-/// What the server says, with the reason below it.
+/// Converts a driver error, including its source.
 pub(super) fn failed(error: &postgres::Error) -> StoreError {
     let cause = error.source().map(|cause| format!(": {cause}"));
     StoreError::Unavailable(format!("postgres: {error}{}", cause.unwrap_or_default()))
 }
 
-/// A connection with the statements that it knows.
+/// A connection with its cache of prepared statements.
 pub(super) struct Server {
     address: Address,
     number: i64,
@@ -71,7 +74,7 @@ fn open(address: &Address, number: i64) -> Result<Client, StoreError> {
 }
 
 impl Server {
-    /// Brings the tables up to date and takes a number for this coordinator.
+    /// Migrates the tables and allocates a number for this coordinator.
     pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
         let mut client = open(address, 0)?;
         let mut run = || {
@@ -172,7 +175,7 @@ impl Server {
     }
 }
 
-/// Numbers the placeholders in PostgreSQL's way, and leaves out which index SQLite is to use.
+/// Converts placeholders to PostgreSQL's syntax and removes SQLite's index hints.
 fn translate(sql: &str) -> String {
     let mut out = String::with_capacity(sql.len());
     let mut next = 0_usize;
@@ -207,14 +210,15 @@ impl Database for Server {
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError> {
         let begin = match purpose {
             Purpose::Read => "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned(),
-            // Each statement must see what was written before the lock was had.
+            // Each statement must see everything committed before the lock was acquired.
             Purpose::Write => format!(
                 "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({WRITING})"
             ),
         };
         self.reconnect()?;
         let begun = self.run(&begin);
-        // An idle connection learns only now that its server has gone. Nothing has been done yet.
+        // An idle connection detects a lost server only now. Nothing has run yet, so retrying is
+        // safe.
         if begun.is_err() && self.is_stale() {
             self.reconnect()?;
             return self.run(&begin);
@@ -271,7 +275,7 @@ fn row(found: &postgres::Row) -> Result<Row, StoreError> {
             Type::BYTEA => {
                 found.try_get(place).map(|value: Option<Vec<u8>>| value.map(Value::Bytes))
             }
-            _ => return Err(StoreError::Damaged("a column of an unknown kind")),
+            _ => return Err(StoreError::Damaged("a column has an unknown type")),
         };
         value.map(|value| value.unwrap_or(Value::Null)).map_err(|error| failed(&error))
     });

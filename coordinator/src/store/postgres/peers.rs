@@ -1,4 +1,4 @@
-//! What a coordinator learns of the others through the database: their steps, and that one is gone.
+//! Watches the other coordinators through the database: their steps and their heartbeats.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -19,13 +19,13 @@ use super::{
     connection::failed,
 };
 
-/// How often a coordinator says that it is there, and looks for the others.
-const PULSE: Duration = Duration::from_secs(1);
+/// Interval at which a coordinator sends its heartbeat and checks the others'.
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// What the engine has not looked at yet. More stays in the database until there is room.
+/// Capacity of the queue to the engine. Further events stay in the database until there is space.
 const QUEUE: usize = 1_024;
 
-/// Steps that are read at one time.
+/// Number of events read per query.
 const STEPS: i64 = 256;
 
 /// Watches the other coordinators until it is dropped.
@@ -38,7 +38,7 @@ pub struct Peers {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Whether this one does what one of them is to do for all.
+    /// Whether this coordinator is the leader.
     leads: AtomicBool,
     ended: AtomicBool,
 }
@@ -52,12 +52,12 @@ impl Peers {
             number,
             seen: 0,
             alive: BTreeSet::new(),
-            looked: Instant::now(),
-            unsaid: VecDeque::new(),
+            last_heartbeat: Instant::now(),
+            backlog: VecDeque::new(),
             out,
             state: Arc::clone(&state),
         };
-        // From here on nothing is missed: what was stored before is read when the engine starts.
+        // No event is missed from here on; the engine reads the earlier state when it starts.
         let client = watcher.connect(true)?;
         let thread = std::thread::Builder::new()
             .name("peers".into())
@@ -66,7 +66,7 @@ impl Peers {
         Ok(Self { news: tokio::sync::Mutex::new(news), state, thread: Mutex::new(Some(thread)) })
     }
 
-    /// The next thing that happened elsewhere.
+    /// Waits for the next notification.
     pub(in crate::store) async fn news(&self) -> News {
         match self.news.lock().await.recv().await {
             Some(news) => news,
@@ -85,7 +85,7 @@ impl Drop for Peers {
         self.news.get_mut().close();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that watches other coordinators ended badly");
+            tracing::error!("the thread that watches other coordinators panicked");
         }
     }
 }
@@ -93,21 +93,21 @@ impl Drop for Peers {
 struct Watcher {
     address: Address,
     number: i64,
-    /// The last step that was looked at.
+    /// Sequence number of the last event read.
     seen: i64,
-    /// The other coordinators.
+    /// The other live coordinators.
     alive: BTreeSet<i64>,
-    /// When this one said last that it is there.
-    looked: Instant,
-    /// What the engine has had no room for.
-    unsaid: VecDeque<News>,
+    /// Time of this coordinator's last heartbeat.
+    last_heartbeat: Instant,
+    /// Notifications that did not fit into the engine's queue.
+    backlog: VecDeque<News>,
     out: mpsc::Sender<News>,
     state: Arc<Shared>,
 }
 
 impl Watcher {
-    /// Connects, and begins at the latest step if nothing was seen before. A server that has fewer steps than were seen is another one, or came
-    /// back older: then everything is to be looked at anew.
+    /// Connects, and on the first connection starts at the latest event. A server with fewer events
+    /// than were already read was replaced or restored, so all state must be reloaded.
     fn connect(&mut self, first: bool) -> Result<Client, StoreError> {
         let mut client = self.address.connect()?;
         let mut begin = || {
@@ -118,13 +118,13 @@ impl Watcher {
         let last = begin().map_err(|error| failed(&error))?;
         if !first && last < self.seen {
             for kind in ["policy", "key-active", "key-order", "node-drained", "alert"] {
-                self.unsaid.push_back(News::Step { kind: kind.to_owned(), request: None });
+                self.backlog.push_back(News::Step { kind: kind.to_owned(), request: None });
             }
         }
         if first || last < self.seen {
             self.seen = last;
         }
-        self.look(&mut client).map_err(|error| failed(&error))?;
+        self.heartbeat(&mut client).map_err(|error| failed(&error))?;
         Ok(client)
     }
 
@@ -139,38 +139,38 @@ impl Watcher {
             match watched {
                 Ok(open) => client = Some(open),
                 Err(error) => {
-                    tracing::warn!(%error, "other coordinators cannot be followed now");
-                    // Nobody can say who leads.
+                    tracing::warn!(%error, "failed to watch other coordinators; will retry");
+                    // The leader is unknown.
                     self.state.leads.store(false, Ordering::Relaxed);
-                    std::thread::sleep(PULSE);
+                    std::thread::sleep(HEARTBEAT);
                 }
             }
         }
         if let Some(mut client) = client {
             let gone = client.execute("DELETE FROM coordinator WHERE number = $1", &[&self.number]);
             if let Err(error) = gone {
-                tracing::debug!(%error, "the others find out by themselves that this coordinator has gone");
+                tracing::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
             }
         }
     }
 
-    /// Waits for a step of somebody, at most until the next pulse, and tells of what has happened.
+    /// Waits for an event, at most one heartbeat interval, and forwards the notifications.
     fn watch_once(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
-        let woken = client.notifications().timeout_iter(PULSE).next()?;
-        // Several steps may have come; one look finds them all.
+        let woken = client.notifications().timeout_iter(HEARTBEAT).next()?;
+        // Several events may have arrived; one query reads them all.
         while woken.is_some() && client.notifications().iter().next()?.is_some() {}
-        // However much happens, the others must hear that this one is there.
-        if self.looked.elapsed() >= PULSE {
-            self.look(client)?;
+        // Send the heartbeat even under constant load.
+        if self.last_heartbeat.elapsed() >= HEARTBEAT {
+            self.heartbeat(client)?;
         }
         self.read_steps(client)
     }
 
-    /// Reads as much as the engine has room for; the rest comes with the next look.
+    /// Reads as many events as fit into the engine's queue; the next call reads the rest.
     fn read_steps(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
         loop {
-            self.tell_unsaid();
-            if !self.unsaid.is_empty() {
+            self.flush_backlog();
+            if !self.backlog.is_empty() {
                 return Ok(());
             }
             let steps = client.query(
@@ -186,20 +186,20 @@ impl Watcher {
                 }
                 let request: Option<Vec<u8>> = step.try_get(2)?;
                 let request = request.and_then(|id| <[u8; 32]>::try_from(id).ok());
-                self.unsaid.push_back(News::Step {
+                self.backlog.push_back(News::Step {
                     kind: step.try_get(1)?,
                     request: request.map(RequestId::from_bytes),
                 });
             }
             if is_last {
-                self.tell_unsaid();
+                self.flush_backlog();
                 return Ok(());
             }
         }
     }
 
-    /// Says that this coordinator is there, and looks who else is.
-    fn look(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
+    /// Sends this coordinator's heartbeat and checks which others are alive.
+    fn heartbeat(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
         client.execute(
             "INSERT INTO coordinator (number, alive_until) OVERRIDING SYSTEM VALUE VALUES ($1, clock_timestamp() + interval '5 s') \
              ON CONFLICT (number) DO UPDATE SET alive_until = excluded.alive_until",
@@ -215,21 +215,21 @@ impl Watcher {
         self.state.leads.store(leads, Ordering::Relaxed);
         let is_gone = !self.alive.is_subset(&alive);
         self.alive = alive;
-        self.looked = Instant::now();
+        self.last_heartbeat = Instant::now();
         if is_gone {
-            // After the last steps of the one that has gone.
+            // Report the departure after that coordinator's last events.
             self.read_steps(client)?;
-            self.unsaid.push_back(News::Gone);
-            self.tell_unsaid();
+            self.backlog.push_back(News::Gone);
+            self.flush_backlog();
         }
         Ok(())
     }
 
-    /// Never waits: the pulse must go on while the engine is busy.
-    fn tell_unsaid(&mut self) {
-        while let Some(news) = self.unsaid.pop_front() {
+    /// Forwards the backlog without blocking: heartbeats must continue while the engine is busy.
+    fn flush_backlog(&mut self) {
+        while let Some(news) = self.backlog.pop_front() {
             if let Err(TrySendError::Full(news)) = self.out.try_send(news) {
-                self.unsaid.push_front(news);
+                self.backlog.push_front(news);
                 return;
             }
         }

@@ -1,10 +1,11 @@
-//! What the index knows texts, chains and amounts by. These forms are stored: a change of one needs a new index.
+//! Index encodings of texts, chains and amounts. They are stored, so changing one requires a new
+//! index.
 
 use std::collections::BTreeSet;
 
 use quorate_policy::{amount::Amount, chain::Chain, text::composed};
 
-/// Thai and Lao, Kana, and the Han characters: scripts without blanks between words.
+/// Returns whether a character is Thai, Lao, Kana or Han: scripts without spaces between words.
 const fn stands_alone(letter: char) -> bool {
     matches!(
         letter,
@@ -12,7 +13,7 @@ const fn stands_alone(letter: char) -> bool {
     )
 }
 
-/// The runs of letters and digits, in lower case.
+/// Splits a text into lower-case runs of letters and digits.
 pub(in crate::store) fn words(text: &str) -> BTreeSet<String> {
     let mut spaced = String::with_capacity(text.len());
     for letter in composed(text).to_lowercase().chars() {
@@ -26,12 +27,13 @@ pub(in crate::store) fn words(text: &str) -> BTreeSet<String> {
     words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// It has a colon, so it is no word.
+/// Returns a chain's term. It contains a colon, so it cannot collide with a word.
 pub(in crate::store) fn of_chain(chain: Chain) -> String {
     chain.to_string()
 }
 
-/// Bytes that sort as amounts do: how many follow, then the number without leading zeros.
+/// Encodes an amount so that byte order equals numeric order: a length byte, then the number
+/// without leading zeros.
 pub(in crate::store) fn of_amount(amount: Amount) -> Vec<u8> {
     let digits = amount.to_be_bytes().into_iter();
     let mut bytes: Vec<u8> = digits.skip_while(|byte| *byte == 0).collect();
@@ -39,7 +41,7 @@ pub(in crate::store) fn of_amount(amount: Amount) -> Vec<u8> {
     bytes
 }
 
-/// Reads what [`of_amount`] made.
+/// Decodes the output of [`of_amount`].
 pub(in crate::store) fn amount(bytes: &[u8]) -> Option<Amount> {
     let (_, digits) = bytes.split_first()?;
     let mut whole = [0; 32];

@@ -1,4 +1,4 @@
-//! A copy of the store in a new file, also while a coordinator writes.
+//! Online backup of a SQLite store.
 
 use std::{fs::File, path::Path, time::Duration};
 
@@ -7,11 +7,12 @@ use rusqlite::{Connection, OpenFlags};
 use super::{Sqlite, StoreError, unavailable};
 
 impl Sqlite {
-    /// Writes everything that is stored at this moment into another file, which must be empty or not there, and flushes it to disk.
-    /// Whoever uses the store goes on meanwhile. Room that is free in the store is not copied.
+    /// Copies a consistent snapshot into a file, which must be empty or absent, and syncs it. A
+    /// running coordinator is not interrupted. Free pages are not copied.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] if there is no store at `from`, or one of the files cannot be used. What is at `to` then is no copy.
+    /// [`StoreError::Unavailable`] if there is no store at `from` or either file is unusable. The
+    /// file at `to` is then not a valid copy.
     pub fn copy(from: &Path, to: &Path) -> Result<(), StoreError> {
         let failed = |path: &Path, error: &dyn core::fmt::Display| {
             unavailable(&format_args!("{}: {error}", path.display()))

@@ -1,4 +1,4 @@
-//! What callers ask for is looked up: SQLite's own plans say so.
+//! Checks with SQLite's query plans that list queries use indexes.
 
 use rusqlite::{Connection, params_from_iter, types::Null};
 
@@ -12,7 +12,8 @@ fn plan(db: &Connection, sql: &str) -> Vec<String> {
     rows.unwrap().map(Result::unwrap).collect()
 }
 
-/// Whether a step looks something up, or reads an index in order until it has enough.
+/// Returns whether a plan step is an index lookup, or an ordered index scan that stops at its
+/// limit.
 fn is_bounded(step: &str) -> bool {
     let in_order = ["SCAN key_order USING INDEX key_order_age"];
     step.starts_with("SEARCH ")

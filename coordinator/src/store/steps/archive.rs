@@ -1,7 +1,7 @@
-//! What becomes of finished requests: whole, then archived, then forgotten.
+//! Archives finished requests and later deletes them.
 //!
-//! An archived request keeps its row without the large columns, so that its idempotency key, its raw transaction and its debits go on
-//! counting as they did. Room that becomes free in the file is used for new rows.
+//! An archived request keeps its row without the large columns, so that its idempotency key,
+//! transaction hash and debits still count. The freed space is reused for new rows.
 
 use prost::Message as _;
 use quorate_policy::{
@@ -16,12 +16,12 @@ use super::{
     to_sql, trail,
 };
 
-/// Ended requests, oldest first. What is still to be given back is left.
+/// Selects finished requests, oldest first, except those awaiting a refund.
 pub(in crate::store) const ENDED: &str = "SELECT id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND created_ms < ?1 AND updated_ms < ?1 \
      AND state NOT IN ('announced', 'approved', 'reserved', 'signing') AND id NOT IN (SELECT request FROM owed) \
      ORDER BY created_ms LIMIT ?2";
 
-/// Archived requests that nothing counts of any more, oldest first.
+/// Selects archived requests that no longer count for anything, oldest first.
 pub(in crate::store) const FORGOTTEN: &str = "SELECT id FROM request INDEXED BY request_archived WHERE archived_ms IS NOT NULL AND created_ms < ?1 AND expires_ms < ?2 \
      AND NOT EXISTS (SELECT 1 FROM debit WHERE debit.request = request.id AND at_ms >= ?3) \
      AND NOT EXISTS (SELECT 1 FROM booked WHERE booked.request = request.id) ORDER BY created_ms LIMIT ?4";
@@ -73,12 +73,13 @@ pub(super) fn archive(
     Ok(archived)
 }
 
-/// Puts a small row in the place of a request. In a file a row that is only made smaller would leave its page as empty as it becomes.
+/// SQLite: replaces a request with a small row. Shrinking the row in place would leave its page
+/// mostly empty.
 const REPLACED: &str = "INSERT OR REPLACE INTO request (rowid, id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, raw_hash, \
      signed_intent, detail, archived_ms) SELECT rowid, id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, \
      raw_hash, ?3, ?3, ?2 FROM request WHERE id = ?1";
 
-/// A server writes a changed row anew by itself.
+/// PostgreSQL: an update rewrites the row anyway.
 const EMPTIED: &str =
     "UPDATE request SET signed_intent = ?3, detail = ?3, archived_ms = ?2 WHERE id = ?1";
 

@@ -1,4 +1,4 @@
-//! What nodes have booked: rows for requests that may still change, and sums of everything by steps of windows.
+//! Stores quota reservations: rows for requests that may still change, and totals by time bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use quorate_policy::{
 use super::{Database, RequestId, Row, StoreError, ledger::View, params, to_sql};
 use crate::store::bookings::{Booked, Books, EVERYBODY, Plan, Told, step_ms, until_ms};
 
-/// A part at the time of its step.
+/// A quota share in its time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Entry {
     at_ms: u64,
@@ -24,7 +24,7 @@ impl Entry {
         Self { at_ms: step_ms(meter, at_ms), until_ms: until_ms(meter, at_ms), part }
     }
 
-    /// The larger part, at the later time.
+    /// Combines two entries into the larger quota share at the later time.
     fn larger(self, other: Self) -> Self {
         Self {
             at_ms: self.at_ms.max(other.at_ms),
@@ -33,7 +33,7 @@ impl Entry {
         }
     }
 
-    /// Reads a row of node, time, end and part.
+    /// Reads a row of node, start time, end time and quota share.
     fn read(row: &mut Row) -> Result<(u16, Self), StoreError> {
         let entry = Self {
             at_ms: row.count(1)?,
@@ -44,7 +44,7 @@ impl Entry {
     }
 }
 
-/// What counts on a meter of all versions of a request together, by node.
+/// Returns, by node, the amount that all versions of a payment together count on a counter.
 fn counted(
     db: &dyn Database,
     version: &[u8; 32],
@@ -63,14 +63,14 @@ fn counted(
     Ok(all)
 }
 
-/// One sum: a meter, by name, at a node.
+/// Identifies a total: a counter's digest and a node.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct TotalKey {
     meter: [u8; 32],
     node: u16,
 }
 
-impl Place {
+impl TotalKey {
     fn sum(self, db: &dyn Database, at_ms: u64) -> Result<Part, StoreError> {
         let sum = db.row(
             "SELECT part FROM booked_sum WHERE meter = ? AND node = ? AND at_ms = ?",
@@ -110,7 +110,8 @@ impl Place {
         self.set(db, Entry { part, ..entry })
     }
 
-    /// Takes a part out again. What a node has said since may have it in another step: then it is taken from the nearest ones.
+    /// Subtracts a quota share. A later report from the node may have moved it to another bucket,
+    /// so any shortfall is taken from the nearest buckets.
     fn remove(self, db: &dyn Database, entry: Entry) -> Result<(), StoreError> {
         let sums = db.rows(
             "SELECT node, at_ms, until_ms, part FROM booked_sum WHERE meter = ? AND node = ? ORDER BY abs(at_ms - ?)",
@@ -130,7 +131,7 @@ impl Place {
         Ok(())
     }
 
-    /// Changes the row of one request, and the sum by what that changes for all its versions together.
+    /// Changes one request's row and adjusts the total by the effect on all its versions together.
     fn change(
         self,
         db: &dyn Database,
@@ -149,7 +150,8 @@ impl Place {
     }
 }
 
-/// Books a request as of now. What a node had booked for it before moves to now, and stays if it was more.
+/// Reserves quota for a request as of now. A node's earlier reservation for it moves to now and
+/// keeps the larger amount.
 pub(super) fn book(
     db: &dyn Database,
     id: RequestId,
@@ -167,8 +169,8 @@ pub(super) fn book(
         let parts = division.parts.iter().map(|(node, part)| (*node, *part));
         for (node, part) in parts.chain([whole]) {
             let entry = Entry::new(&division.meter, now_ms, part);
-            let place = Place { meter, node };
-            // Most requests are booked once and are the only one of their kind.
+            let place = TotalKey { meter, node };
+            // Fast path: most requests are reserved once and have no other version.
             if version == *id.as_bytes() && insert(db, id, place, &version, entry, NEW)? {
                 place.add(db, entry)?;
                 continue;
@@ -181,22 +183,23 @@ pub(super) fn book(
     Ok(())
 }
 
-/// Leaves a row that is there as it is.
+/// Inserts a row unless it exists.
 const NEW: &str = "INSERT INTO booked (request, meter, node, version, at_ms, until_ms, part) VALUES (?, ?, ?, ?, ?, ?, ?) \
      ON CONFLICT (request, meter, node) DO NOTHING";
 
-/// Raises a row that is there. Parts are 32 bytes, most significant first, so that the larger one is the larger bytes as well.
+/// Inserts a row or raises the existing one. Quota shares are 32 big-endian bytes, so byte order
+/// equals numeric order.
 const RAISE: &str = "INSERT INTO booked (request, meter, node, version, at_ms, until_ms, part) VALUES (?, ?, ?, ?, ?, ?, ?) \
      ON CONFLICT (request, meter, node) DO UPDATE SET \
      at_ms = CASE WHEN excluded.at_ms > booked.at_ms THEN excluded.at_ms ELSE booked.at_ms END, \
      until_ms = CASE WHEN excluded.until_ms > booked.until_ms THEN excluded.until_ms ELSE booked.until_ms END, \
      part = CASE WHEN excluded.part > booked.part THEN excluded.part ELSE booked.part END";
 
-/// Writes a row in one of these ways; whether that changed anything.
+/// Writes a row with [`NEW`] or [`RAISE`] and returns whether a row changed.
 fn insert(
     db: &dyn Database,
     id: RequestId,
-    place: Place,
+    place: TotalKey,
     version: &[u8; 32],
     entry: Entry,
     how: &str,
@@ -216,7 +219,7 @@ fn insert(
     Ok(changed == 1)
 }
 
-/// Takes out what these nodes had booked of a request; all of them if none are named.
+/// Removes a request's reservations at these nodes, or at all nodes for `None`.
 pub(super) fn unbook(
     db: &dyn Database,
     id: RequestId,
@@ -227,7 +230,7 @@ pub(super) fn unbook(
         params![id.as_bytes()],
     )?;
     for mut row in rows {
-        let place = Place { meter: row.take(0)?, node: row.take(1)? };
+        let place = TotalKey { meter: row.take(0)?, node: row.take(1)? };
         if nodes.is_some_and(|nodes| !nodes.contains(&place.node)) {
             continue;
         }
@@ -242,8 +245,8 @@ pub(super) fn unbook(
     Ok(())
 }
 
-/// Nothing of a request will change any more: its bookings stay in the sums. Those of one that others may replace on its chain are still
-/// needed, since of all of them together only the largest counts.
+/// Deletes the rows of a request that can no longer change; its reservations stay in the totals.
+/// Rows of a replaceable request are kept, because only the largest version of a payment counts.
 pub(super) fn settle(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     db.change(
         "DELETE FROM booked WHERE request = ? AND version = request",
@@ -252,7 +255,7 @@ pub(super) fn settle(db: &dyn Database, id: RequestId) -> Result<(), StoreError>
     Ok(())
 }
 
-/// The nodes that have booked something of a request that may still change.
+/// Returns the nodes with reservations for a request that may still change.
 pub(super) fn nodes(db: &dyn Database, id: RequestId) -> Result<Vec<u16>, StoreError> {
     let rows = db.rows(
         "SELECT DISTINCT node FROM booked WHERE request = ? AND node <> ?",
@@ -261,8 +264,8 @@ pub(super) fn nodes(db: &dyn Database, id: RequestId) -> Result<Vec<u16>, StoreE
     rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
-/// Takes a node's word for what it has booked. It cannot know of requests that are reserved and that nobody was asked for yet; those that
-/// are being signed it has been asked for, or is at this moment.
+/// Replaces a node's totals with its own report, plus requests in state `reserved`, which it cannot
+/// know of yet. Requests in state `signing` have been sent to it or are being sent.
 pub(super) fn learn(
     db: &dyn Database,
     node: u16,
@@ -274,7 +277,7 @@ pub(super) fn learn(
         params![node, to_sql(full_before_ms)?],
     )?;
     for (meter, sums) in told {
-        let place = Place { meter: meter.digest(), node };
+        let place = TotalKey { meter: meter.digest(), node };
         db.change(
             "DELETE FROM booked_sum WHERE meter = ? AND node = ?",
             params![place.meter, node],
@@ -295,7 +298,7 @@ pub(super) fn learn(
     Ok(())
 }
 
-/// Forgets what no window reaches any more.
+/// Deletes the rows that have left every window.
 pub(super) fn forget(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
     let now = to_sql(now_ms)?;
     for table in [
@@ -311,7 +314,7 @@ pub(super) fn forget(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Takes a part out of steps; from the nearest ones if its own has less.
+/// Subtracts a quota share from its bucket, and any shortfall from the nearest buckets.
 fn without(steps: &mut [(u64, Part)], entry: Entry) {
     let mut rest = entry.part;
     let mut order: Vec<&mut (u64, Part)> = steps.iter_mut().collect();
@@ -391,7 +394,7 @@ impl Books for View<'_> {
     }
 }
 
-/// Picks the sum or the count, whichever a meter limits.
+/// Picks the sum or the count, whichever the counter limits.
 fn metered(meter: &Meter, (sum, count): (Amount, u64)) -> Part {
     match meter.counted() {
         Counted::Amounts => Part::of(sum, 1),

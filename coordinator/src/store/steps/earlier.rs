@@ -1,4 +1,4 @@
-//! Which earlier request another one replaces, and whose approvals it may go by.
+//! Finds the request that a new one replaces, and the approvals that it may inherit.
 
 use quorate_policy::{
     conflict::ConflictKey, intent::SignedIntent, ledger::Earlier, statement::SignedStatement,
@@ -7,14 +7,15 @@ use quorate_policy::{
 use super::{RequestId, StoreError, ledger::View, requests};
 use crate::store::Record;
 
-/// How many versions of one transaction are looked at for approvals.
+/// Maximum number of versions that are searched for approvals.
 const VERSIONS: usize = 16;
 
-/// The longest signed intent that is shown to nodes beside that of its replacement, in bytes: both and their approvals fit one message.
+/// Maximum size in bytes of an intent that is sent to nodes with its replacement. Both intents and
+/// their approvals must fit one message.
 const MAX_INTENT: usize = 512 * 1024;
 
 /// The newest earlier version of a request, and the one that has most approvals.
-struct Found {
+struct Predecessors {
     newest: RequestId,
     approved: Option<Record>,
 }
@@ -25,7 +26,8 @@ fn replaced_by(record: &Record) -> Option<RequestId> {
 }
 
 impl View<'_> {
-    /// An earlier request that uses something of what this one uses. Notes it as the one that is replaced.
+    /// Returns the most approved earlier request that shares a conflict key, and records the newest
+    /// as the one replaced.
     pub(super) fn replaced(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
         let found = self.or_full(self.find(uses, now_ms), None)?;
         self.replaces.replace(Some(found.newest));
@@ -40,7 +42,7 @@ impl View<'_> {
         })
     }
 
-    fn find(&self, uses: &[ConflictKey], now_ms: u64) -> Result<Option<Found>, StoreError> {
+    fn find(&self, uses: &[ConflictKey], now_ms: u64) -> Result<Option<Predecessors>, StoreError> {
         if uses.is_empty() {
             return Ok(None);
         }
@@ -51,7 +53,8 @@ impl View<'_> {
                 break;
             }
         }
-        // Once it holds these things itself, only its own record says from whom it took them.
+        // Once this request holds the conflict keys itself, only its own record names its
+        // predecessor.
         let newest = match newest {
             Some((id, _)) => Some(id),
             None => match requests::load(self.db, self.own) {
@@ -78,6 +81,6 @@ impl View<'_> {
                 approved = Some(record);
             }
         }
-        Ok(Some(Found { newest, approved }))
+        Ok(Some(Predecessors { newest, approved }))
     }
 }

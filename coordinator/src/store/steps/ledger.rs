@@ -1,4 +1,4 @@
-//! The ledger of debits: what windows are summed over, and the one place that adds to it.
+//! The ledger of debits: window sums, and the only code that adds debits.
 
 use core::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,15 +12,15 @@ use quorate_policy::{
 use super::{Database, RequestId, StoreError, duplicates, exists, params, to_sql};
 use crate::store::bookings::Plan;
 
-/// The ledger as it is inside the caller's transaction, without the debits of one request.
+/// The ledger inside the caller's transaction, excluding one request's debits.
 ///
-/// A ledger that cannot be read looks full, and [`View::finish`] says so afterwards.
+/// After a read error the limits appear exhausted, and [`View::finish`] returns the error.
 pub(super) struct View<'c> {
     pub(super) db: &'c dyn Database,
     pub(super) own: RequestId,
-    /// How the judge divides the request.
+    /// The judge's split of the request.
     pub(super) plan: RefCell<Option<Plan>>,
-    /// Which request it replaces, as far as the judge has asked.
+    /// The request that this one replaces, if the judge looked it up.
     pub(super) replaces: RefCell<Option<RequestId>>,
     /// The digests of the request's conflict keys, as the judge has reported them.
     pub(super) conflict_keys: RefCell<Vec<[u8; 32]>>,
@@ -34,7 +34,7 @@ pub(super) struct Findings {
     pub(super) conflict_keys: Vec<[u8; 32]>,
 }
 
-/// A request that uses something, and its version if that is known.
+/// The request that holds a conflict key, and its version if known.
 pub(super) type Holder = (RequestId, Option<[u8; 32]>);
 
 impl<'c> View<'c> {
@@ -72,7 +72,8 @@ impl<'c> View<'c> {
         let Some(last) = last_row(self.db, scope)? else {
             return Ok((Amount::ZERO, 0));
         };
-        // Rows before the window may be gone: its first one says what stood before it.
+        // Rows before the window may be deleted, so derive the earlier total from the window's
+        // first row.
         let first = self.db.row(
             "SELECT seq, amount, total FROM debit WHERE scope = ? AND at_ms >= ? ORDER BY at_ms, seq LIMIT 1",
             params![scope, since],
@@ -95,7 +96,7 @@ impl<'c> View<'c> {
         Ok((sum, entries))
     }
 
-    /// Another request that uses something and may still be signed, and its version.
+    /// Returns another request that holds a conflict key and may still be signed, with its version.
     pub(super) fn held(&self, name: &[u8; 32], now_ms: u64) -> Result<Option<Holder>, StoreError> {
         let sql = "SELECT request, expires_ms, version FROM held WHERE name = ? AND request <> ?";
         let held = self.db.row(sql, params![name, self.own.as_bytes()])?;
@@ -113,7 +114,7 @@ impl<'c> View<'c> {
 const TOO_LARGE: StoreError =
     StoreError::Damaged("a running total of the ledger does not fit 256 bits");
 
-const BACKWARDS: StoreError = StoreError::Damaged("a running total of the ledger goes back");
+const BACKWARDS: StoreError = StoreError::Damaged("a running total of the ledger decreases");
 
 fn minus(left: Amount, right: Amount) -> Result<Amount, StoreError> {
     left.checked_sub(right).ok_or(BACKWARDS)
@@ -140,9 +141,9 @@ fn last_row(db: &dyn Database, scope: &str) -> Result<Option<Last>, StoreError> 
     last.transpose()
 }
 
-/// Debits a request, once: a request that is in the ledger already is left as it is.
+/// Debits a request, unless it is already in the ledger.
 ///
-/// A clock that went back does not move an entry before the ones that are there.
+/// Entries stay in time order even if the clock went back.
 pub(super) fn debit(
     db: &dyn Database,
     id: RequestId,
@@ -175,7 +176,7 @@ pub(super) fn debit(
     Ok(())
 }
 
-/// Takes everything that a request was debited out again, as if it had never been: nobody can have signed it.
+/// Removes all debits of a request. Call it only if the request cannot have been signed.
 pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     let own =
         db.rows("SELECT scope, seq, amount FROM debit WHERE request = ?", params![id.as_bytes()])?;
@@ -194,7 +195,7 @@ pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Numbers and running totals go on without a gap where a row has been taken out.
+/// Renumbers the later rows and corrects their running totals after a row was deleted.
 fn close_gap(db: &dyn Database, scope: &str, gone: i64, amount: Amount) -> Result<(), StoreError> {
     let later = db.rows(
         "SELECT seq, total FROM debit WHERE scope = ? AND seq > ? ORDER BY seq",
@@ -216,8 +217,9 @@ const HOLD: &str = "INSERT INTO held (name, request, expires_ms, version) VALUES
      ON CONFLICT (name) DO UPDATE SET request = excluded.request, version = excluded.version, expires_ms = CASE \
      WHEN held.version = excluded.version AND held.expires_ms > excluded.expires_ms THEN held.expires_ms ELSE excluded.expires_ms END";
 
-/// Records what a request uses up on its chain; it can be signed until `expires_ms`. Who held it before has expired, or is another version
-/// of it: then it is held for as long as any of them can be signed.
+/// Records the conflict keys of a request that can be signed until `expires_ms`. The previous
+/// holder has expired or is another version; in that case the key is held as long as any version
+/// can be signed.
 pub(super) fn hold(
     db: &dyn Database,
     id: RequestId,

@@ -1,4 +1,4 @@
-//! Sharings of keys, orders about keys, and nodes that are not chosen.
+//! Stores sharings, key operations and drained nodes.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
@@ -41,7 +41,7 @@ pub(super) fn put_order(db: &dyn Database, row: &KeyOrderRow) -> Result<(), Stor
     trail::append(db, "key-order", None, &detail, status.updated_ms)
 }
 
-/// Orders about keys, newest first.
+/// Selects key operations, newest first.
 pub(in crate::store) const ORDERS: &str =
     "SELECT request_id, status FROM key_order ORDER BY created_ms DESC, rowid DESC LIMIT ?";
 
@@ -56,7 +56,7 @@ pub(super) fn orders(db: &dyn Database, limit: u32) -> Result<Vec<KeyOrderRow>, 
 
 fn read_order(mut row: Row) -> Result<KeyOrderRow, StoreError> {
     let status = v1::OrderStatus::decode(row.take::<Bytes>(1)?)
-        .map_err(|_| StoreError::Damaged("an order does not decode"))?;
+        .map_err(|_| StoreError::Damaged("a key operation cannot be decoded"))?;
     Ok(KeyOrderRow { request_id: row.take(0)?, status })
 }
 

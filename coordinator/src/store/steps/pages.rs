@@ -1,4 +1,4 @@
-//! Lists of requests. Each reads one index, from the place where its page begins, and the rows that it shows.
+//! Lists requests. Each list reads one index from its cursor, and only the rows that it needs.
 
 use prost::Message as _;
 
@@ -14,10 +14,10 @@ use crate::{
     },
 };
 
-/// Requests read at one time.
+/// Number of requests read per query.
 const CHUNK: u16 = 32;
 
-/// The index that has all requests in order, or those of a wallet, of a state, or of both.
+/// Returns the index that orders all requests, or those of a wallet, a state, or both.
 pub(super) const fn index(wallet: bool, state: bool) -> &'static str {
     match (wallet, state) {
         (false, false) => "request_page",
@@ -27,7 +27,8 @@ pub(super) const fn index(wallet: bool, state: bool) -> &'static str {
     }
 }
 
-/// A list of requests, newest first. Its index is named, so that a plan that reads more is refused.
+/// Builds the list query, newest first. It names its index, so that SQLite refuses a plan that
+/// reads more.
 pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
     let index = index(wallet, state);
     let filter = match (wallet, state) {
@@ -42,18 +43,18 @@ pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
     )
 }
 
-/// No row has a time or a number above this.
+/// Clamps a value to the largest time or number that a row can have.
 pub(super) fn bound(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Shows the requests of a query with their places, newest first, until `take` wants no more.
+/// Passes each matching request and its cursor to `take`, newest first, until that returns false.
 fn walk(
     db: &dyn Database,
     query: &Query,
     mut take: impl FnMut(Record, Place) -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
-    // Rows are numbered from 1: this is before every request of that moment.
+    // Rows are numbered from 1, so this cursor precedes every request with that time.
     let end = Place { created_ms: query.until_ms, number: 0 };
     let mut next = query.after.map_or(end, |after| after.min(end));
     let sql = statement(query.wallet.is_some(), query.state.is_some());

@@ -1,4 +1,4 @@
-//! What waits for the rest of its quorum.
+//! Stores proposals and statements that await their quorum.
 
 use super::{Database, Row, StoreError, params, to_sql};
 use crate::store::proposals::{Consent, PER_AUTHOR, Proposal, Step};

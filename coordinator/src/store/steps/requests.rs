@@ -1,4 +1,4 @@
-//! Requests: taking them in, deciding them on the live ledger, moving them along the state table.
+//! Stores requests, decides them against the live ledger and applies state transitions.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,10 @@ use crate::{
     store::{Case, Decision, bookings::Plan},
 };
 
-/// Votes kept for one request; far above any quorum, far below a flood.
+/// Maximum number of votes per request: far above any quorum, but a bound on flooding.
 const APPROVALS_BOUND: usize = 64;
-/// Those of one person that say the same. People sign again when a vote has expired or the policy has changed, and must leave room for a no.
+/// Maximum number of equal votes by one person. Approvers sign again after a vote expires or the
+/// policy changes, and space must remain for a rejection.
 const REPEATS_BOUND: usize = 16;
 
 const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
@@ -46,7 +47,7 @@ pub(super) fn submit(
             other => other,
         })?;
         if was_frozen_out(&record) {
-            // No node has heard of it; the audit trail keeps that it was asked for.
+            // No node has seen it, and the event table keeps a record of the submission.
             delete(db, existing)?;
         } else if existing == new.id {
             return Ok(Decided { record, changed: false, token: None, plan: None });
@@ -148,7 +149,7 @@ pub(super) fn delete(db: &dyn Database, id: RequestId) -> Result<(), StoreError>
     Ok(())
 }
 
-/// Asks a judge on the books as they are.
+/// Runs a judge against the current ledger and reservations.
 fn ask(
     db: &dyn Database,
     id: RequestId,
@@ -194,7 +195,7 @@ pub(super) fn divide(
     let plan = plan.filter(|_| approved).unwrap_or_default();
     if approved {
         if found == State::Reserved {
-            // Nobody has been asked yet, so that what was planned before is booked nowhere.
+            // No node has been asked yet, so none holds the reservations of the earlier plan.
             bookings::unbook(db, id, None)?;
         }
         bookings::book(db, id, &plan, now_ms)?;
@@ -207,10 +208,11 @@ pub(super) fn divide(
     Ok(Divided { judgement, plan })
 }
 
-/// What came of a decision: whether the row has changed, and for a request that is reserved the verdict and the division.
+/// The outcome of a decision: whether the row changed and, for a reserved request, the approval
+/// token and the split.
 type Settled = (bool, Option<Box<Approved>>, Option<Plan>);
 
-/// Asks the judge and applies what it says to the row; the caller saves it.
+/// Runs the judge and applies its decision to the row. The caller saves the row.
 fn settle(
     db: &dyn Database,
     row: &mut Row,
@@ -250,7 +252,7 @@ fn settle(
                 &json!({ "approvals": record.approvals.len() }),
                 now_ms,
             )?;
-            // A message that got its blockhash late is another one than the intent's.
+            // With a late blockhash, the signed message differs from the intent's.
             let token = judgement.token.as_deref();
             let raw_hash = token.map_or(&row.raw_hash, |token| token.raw_digest());
             let uses = token.map(Approved::conflicts).unwrap_or_default();
@@ -324,7 +326,7 @@ fn holder_of_key(
     row.map(|mut row| row.take(0)).transpose()
 }
 
-/// Whether a request was refused for a freeze and for nothing else.
+/// Returns whether a request was refused solely because of a freeze.
 pub(super) fn was_frozen_out(record: &Record) -> bool {
     let reasons = &record.status.reasons;
     let frozen = |reason: &v1::Reason| reason.code == Code::Frozen.as_str();
@@ -340,7 +342,7 @@ fn count_live(db: &dyn Database) -> Result<usize, StoreError> {
     usize::try_from(count).map_err(|_| StoreError::Damaged("a count is too large"))
 }
 
-/// The columns of `detail`: the status without what has a column or a table of its own.
+/// Encodes the `detail` column: the status without the fields that are stored elsewhere.
 fn detail(status: &v1::RequestStatus) -> Vec<u8> {
     let mut slim = status.clone();
     slim.request_id.clear();
@@ -468,7 +470,7 @@ fn read(db: &dyn Database, mut row: sql::Row) -> Result<Row, StoreError> {
     Ok(Row { record, raw_hash })
 }
 
-/// Reads a row of [`COLUMNS`] without the receipts, which callers are not shown.
+/// Reads a row of [`COLUMNS`] without the first-seen acknowledgements, which callers do not see.
 pub(super) fn read_shown(db: &dyn Database, mut row: sql::Row) -> Result<Record, StoreError> {
     let id: RequestId = row.take(0)?;
     let state = State::parse(&row.take::<String>(4)?);

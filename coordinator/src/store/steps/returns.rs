@@ -1,4 +1,4 @@
-//! What becomes of the debits and bookings of a request that ends.
+//! Refunds or finalises the debits and quota reservations of a finished request.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,11 @@ use super::{
 };
 use crate::state::State;
 
-/// How long nodes remember a request after its end, in milliseconds: a day. They can say nothing about it afterwards.
+/// Time for which nodes remember a finished request, in milliseconds: one day. Afterwards they can
+/// make no statement about it.
 const REMEMBERED_MS: u64 = 86_400_000;
 
-/// A request goes on from `before`; its record has the new state already.
+/// Handles a transition from `before`. The record already has the new state.
 pub(super) fn on_move(
     db: &dyn Database,
     record: &mut Record,
@@ -22,7 +23,7 @@ pub(super) fn on_move(
 ) -> Result<(), StoreError> {
     match (before, record.state) {
         (_, State::Released) => bookings::settle(db, record.id),
-        // Nobody has been asked, so nobody has anything of it.
+        // No node has been asked, so none has reserved or signed anything.
         (State::Reserved, state) if state.is_final() => {
             ledger::undo(db, record.id)?;
             bookings::unbook(db, record.id, None)?;
@@ -51,7 +52,7 @@ fn is_owed(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> {
     exists(db, "SELECT 1 FROM owed WHERE request = ?", params![id.as_bytes()])
 }
 
-/// There is nothing more to ask about a request.
+/// Ends the wait for a request's refund.
 fn close(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     db.change("DELETE FROM owed WHERE request = ?", params![id.as_bytes()])?;
     bookings::settle(db, id)

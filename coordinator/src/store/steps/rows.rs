@@ -1,4 +1,4 @@
-//! Policies, orders, keys, evidence and the count of starts.
+//! Stores policies, governance actions, keys, evidence and the start counter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ struct StoredPolicy {
     acceptance: Bytes,
 }
 
-/// A document that is there already is refused, unless it comes with a new acceptance.
+/// Stores a policy. A duplicate is refused unless it comes with a new acceptance.
 pub(super) fn add_policy(
     db: &dyn Database,
     row: PolicyRow,
@@ -59,7 +59,8 @@ pub(super) fn add_policy(
             to_sql(row.installed_ms)?
         ],
     )?;
-    // Limits that the documents before did not have may come back: what was spent meanwhile is not among the sums of their meters.
+    // The new policy may bring back a limit whose counter missed the spending in between, so mark
+    // all totals as incomplete.
     db.run("DELETE FROM meter")?;
     trail::append(db, "policy", None, &detail, row.installed_ms)
 }
@@ -75,7 +76,7 @@ pub(super) fn node_sets(
         sets.push((row.count(0)?, nodes.into_iter().collect()));
     }
     if sets.last().is_none_or(|(_, last)| *last != today) {
-        // The first nodes that are known have always been there.
+        // The first recorded set applies from time zero.
         let next = |(last, _): &(u64, _)| now_ms.max(last.saturating_add(1));
         let from_ms = sets.last().map_or(0, next);
         db.change(
@@ -87,9 +88,9 @@ pub(super) fn node_sets(
     Ok(sets)
 }
 
-/// Numbers of nodes, as a JSON list.
+/// Parses a JSON list of node numbers.
 fn list(text: &str) -> Result<Vec<u16>, StoreError> {
-    serde_json::from_str(text).map_err(|_| StoreError::Damaged("a list of nodes does not decode"))
+    serde_json::from_str(text).map_err(|_| StoreError::Damaged("a list of nodes cannot be decoded"))
 }
 
 pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, StoreError> {
@@ -266,7 +267,7 @@ pub(super) fn failed_sets(db: &dyn Database) -> Result<Vec<FailedSet>, StoreErro
         let signers: String = row.take(0)?;
         let signers = signers.split(',').map(str::parse).collect::<Result<_, _>>();
         Ok(FailedSet {
-            signers: signers.map_err(|_| StoreError::Damaged("a set of signers is no list"))?,
+            signers: signers.map_err(|_| StoreError::Damaged("a signer set cannot be decoded"))?,
             failures: row.take(1)?,
             at_ms: row.count(2)?,
         })

@@ -1,8 +1,9 @@
-//! One page of a search. Its work is bounded whatever is asked and however many payments there are.
+//! Computes one page of a search, with bounded work for any query and any number of payments.
 //!
-//! Each condition has an index. The one whose next entries reach furthest back is read in order, and the others are looked up for each of
-//! its entries. So one rare condition is enough to search everything at once. Where all are common and seldom hold together, the page says
-//! how far it has come.
+//! Each condition has an index. The index whose next entries reach furthest back is scanned in
+//! order, and the other conditions are looked up for each entry. One rare condition is therefore
+//! enough to search all payments at once. If all conditions are common but rarely hold together,
+//! the page is partial and returns a cursor.
 
 use std::{collections::BTreeSet, rc::Rc};
 
@@ -26,10 +27,10 @@ use condition::{Condition, Span};
 use groups::Groups;
 use member::Member;
 
-/// Entries of indexes that one page looks up, about.
+/// Approximate maximum number of index entries read per page.
 const WORK: usize = 16_000;
 
-/// The indexes are chosen here. A server whose statistics are behind would read whole tables instead.
+/// Forces index scans. With stale statistics, PostgreSQL would scan whole tables instead.
 fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
     match db.kind() {
         Kind::Sqlite => Ok(()),
@@ -39,7 +40,7 @@ fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
     }
 }
 
-/// Before every request of a moment: they are numbered from 1.
+/// Returns the cursor before every request with this time; rows are numbered from 1.
 const fn start_of(created_ms: u64) -> Place {
     Place { created_ms, number: 0 }
 }
@@ -123,7 +124,7 @@ fn listed_as(
     Ok(Some(primary))
 }
 
-/// Returns whether the request at a position meets all conditions of one way.
+/// Returns whether the request at a position meets all conditions of any alternative in `ways`.
 fn matches_at(
     db: &dyn Database,
     ways: &[Vec<Condition>],
@@ -141,7 +142,7 @@ fn matches_at(
     Ok(false)
 }
 
-/// The condition whose next entries reach furthest back, and where to.
+/// Returns the condition whose next entries reach furthest back, and the position that they reach.
 fn furthest<'w>(
     db: &dyn Database,
     way: &'w [Condition],

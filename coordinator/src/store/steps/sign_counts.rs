@@ -16,7 +16,7 @@ pub(super) fn advance(
     issued_ms: Option<u64>,
     now_ms: u64,
 ) -> Result<bool, StoreError> {
-    // By its key, so that the counter outlives a change of name or origins.
+    // Identify the passkey by its key, so that the counter survives a change of name or origins.
     let key = CredentialKey::from(passkey).material();
     let count = assertion.sign_count();
     let known = db.row(
@@ -33,11 +33,12 @@ pub(super) fn advance(
             }
             let detail = json!({ "key": key, "count": count, "highest": highest });
             trail::append(db, "sign-count-behind", None, &detail, now_ms)?;
-            // Refusing one of a quorum's statements would stop the owner from replacing the passkey, and no copy, which can date it back.
+            // Accept a quorum's statement anyway. Refusing it would stop the owner from replacing
+            // the passkey, but not a clone, which can backdate the statement.
             return Ok(issued_ms.is_some());
         }
     }
-    // An authenticator without a counter always says zero.
+    // An authenticator without a counter always reports zero.
     if count > 0 {
         db.change(
             "INSERT INTO sign_count (passkey, highest, signature, seen_ms) VALUES (?, ?, ?, ?) ON CONFLICT (passkey) \

@@ -1,11 +1,12 @@
-//! The audit trail: rows chained by hash, so that a row cannot be changed, removed or put in later without every
-//! following hash telling. Where its oldest rows were archived, the hash of the last of them is kept, and the trail goes on from there.
+//! The event table. Rows are hash-chained, so changing, removing or inserting one breaks every
+//! later hash. When the oldest rows are archived, the last archived hash is kept and the chain
+//! continues from it.
 
 use sha2::{Digest as _, Sha256};
 
 use super::{Database, EventRow, RequestId, StoreError, from_sql, params, to_sql};
 
-/// Rows of the trail, oldest first.
+/// Selects events, oldest first.
 pub(in crate::store) const ROWS: &str =
     "SELECT seq, at_ms, kind, request, detail, hash FROM event WHERE seq > ? ORDER BY seq LIMIT ?";
 
@@ -97,7 +98,7 @@ pub(super) fn list(db: &dyn Database, after: u64, limit: u32) -> Result<Vec<Even
             &event.detail,
         );
         if expected != event.hash {
-            return Err(StoreError::Damaged("the audit trail does not chain"));
+            return Err(StoreError::Damaged("the hash chain of the event table is broken"));
         }
         before = event.hash;
         events.push(event);
@@ -105,13 +106,13 @@ pub(super) fn list(db: &dyn Database, after: u64, limit: u32) -> Result<Vec<Even
     Ok(events)
 }
 
-/// Removes the rows up to this one, and says so in the trail.
+/// Deletes the rows up to `last` and records that as an event.
 pub(super) fn cut(db: &dyn Database, last: &EventRow, now_ms: u64) -> Result<(), StoreError> {
     let seq = to_sql(last.seq)?;
     let found = db.row("SELECT hash FROM event WHERE seq = ?", params![seq])?;
     let found: [u8; 32] = found.ok_or(StoreError::NotFound)?.take(0)?;
     if found != last.hash {
-        return Err(StoreError::Damaged("the audit trail does not chain"));
+        return Err(StoreError::Damaged("the hash chain of the event table is broken"));
     }
     db.change("DELETE FROM event WHERE seq <= ?", params![seq])?;
     db.run("DELETE FROM trail_cut")?;

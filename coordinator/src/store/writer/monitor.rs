@@ -62,7 +62,7 @@ impl WriteMonitor {
         state.failed_at = state.failed_at.filter(|at| at.elapsed() < FAILURE_HOLD);
     }
 
-    /// Whether writes neither fail nor stall.
+    /// Returns whether writes are neither failing nor stalled.
     pub(in crate::store) fn is_writable(&self) -> bool {
         let state = self.state();
         state.failed_at.is_none() && state.progress_at.is_none_or(|at| at.elapsed() < STALL)

@@ -1,4 +1,4 @@
-//! One thing that must hold of a payment, as SQL. What callers ask for is only ever a value of a statement.
+//! A search condition as SQL. Caller input is only ever bound as a parameter.
 
 use crate::store::{
     StoreError,
@@ -7,7 +7,7 @@ use crate::store::{
     steps::pages::bound,
 };
 
-/// The places from one, which belongs to them, up to another, which does not.
+/// A half-open range of positions.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub(super) from: Place,
@@ -46,7 +46,7 @@ impl Sql {
         self.then(&other.text, other.values.iter().cloned())
     }
 
-    /// Both tests.
+    /// Joins two tests with `AND`.
     pub(super) fn and(self, other: &Self) -> Self {
         self.then(" AND ", []).with(other)
     }
@@ -79,7 +79,8 @@ impl Rows {
             .with(&self.test)
     }
 
-    /// Whether the payment with this number, and the time of `leader`, is among them. As a value, so that no planner makes a join of it.
+    /// Builds a test that the payment with this number and the time of `leader` is among the rows.
+    /// It is a scalar subquery, so that no planner turns it into a join.
     fn has(&self, number: &str) -> Sql {
         let same = format!(
             " AND created_ms = leader.created_ms AND {} = leader.{number} LIMIT 1) IS NOT NULL",
@@ -89,14 +90,14 @@ impl Rows {
     }
 }
 
-/// A condition: where payments are listed that may meet it, and where that is looked up.
+/// A search condition: an index range of candidates, and a lookup that tests one payment.
 #[derive(Clone)]
 pub(super) struct Condition {
-    /// One stretch of an index.
+    /// The index range that lists the candidates.
     pub(super) list: Rows,
-    /// Whether that is in the order of places.
+    /// Whether that range is ordered by position.
     pub(super) is_ordered: bool,
-    /// Absent where another condition says the same or more.
+    /// The lookup; `None` if another condition implies this one.
     pub(super) lookup: Option<Rows>,
 }
 
@@ -105,7 +106,7 @@ fn place(mut row: Row) -> Result<Place, StoreError> {
 }
 
 impl Condition {
-    /// Met by exactly these rows, which are in the order of places.
+    /// Creates a condition that is met by exactly these rows, which are ordered by position.
     pub(super) fn of(rows: Rows) -> Self {
         Self { lookup: Some(rows.clone()), list: rows, is_ordered: true }
     }
@@ -116,7 +117,8 @@ impl Condition {
         self.list.select(&columns, "leader").and(&span.has(number))
     }
 
-    /// How far back into a span so many entries of its list reach. A list in another order reaches all the way, or nowhere.
+    /// Returns how far back into `span` the next `reach` entries go. An unordered list covers
+    /// either the whole span or nothing.
     pub(super) fn horizon(
         &self,
         db: &dyn Database,
@@ -133,7 +135,7 @@ impl Condition {
         last.rows(db)?.pop().map_or(Ok(span.from), place).map(Some)
     }
 
-    /// The newest places of its list at which all conditions are met.
+    /// Returns the newest positions in this condition's list that meet all conditions.
     pub(super) fn places(
         &self,
         db: &dyn Database,
@@ -144,7 +146,7 @@ impl Condition {
         let mut sql = if self.is_ordered {
             self.within("DISTINCT", span)
         } else {
-            // Read first, or a server would go through a longer list that is in order.
+            // Materialise this list first, or PostgreSQL would scan a longer, ordered one.
             Sql::new("WITH leader AS MATERIALIZED (", [])
                 .with(&self.list.select("created_ms, number", "listed"))
                 .then(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])

@@ -1,4 +1,4 @@
-//! What the index keeps of a request: decoded by a reader, so that the one writer only has to insert it.
+//! A request's index entry. A reader decodes it, so that the single writer only has to insert it.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::store::{
     steps::conflicts,
 };
 
-/// The most requests, bytes of intents and transfers of a batch; payments wait while it is written.
+/// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
 pub(super) const BATCH: (u16, usize, usize) = (128, 2 << 20, 512);
 
 pub(super) struct Entry {
@@ -57,7 +57,8 @@ impl<'a> Gatherer<'a> {
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
     }
 
-    /// Adds a request, unless it is gone. One that does not decode is found by the rest.
+    /// Adds a request, unless it is archived or deleted. An undecodable one is indexed by its other
+    /// fields.
     pub(super) fn add(&mut self, id: RequestId) -> Result<(), StoreError> {
         let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms \
              FROM request WHERE id = ?";
@@ -126,7 +127,8 @@ impl<'a> Gatherer<'a> {
         Ok(())
     }
 
-    /// Decoded under the policy of its day: today's may not have the wallet any more.
+    /// Decodes a transaction under the request's own policy; the current one may no longer have the
+    /// wallet.
     fn decode(&self, intent: &Intent, policy: &Bytes) -> Option<Transaction> {
         let document = self.policies.get(policy)?.as_ref()?;
         let wallet = document.wallets().get(&WalletId::parse(&intent.wallet).ok()?)?;
@@ -135,7 +137,7 @@ impl<'a> Gatherer<'a> {
     }
 }
 
-/// Inserts the entries whose requests are still those that were read.
+/// Inserts the entries whose requests were not archived or replaced since they were read.
 pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), StoreError> {
     let (mut terms, mut transfers) = (Vec::new(), Vec::new());
     for entry in entries {
@@ -155,7 +157,8 @@ pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), Store
     insert_rows(db, "payment_transfer", &transfers)
 }
 
-/// Many rows at a time, since each statement is a round trip to a server; in few sizes, since each is prepared and kept.
+/// Inserts rows in batches to save round trips. Only two batch sizes are used, because each is a
+/// cached prepared statement.
 fn insert_rows<const COLUMNS: usize>(
     db: &dyn Database,
     table: &str,

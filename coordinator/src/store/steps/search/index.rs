@@ -1,5 +1,6 @@
-//! Keeps the index up with the requests. New ones are heard of from the audit trail, which coordinators of every build write, in the order
-//! of their commits. Those of before are taken from the list of all, newest first.
+//! Keeps the payment index up to date. New requests are found in the event table, which
+//! coordinators of every build write in commit order. Older requests are backfilled from the
+//! request table, newest first.
 
 use super::{
     entry::{self, BATCH, Entry, Gatherer},
@@ -14,7 +15,8 @@ use crate::store::{
     steps::{pages::bound, trail},
 };
 
-/// With more rows of the trail to be read, the index begins again at the newest request: a search would wait too long for it.
+/// With more unread events than this, indexing restarts at the newest request, so that searches do
+/// not wait too long for it.
 const BACKLOG: i64 = 50_000;
 
 /// The row of `payment_index_mark`.
@@ -33,14 +35,14 @@ struct Batch {
 
 fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
     let row = db.row("SELECT seq, created_ms, number FROM payment_index_mark", params![])?;
-    let mut row = row.ok_or(StoreError::Damaged("the index of payments has no mark"))?;
+    let mut row = row.ok_or(StoreError::Damaged("the payment index has no progress marker"))?;
     Ok(Mark {
         seq: row.take(0)?,
         back_to: Place { created_ms: row.count(1)?, number: row.count(2)? },
     })
 }
 
-/// From this place on no request is missing.
+/// Returns the position from which all requests are indexed.
 pub(super) fn reaches_back_to(db: &dyn Database) -> Result<Place, StoreError> {
     Ok(mark(db)?.back_to)
 }
@@ -83,7 +85,8 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     Ok(Batch { before, after, entries: gatherer.entries, indexed })
 }
 
-/// Gathers what was submitted after a row of the trail. The row that it stopped at, unless that was all.
+/// Gathers the requests submitted after event `seq`. Returns the event at which it stopped, or
+/// `None` if it read all.
 fn newer(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,
@@ -100,7 +103,7 @@ fn newer(
     Ok(None)
 }
 
-/// Gathers what comes before a place. How far back it came.
+/// Gathers the requests before a position and returns the position reached.
 fn older(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,

@@ -18,7 +18,7 @@ use crate::{
 /// Payments read by one statement.
 const CHUNK: usize = 50;
 
-/// A page takes no further payment once it has so many transfers.
+/// A page takes no further payment once it has this many transfers.
 const TRANSFERS: u64 = 4_000;
 
 const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be read");
@@ -26,9 +26,9 @@ const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be
 const PAYMENTS: &str = "SELECT number, transfers, payment.id, state, wallet, chain, initiator, idempotency_key, note, created_ms, updated_ms, \
      expires_ms FROM payment JOIN request ON request.id = payment.id";
 
-const MOVED: &str = "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
+const SELECT_TRANSFERS: &str = "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
 
-/// The payments at the first of these places, as many as a page has room for, and the last place that was read.
+/// Returns the payments at these positions, as many as fit on a page, and the last position read.
 pub(super) fn payments(
     db: &dyn Database,
     places: &[Place],
@@ -46,7 +46,7 @@ pub(super) fn payments(
         }
     }
     let mut moved = BTreeMap::new();
-    for mut row in rows(db, MOVED, &taken)? {
+    for mut row in rows(db, SELECT_TRANSFERS, &taken)? {
         moved.insert((row.count(0)?, row.count(1)?), transfer(row)?);
     }
     for ((number, _), transfer) in moved {
