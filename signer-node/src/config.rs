@@ -1,4 +1,4 @@
-//! `node.toml`: what a signer node is told by its operator.
+//! The signer node's configuration file, `node.toml`.
 //!
 //! Unknown keys are refused, every problem of a file is reported at once with its line, and the files that hold a secret
 //! must be readable by their owner only. Relative paths are relative to the file that names them.
@@ -18,7 +18,7 @@ pub use quorate_proto::settings::{ConfigError, Problem};
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../node.full.toml");
 
-/// How the data key of the store is unlocked.
+/// The secret that unlocks the store's data key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Unlock {
@@ -41,7 +41,7 @@ impl Unlock {
     }
 }
 
-/// Certificates of the outer channel, all PEM.
+/// Certificates for the cluster's mutual TLS, all PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tls {
@@ -55,7 +55,7 @@ pub struct Tls {
     pub key: PathBuf,
 }
 
-/// Bounds on what the coordinator can make this node do.
+/// Limits on the load that the coordinator can cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
@@ -65,47 +65,48 @@ pub struct Limits {
     pub nonces_per_key: u64,
     /// Keys, pending ones included.
     pub keys: u64,
-    /// Key generations under way at one time.
+    /// Concurrent key generations.
     pub dkg_sessions: u64,
-    /// Reshares under way at one time.
+    /// Concurrent reshares.
     pub reshare_sessions: u64,
     /// Whether reshares of many keys share their signatures, once all nodes and coordinators can read that.
     pub reshare_batches: bool,
-    /// Calls worked on at one time; further ones are answered `unavailable`.
+    /// Concurrent calls; further calls fail with `unavailable`.
     pub concurrent_calls: u64,
-    /// How long one call may take, in milliseconds.
+    /// Maximum duration of a call, in milliseconds.
     pub call_deadline_ms: u64,
-    /// The longest key generation, in milliseconds.
+    /// Maximum duration of a key generation, in milliseconds.
     pub dkg_deadline_ms: u64,
     /// Pool entries that are kept ready for every set of ECDSA signers with this node; 0 makes them on demand only.
     pub pool_entries: u64,
-    /// Below this many free bytes on the store's file system nothing new is reserved.
+    /// Minimum free bytes on the store's file system; below this, nothing new is reserved.
     pub free_bytes: u64,
 }
 
-/// How the connection to the coordinator is kept.
+/// Reconnect and heartbeat timing of the link to the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LinkTimes {
-    /// First pause before another attempt to connect, in milliseconds.
+    /// Initial reconnect delay, in milliseconds.
     pub retry_first_ms: u64,
-    /// Longest pause, in milliseconds.
+    /// Maximum reconnect delay, in milliseconds.
     pub retry_max_ms: u64,
-    /// Pause between two unasked status frames, in milliseconds.
+    /// Interval between unsolicited status frames, in milliseconds.
     pub heartbeat_ms: u64,
 }
 
-/// How a node finds out that its memory was resumed from a snapshot.
+/// Settings for detecting that the node was resumed from a VM snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Snapshots {
-    /// How many other nodes must confirm every use of a nonce; with 0 they are asked after a pause only, and need not answer.
+    /// Number of other nodes that must confirm every use of a nonce. With 0, they are asked only
+    /// after a pause and need not respond.
     pub confirmations: u16,
-    /// How long their answers are waited for, in milliseconds.
+    /// Timeout for their responses, in milliseconds.
     pub patience_ms: u64,
     /// The device with the hypervisor's generation counter.
     pub vmclock: Option<PathBuf>,
-    /// The device with the kernel's log, which tells of a new VM generation id.
+    /// The kernel log device, which reports a new VM generation ID.
     pub kernel_log: Option<PathBuf>,
 }
 
@@ -115,35 +116,36 @@ pub struct Snapshots {
 pub struct Config {
     /// Party index of this node, 1..=32.
     pub index: u16,
-    /// The public description of the cluster.
+    /// The cluster file.
     pub cluster: PathBuf,
     /// The store.
     pub store: PathBuf,
     /// Filter for the log, `info` by default.
     pub log: String,
-    /// Name and public key in hexadecimal, with a space between, of the one key whose import this node takes part in; empty for none. Nobody but this node's
-    /// operator can say so: otherwise whoever has the coordinator could pass a key of his own off as a new one.
+    /// The one key that this node agrees to import: its name, a space, and its public key in
+    /// hexadecimal; empty for none. Only the node's operator can set this. Otherwise an attacker
+    /// who controls the coordinator could pass off a known key as a new one.
     pub import: String,
-    /// The Ed25519 keys of this node's operators, two of whom must consent before a share leaves; empty for never. Nobody but them can
-    /// say so, in this file.
+    /// The Ed25519 keys of this node's operators, two of whom must consent before a share is
+    /// exported; empty disables export. They can be set only in this file.
     pub export_operators: Vec<IdentityPublic>,
     /// The folder with their consents.
     pub export_consents: PathBuf,
-    /// How the store is unlocked.
+    /// The `[unlock]` seal.
     pub unlock: Unlock,
-    /// What else unlocks it.
+    /// The store's other seals.
     pub seals: Seals,
-    /// Certificates of the outer channel.
+    /// Certificates for the cluster's mutual TLS.
     pub tls: Tls,
-    /// Bounds.
+    /// Resource limits.
     pub limits: Limits,
     /// Clock bounds.
     pub clock: ClockLimits,
     /// Connection timing.
     pub link: LinkTimes,
-    /// Signs of a resumed memory.
+    /// VM snapshot detection.
     pub snapshots: Snapshots,
-    /// Where the figures go.
+    /// Metrics export.
     pub metrics: quorate_service::metrics::Settings,
     /// The audit log.
     pub audit: quorate_service::record::Settings,
@@ -179,10 +181,10 @@ impl Default for LinkTimes {
     }
 }
 
-/// What is said of operators that are none.
-const NOT_OPERATORS: &str = "export_operators must be empty, or at least two different Ed25519 public keys of 64 hexadecimal digits with spaces between them";
+/// The message for an invalid `export_operators`.
+const INVALID_OPERATORS: &str = "export_operators must be empty, or at least two different Ed25519 public keys of 64 hexadecimal digits with spaces between them";
 
-/// None at all, or at least two different keys.
+/// Parses either no keys or at least two distinct keys.
 fn read_operators(text: &str) -> Option<Vec<IdentityPublic>> {
     let read = |word: &str| {
         let mut bytes = [0; 32];
@@ -197,7 +199,7 @@ fn read_operators(text: &str) -> Option<Vec<IdentityPublic>> {
 }
 
 impl Config {
-    /// Reads and validates a configuration file, the modes of the files it names included.
+    /// Reads and validates a configuration file, including the permissions of the files it names.
     ///
     /// # Errors
     /// [`ConfigError`] with every problem found.
@@ -208,7 +210,8 @@ impl Config {
         }
     }
 
-    /// Does the same and gives the configuration also where only the files that it names are not in order.
+    /// Like [`Self::load`], but also returns the configuration if the only problems are with the
+    /// files that it names.
     #[must_use]
     pub fn examine(path: &Path) -> (Option<Self>, Vec<Problem>) {
         match read_text(path) {
@@ -229,7 +232,7 @@ impl Config {
         (config, problems)
     }
 
-    /// Takes each public file from where it is.
+    /// Resolves the location of each public file.
     fn find_files(mut self, settings: &Path) -> Self {
         for path in [&mut self.cluster, &mut self.tls.ca, &mut self.tls.crl] {
             *path = public_file(settings, std::mem::take(path));
@@ -260,7 +263,7 @@ impl Config {
         let operators = operators.and_then(|text| {
             let read = read_operators(&text);
             if read.is_none() {
-                reader.complain("", "export_operators", NOT_OPERATORS);
+                reader.complain("", "export_operators", INVALID_OPERATORS);
             }
             read
         });
@@ -376,7 +379,7 @@ impl Config {
     fn check_files(&self, problems: &mut Vec<Problem>) {
         problems.extend(self.audit.sinks.check_files());
         problems.extend(self.metrics.check_files());
-        // Of several seals one is enough to start with.
+        // With several seals, any one is enough to start, so none is required here.
         let unlock = self.seals.is_empty().then(|| self.unlock.path());
         for path in unlock.into_iter().chain([self.tls.key.as_path()]) {
             if let Err(message) = check_secret_file(path) {

@@ -5,7 +5,7 @@ use rustix::process::{
     DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
 };
 
-/// A measure that the system refused; the node still runs, the operator is told.
+/// A hardening measure that the system refused. The node still runs and warns the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missing {
@@ -15,7 +15,7 @@ pub enum Missing {
     CoreLimit,
     /// Pages that hold secrets may reach the swap.
     LockedMemory,
-    /// What was mapped at the start is locked; pages that are mapped later may reach the swap.
+    /// Memory mapped at startup is locked, but pages mapped later may reach the swap.
     LaterMemory,
 }
 
@@ -30,7 +30,8 @@ impl core::fmt::Display for Missing {
     }
 }
 
-/// Turns core dumps and debugger access off and locks memory where the system allows it; says what it could not do.
+/// Disables core dumps and debugger access, and locks memory where allowed. Returns the measures
+/// that failed.
 #[must_use]
 pub fn harden() -> Vec<Missing> {
     let mut missing = Vec::new();
@@ -45,20 +46,23 @@ pub fn harden() -> Vec<Missing> {
     missing
 }
 
-/// Locks every page once it is used. Pages that nobody has touched hold nothing, and locking them would take memory for whole stacks.
+/// Locks each page on first use. Untouched pages hold nothing, and locking them would commit memory
+/// for whole stacks.
 fn lock_memory() -> Result<(), Missing> {
     let now = MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT;
     if may_lock_all() {
         return mlockall(now | MlockAllFlags::FUTURE).map_err(|_| Missing::LockedMemory);
     }
-    // Under a limit an allocation that goes beyond it would fail, used or not: what is to come is left alone.
+    // Under a limit, locking future mappings would make allocations beyond it fail even if
+    // untouched, so lock only the current ones.
     match mlockall(now) {
         Ok(()) => Err(Missing::LaterMemory),
         Err(_) => Err(Missing::LockedMemory),
     }
 }
 
-/// Whether a node that is started like this process can lock all of its memory. Lifts the limit of this process if it may.
+/// Returns whether a node started like this process can lock all its memory. Raises this process's
+/// limit if permitted.
 #[must_use]
 pub fn may_lock_all() -> bool {
     let unlimited = Rlimit { current: None, maximum: None };

@@ -1,4 +1,4 @@
-//! Making the store of a new node.
+//! Creates the store of a new node.
 
 use std::path::Path;
 
@@ -22,14 +22,14 @@ pub struct PublicIdentity {
     pub exchange: [u8; 32],
 }
 
-/// Why no store was made.
+/// Error of creating a store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InitError {
     /// The secret that unlocks the store is missing or unusable.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The file could not be written, or is there already.
+    /// The file could not be written, or already exists.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
@@ -37,7 +37,7 @@ pub enum InitError {
 const IDENTITY: Label = Label::new(Kind::Identity, [0; 32], 0, 0);
 const EXCHANGE: Label = Label::new(Kind::Exchange, [0; 32], 0, 0);
 
-/// Makes a store with a fresh identity; the secret keys exist nowhere else.
+/// Creates a store with a fresh identity. The secret keys exist nowhere else.
 ///
 /// # Errors
 /// [`InitError`]; an existing file is never touched.
@@ -49,8 +49,8 @@ pub fn create_store(
     create(path, unlock, cluster, Vec::new())
 }
 
-/// The same for a node that comes to a cluster which may have spent something already: under limits over a window it has no room until the
-/// window has passed.
+/// Like [`create_store`], for a node that joins a cluster which may already have spent funds. The
+/// node has no quota under a rolling limit until one window has passed.
 ///
 /// # Errors
 /// As [`create_store`].
@@ -81,7 +81,7 @@ fn create(
     Ok(PublicIdentity { identity: *identity.public().as_bytes(), exchange: exchange.public() })
 }
 
-/// The records of a node's own keys.
+/// Seals a node's identity and exchange keys.
 pub(crate) fn seal_node(
     vault: &Vault,
     identity: &IdentityKey,
@@ -105,7 +105,7 @@ pub(crate) fn open_identity(
     open(contents, vault, &IDENTITY)
 }
 
-/// Opens the export key of a store.
+/// Opens the exchange key of a store.
 pub(crate) fn open_exchange(contents: &Contents, vault: &Vault) -> Result<ExchangeKey, StoreError> {
     let bytes = open(contents, vault, &EXCHANGE)?;
     ExchangeKey::dangerous_from_bytes(&bytes)

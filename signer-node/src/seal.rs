@@ -1,9 +1,10 @@
-//! The only module that sees the bytes of a share: what leaves it is encrypted, what enters it was authenticated.
+//! Encryption of secrets at rest. Only this module sees the bytes of a share: its output is
+//! encrypted and its input is authenticated.
 //!
-//! A random data key of 32 bytes is wrapped under each of the store's seals: a key file, a passphrase (Argon2id), a device, printed parts.
-//! From the data key, HKDF derives
-//! one key per kind of record, and XChaCha20-Poly1305 seals each record with the cluster, node, key, epoch, kind and
-//! attempt as associated data, so a record put in another one's place does not open.
+//! A random 32-byte data key is wrapped under each of the store's seals: a key file, a passphrase
+//! (Argon2id), a device, or a printed M-of-N split. HKDF derives one key per kind of record from
+//! the data key. XChaCha20-Poly1305 seals each record with the cluster, node, key, epoch, kind and
+//! attempt as associated data, so a record that is swapped for another does not open.
 
 pub mod change;
 mod kept;
@@ -33,23 +34,25 @@ pub use wrap::{Effort, Secret};
 
 const MAGIC: &[u8; 8] = b"QSEAL/2\n";
 
-/// What a sealed record holds.
+/// The kind of a sealed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Kind {
-    /// Messages of a peer that are to be checked and may poison a pair; not secret, but replaced and erased in place.
+    /// A peer's messages that await a check and may poison a pair setup. Not secret, but replaced
+    /// and erased in place.
     Check,
     /// Secret of the exchange key, 32 bytes.
     Exchange,
     /// Seed of the Ed25519 identity key, 32 bytes.
     Identity,
-    /// What is known of the sharings of a key; not secret, but replaced in place.
+    /// The known sharings of a key. Not secret, but replaced in place.
     Lineage,
-    /// This node's half of a setup with a peer.
+    /// This node's half of a pair setup.
     Pair,
     /// A share whose key generation has no certificate yet.
     Pending,
-    /// What this node has of a sharing that has no certificate yet: its share, or only its word if it deals and gets none.
+    /// This node's state for a sharing without a certificate yet: its share, or only its signed
+    /// statement if it deals and receives no share.
     Prepared,
     /// An active share.
     Share,
@@ -83,28 +86,28 @@ impl Kind {
     }
 }
 
-/// Where a record belongs.
+/// The identifier of a sealed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct Label {
-    /// What the record holds.
+    /// The kind of record.
     pub kind: Kind,
-    /// The key, or the request of a pending key generation, or zeros for what belongs to the node.
+    /// The key ID, the request ID of a pending key generation, or zeros for the node's own records.
     pub key: [u8; 32],
     /// Epoch of the sharing.
     pub epoch: u32,
-    /// Attempt of the sharing: several of one epoch may stand side by side.
+    /// Attempt of the sharing. Several attempts of one epoch may coexist.
     pub attempt: u32,
 }
 
 impl Label {
-    /// Names a record.
+    /// Creates a label.
     #[must_use]
     pub const fn new(kind: Kind, key: [u8; 32], epoch: u32, attempt: u32) -> Self {
         Self { kind, key, epoch, attempt }
     }
 
-    /// The row of the store that holds the record.
+    /// Returns the record's row ID in the store.
     #[must_use]
     pub(crate) fn row(&self) -> Vec<u8> {
         Writer::new()
@@ -115,7 +118,7 @@ impl Label {
             .finish()
     }
 
-    /// The label of a row of this kind.
+    /// Parses a row ID; `None` if it is malformed or of another kind.
     pub(crate) fn of_row(kind: Kind, row: &[u8]) -> Option<Self> {
         let mut reader = Reader::new("label", row);
         if reader.u8() != Ok(kind.byte()) {
@@ -146,14 +149,14 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Names a node of a cluster.
+    /// Creates the owner for a node of a cluster.
     #[must_use]
     pub fn new(cluster: impl Into<String>, node: [u8; 32]) -> Self {
         Self { cluster: cluster.into(), node }
     }
 }
 
-/// Why a secret could not be sealed or opened.
+/// Error of sealing or opening a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SealError {
@@ -168,21 +171,21 @@ pub enum SealError {
     /// The bytes are not a sealed record.
     #[error("sealed record {0} is malformed; restore the store from a backup of this node")]
     Malformed(String),
-    /// No randomness.
-    #[error("the system gave no randomness")]
+    /// The system's random number generator failed.
+    #[error("the system's random number generator failed")]
     Randomness,
-    /// A valid-looking record of another place was put here.
-    #[error("a sealed record of another place was found: expected {expected}, found {found}")]
+    /// A well-formed record is stored under the wrong label or owner.
+    #[error("sealed record does not belong here: expected {expected}, found {found}")]
     Swapped {
-        /// What belongs here.
+        /// The expected label or owner.
         expected: String,
-        /// What the record says it is.
+        /// The label or owner in the record's header.
         found: String,
     },
     /// The passphrase or key file is not the one the store was made with.
     #[error("the {0} does not unlock this store; check which one this node was set up with")]
     WrongSecret(&'static str),
-    /// A device gave no key.
+    /// A device did not return its key.
     #[error(transparent)]
     Device(DeviceError),
     /// One of several seals could not be used.
@@ -194,7 +197,7 @@ pub enum SealError {
 }
 
 impl SealError {
-    /// What kind of failure it is; of several, the first.
+    /// Returns the cause; for several failures, that of the first.
     #[must_use]
     pub fn cause(&self) -> Cause {
         match self {
@@ -214,7 +217,7 @@ impl SealError {
     }
 }
 
-/// Seals and opens; holds the data key.
+/// Holds the data key, and seals and opens records with it.
 pub struct Vault {
     data_key: Box<Zeroizing<[u8; 32]>>,
     owner: Owner,
@@ -227,7 +230,7 @@ impl core::fmt::Debug for Vault {
 }
 
 impl Vault {
-    /// Makes a fresh data key; the second value is its wrapped form for the store.
+    /// Generates a data key and returns the vault with the wrapped key to store.
     ///
     /// # Errors
     /// [`SealError::Randomness`].
@@ -284,7 +287,8 @@ impl Vault {
     /// Opens a record that must carry exactly this label.
     ///
     /// # Errors
-    /// [`SealError::Malformed`], [`SealError::Swapped`] if its header names another place, [`SealError::Damaged`].
+    /// [`SealError::Malformed`], [`SealError::Swapped`] if its header names another label or owner,
+    /// [`SealError::Damaged`].
     pub fn open(&self, label: &Label, record: &[u8]) -> Result<Zeroizing<Vec<u8>>, SealError> {
         let malformed = |_: Malformed| SealError::Malformed(label.to_string());
         let mut reader = Reader::new("sealed record", record);
@@ -330,7 +334,8 @@ impl Vault {
         Pending::dangerous_from_bytes(&bytes).map_err(|_| SealError::Malformed(label.to_string()))
     }
 
-    /// Opens what this node has of a sharing that waits for its certificate. Public records that are known are not checked again.
+    /// Opens this node's state for a sharing that awaits its certificate. Public records in `known`
+    /// are not verified again.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -345,7 +350,7 @@ impl Vault {
             .map_err(|_| SealError::Malformed(label.to_string()))
     }
 
-    /// Seals this node's half of a setup with a peer.
+    /// Seals this node's half of a pair setup.
     ///
     /// # Errors
     /// As [`Self::seal`].
@@ -353,7 +358,7 @@ impl Vault {
         self.seal(label, &pair.dangerous_to_bytes())
     }
 
-    /// Opens this node's half of a setup with a peer.
+    /// Opens this node's half of a pair setup.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -405,7 +410,7 @@ impl Vault {
     }
 }
 
-/// Says in words where a header belongs, for the message about a swapped record.
+/// Describes a header's owner and label, for the error about a swapped record.
 fn describe(header: &[u8]) -> Result<String, Malformed> {
     let mut reader = Reader::new("sealed record", header);
     let magic: [u8; 8] = reader.array()?;
@@ -424,7 +429,8 @@ fn describe(header: &[u8]) -> Result<String, Malformed> {
     ))
 }
 
-/// Puts a key of 32 bytes under a secret, for a file of its own. `owner` names what the key is, and must be the same again.
+/// Wraps a 32-byte key under a secret, for a separate file. `owner` identifies the key and must
+/// match when unwrapping.
 ///
 /// # Errors
 /// [`SealError::Randomness`].
@@ -437,7 +443,7 @@ pub fn wrap_key(
     wrap::wrap(secret, owner, effort, key)
 }
 
-/// Opens what [`wrap_key`] made.
+/// Unwraps the output of [`wrap_key`].
 ///
 /// # Errors
 /// [`SealError::WrongSecret`], [`SealError::Swapped`] for the key of another owner, [`SealError::Damaged`] or
@@ -450,7 +456,7 @@ pub fn unwrap_key(
     wrap::unwrap(secret, owner, bytes)
 }
 
-/// Fills a buffer from the operating system.
+/// Fills a buffer with randomness from the operating system.
 pub(crate) fn random(buffer: &mut [u8]) -> Result<(), SealError> {
     getrandom::fill(buffer).map_err(|_| SealError::Randomness)
 }

@@ -2,26 +2,30 @@
 //!
 //! There are two kinds of tables.
 //!
-//! *Logs* are short and read whole at every start. Each row carries a tag over its table, number, key, body and the tag of the row
-//! before; the `head` record says where every log starts and ends and is authenticated too. A row that was changed, removed, added or
-//! moved is found at the start, and the node refuses to run rather than guess.
+//! *Logs* are short and are read in full at startup. Each row has an authentication tag over its
+//! table, number, key, body and the previous row's tag. The `head` record, also authenticated,
+//! holds the start and end of every log. A changed, removed, added or moved row is detected at
+//! startup, and the node refuses to run.
 //!
-//! *Keyed tables* ([`Table::KEYED`]) are as long as the disk allows. Their rows lie in 65,536 buckets, each with a tag over all of its
-//! rows, and the head has one tag over those of all buckets of a table.
+//! *Keyed tables* ([`Table::KEYED`]) can grow as far as the disk allows. Their rows are spread over
+//! 65,536 buckets, each with a tag over all its rows. The head has one tag per table over all its
+//! bucket tags.
 //!
-//! | found | when |
+//! | Changed, removed, added or rolled back | Detected |
 //! |---|---|
-//! | a bucket's tag that was changed, removed, added or put back | at the start |
-//! | a row of [`Table::Ledger`] or [`Table::Intents`], which are read whole, that was | at the start |
-//! | a row of another keyed table that was | by whoever next reads or changes anything in its bucket: no answer is taken from it |
+//! | a bucket's tag | at startup |
+//! | a row of [`Table::Ledger`] or [`Table::Intents`], which are read in full | at startup |
+//! | a row of another keyed table | on the next read or write in its bucket, which fails |
 //!
-//! So a start reads what is live and the tags, whatever the age of the node. [`Store::lookup`] gives one row of a keyed table;
-//! [`Change::Append`] adds one whose key must be new, [`Change::Put`] replaces, [`Change::Remove`] removes one, and [`Change::Expire`]
-//! those that are older than a moment, a few buckets at a time.
+//! Startup therefore reads only the live rows and the tags, whatever the node's age.
+//! [`Store::lookup`] returns one row of a keyed table. [`Change::Append`] adds a row with a new
+//! key, [`Change::Put`] replaces one, [`Change::Remove`] removes one, and [`Change::Expire`]
+//! removes old rows, a few buckets at a time.
 //!
-//! What no local check can find is the replacement of the whole file by an older one; nonces are therefore never stored at all.
+//! No local check can detect a rollback of the whole file, so nonces are never stored.
 //!
-//! Jobs are committed in groups: one transaction, one fsync, then all replies. See [`Store::commit`].
+//! Jobs are committed in groups: one transaction, one fsync, then all replies. See
+//! [`Store::commit`].
 
 mod draft;
 mod head;
@@ -61,25 +65,26 @@ pub(crate) fn recode_head(body: &[u8]) -> Option<Vec<u8>> {
 pub enum Table {
     /// Key generations: pending shares, certificates.
     Ceremonies,
-    /// Pool entries that were spent, with what they were spent on.
+    /// Spent pool entries, with the use of each.
     Entries,
-    /// Freeze and unfreeze orders.
+    /// Governance actions, such as freezes and unfreezes.
     Freezes,
     /// Announced intents with the time they were first seen.
     Intents,
-    /// Debits and released shares of requests of which something may still come.
+    /// Debits and released signature shares of requests that are still live.
     Ledger,
-    /// Names that are bound to requests for as long as the policy says.
+    /// Idempotency keys, bound to their requests for the policy's retention period.
     Names,
-    /// What became of the setups with other nodes: prepared, active, poisoned.
+    /// States of the pair setups with other nodes: prepared, active, poisoned.
     Pairs,
     /// Installed policy documents with their signatures.
     Policies,
-    /// First session ids of key generations, reshares and runs of preprocessing this node ever joined.
+    /// Initial session IDs of every key generation, reshare and preprocessing run that this node
+    /// has joined.
     Replay,
     /// Sharings of keys: prepared, certified, retired.
     Sharings,
-    /// What counts of requests that are over, by the scope of limits.
+    /// Amounts of finished requests that still count towards limits, by scope.
     Totals,
 }
 
@@ -116,7 +121,7 @@ impl Table {
         Self::Totals,
     ];
 
-    /// Whether the table is looked up by key, and no log.
+    /// Returns whether this is a keyed table rather than a log.
     #[must_use]
     pub const fn is_keyed(self) -> bool {
         matches!(
@@ -130,7 +135,8 @@ impl Table {
         )
     }
 
-    /// Whether a start reads every row: that of a log, and of what is removed as soon as nothing can come of it.
+    /// Returns whether startup reads every row: true for logs, and for tables that hold only live
+    /// requests.
     const fn is_read_whole(self) -> bool {
         !self.is_keyed() || matches!(self, Self::Intents | Self::Ledger)
     }
@@ -164,10 +170,10 @@ pub enum Change {
         table: Table,
         /// Unique within the table.
         key: Vec<u8>,
-        /// What the row says.
+        /// The row's contents.
         body: Vec<u8>,
     },
-    /// Writes a sealed record, in place of an older one of the same label.
+    /// Writes a sealed record, replacing any with the same label.
     Seal {
         /// The record's label.
         label: Label,
@@ -183,27 +189,28 @@ pub enum Change {
     Prune {
         /// The table.
         table: Table,
-        /// The last row to go.
+        /// The number of the last row to remove.
         through: u64,
     },
-    /// Writes a row of a keyed table, in the place of an older one with the same key.
+    /// Writes a row of a keyed table, replacing any with the same key.
     Put {
         /// The table.
         table: Table,
         /// The row's key.
         key: Vec<u8>,
-        /// What the row says.
+        /// The row's contents.
         body: Vec<u8>,
     },
-    /// Removes a row of a keyed table, if it is there.
+    /// Removes a row of a keyed table, if it exists.
     Remove {
         /// The table.
         table: Table,
         /// The row's key.
         key: Vec<u8>,
     },
-    /// Removes rows of a keyed table that were written before a moment. Each such change looks through the next [`EXPIRE_STEP`] buckets
-    /// that hold anything, so that nobody waits for it; one with every tick of the node goes round in a few hours.
+    /// Removes rows of a keyed table that were written before a time. Each such change scans only
+    /// the next [`EXPIRE_STEP`] non-empty buckets, so that it delays nothing. At one per tick of
+    /// the node, a full pass takes a few hours.
     Expire {
         /// The table.
         table: Table,
@@ -212,7 +219,7 @@ pub enum Change {
     },
 }
 
-/// How many buckets of a keyed table one [`Change::Expire`] looks through; a table has at most 65,536.
+/// Number of buckets that one [`Change::Expire`] scans; a table has at most 65,536.
 pub const EXPIRE_STEP: usize = 64;
 
 impl fmt::Debug for Change {
@@ -237,7 +244,7 @@ impl fmt::Debug for Change {
     }
 }
 
-/// Why the store cannot be used, or did not take a change.
+/// Error of opening, reading or writing the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -250,7 +257,7 @@ pub enum StoreError {
         /// The table.
         table: &'static str,
     },
-    /// What is stored is not what was written.
+    /// The stored data fails its integrity checks.
     #[error(
         "store damaged in {table}, row {row}: {what}; restore this node's own backup or rebuild the node, do not edit the file"
     )]
@@ -259,18 +266,18 @@ pub enum StoreError {
         table: &'static str,
         /// The row, or 0 for the table as a whole.
         row: u64,
-        /// What was found.
+        /// Description of the damage.
         what: String,
     },
-    /// A store is there already.
-    #[error("{} exists; a new node needs an empty place", .0.display())]
+    /// A store already exists at this path.
+    #[error("{} exists; choose an unused path for a new node", .0.display())]
     Exists(PathBuf),
     /// The file is missing or unreadable.
     #[error("{}: {reason}", .path.display())]
     Missing {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The system's error message.
         reason: String,
     },
     /// A newer build has written the store.
@@ -299,12 +306,13 @@ pub enum StoreError {
         "the store cannot be written ({reason}); free space or repair the disk, then ask again"
     )]
     Unavailable {
-        /// What the system said.
+        /// The system's error message.
         reason: String,
     },
 }
 
-/// Evidence that a group of changes is on disk: only the writer makes one, after the commit.
+/// A commit token: proof that a group of changes is durable. Only the writer creates one, after the
+/// commit.
 #[derive(Debug)]
 pub struct Receipt {
     appended: Vec<(Table, Vec<u8>)>,
@@ -312,13 +320,13 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    /// Whether this commit wrote that row.
+    /// Returns whether this commit wrote that row.
     #[must_use]
     pub fn wrote(&self, table: Table, key: &[u8]) -> bool {
         self.appended.iter().any(|(written, row)| *written == table && row == key)
     }
 
-    /// Whether this commit wrote that sealed record.
+    /// Returns whether this commit wrote that sealed record.
     #[must_use]
     pub fn sealed(&self, label: &Label) -> bool {
         self.sealed.contains(label)
@@ -342,15 +350,17 @@ impl Receipt {
     }
 }
 
-/// Some rows of a keyed table, each with key and body, and the bucket to go on with; none at the end.
+/// Key and body of some rows of a keyed table, and the bucket at which the next page starts; `None`
+/// on the last page.
 pub type Page = (Vec<(Vec<u8>, Vec<u8>)>, Option<u16>);
 
 /// A handle to the writer; cheap to clone.
 #[derive(Clone)]
 pub struct Store {
-    // Declared first: the writer's connection must be the last one to close, for that one leaves a single file.
+    // Declared first: the writer's connection must close last, because it merges the write-ahead
+    // log into the database file.
     reader: Arc<reader::Reader>,
-    jobs: std::sync::mpsc::Sender<writer::Order>,
+    jobs: std::sync::mpsc::Sender<writer::Command>,
     writes: Arc<Writes>,
     directory: PathBuf,
 }
@@ -366,27 +376,27 @@ impl Store {
         &self.writes
     }
 
-    /// Queues changes that become durable together or not at all; the answer comes after the fsync.
+    /// Queues changes that become durable atomically. The result arrives after the fsync.
     ///
-    /// `mark` is the time of the change; the stored witnessed time never goes back.
+    /// `mark` is the time of the change; the stored witnessed time never decreases.
     pub fn commit(&self, changes: Vec<Change>, mark: Mark) -> Pending {
         let (reply, answer) = oneshot::channel();
-        // A failed send drops the reply, and the answer says that the writer is gone.
-        let _ = self.jobs.send(writer::Order::Write(writer::Job { changes, mark, reply }));
+        // A failed send drops the reply channel, so the result reports that the writer has stopped.
+        let _ = self.jobs.send(writer::Command::Write(writer::Job { changes, mark, reply }));
         Pending(answer)
     }
 
-    /// The body of a row of a keyed table, read from disk; changes whose commit has not answered may be missing. It takes some ten
-    /// microseconds.
+    /// Reads the body of a row of a keyed table from disk, in about ten microseconds. Changes whose
+    /// commit has not completed may be missing.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if any row beside it was changed, removed, added or put back; [`StoreError::NotKeyed`];
-    /// [`StoreError::Unavailable`].
+    /// [`StoreError::Damaged`] if any row in its bucket was changed, removed, added or rolled back;
+    /// [`StoreError::NotKeyed`]; [`StoreError::Unavailable`].
     pub fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.reader.lookup(table, key)
     }
 
-    /// Some rows of a keyed table, key and body, from a bucket on; and the bucket to go on with, if there are more.
+    /// Returns a page of a keyed table, starting at bucket `from`.
     ///
     /// # Errors
     /// Those of [`Self::lookup`].
@@ -394,17 +404,18 @@ impl Store {
         self.reader.page(table, from)
     }
 
-    /// Writes what is queued, leaves one file that can be copied, and lets go of the store. Every later change is refused.
+    /// Writes the queued changes, leaves a single file that can be copied, and releases the store.
+    /// Later changes are refused.
     pub async fn close(&self) {
         let (reply, closed) = oneshot::channel();
         self.reader.close();
-        if self.jobs.send(writer::Order::Close(reply)).is_ok() {
-            // It answers, or has stopped before.
+        if self.jobs.send(writer::Command::Close(reply)).is_ok() {
+            // The writer either replies or has already stopped.
             let _ = closed.await;
         }
     }
 
-    /// Free bytes on the store's file system for this user; 0 if the system does not say.
+    /// Returns the free bytes on the store's file system for this user; 0 if unknown.
     #[must_use]
     pub fn free_bytes(&self) -> u64 {
         rustix::fs::statvfs(&self.directory)
@@ -412,9 +423,9 @@ impl Store {
     }
 }
 
-/// A change on its way to the disk.
+/// A queued commit.
 #[derive(Debug)]
-#[must_use = "a change is durable only once this has answered"]
+#[must_use = "a change is durable only after this has completed"]
 pub struct Pending(oneshot::Receiver<Result<Receipt, StoreError>>);
 
 impl Pending {
@@ -426,7 +437,7 @@ impl Pending {
         self.0.await.unwrap_or_else(|_| Err(gone()))
     }
 
-    /// Whether the writer is there to answer, with whatever outcome.
+    /// Returns whether the writer replied, with success or failure.
     pub(crate) async fn answered(self) -> bool {
         self.0.await.is_ok()
     }

@@ -1,6 +1,7 @@
-//! Listing, testing, adding and removing the seals of a store.
+//! Lists, tests, adds and removes the seals of a store.
 //!
-//! A seal counts as one that opens only if the whole store has passed its checks with the key that it gave.
+//! A seal counts as working only if the whole store passes its checks with the key that the seal
+//! returned.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use quorate_core::identity::ExchangeKey;
 use quorate_keystore::write_private;
 use zeroize::Zeroizing;
 
-use super::kept::{self, Kept, PARTS};
+use super::kept::{self, PARTS, StoredSeal};
 use super::settings::{KEY_FILE, PASSPHRASE, Source};
 use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
 use crate::config::{Config, Unlock};
@@ -19,22 +20,22 @@ use crate::store::{Editor, MAX_WRAPS, Store, StoreError, Wraps};
 /// The kind of a wrap that this build cannot read.
 const UNKNOWN: &str = "unknown";
 
-/// Why the seals are as they were.
+/// Error of a seal operation. The seals are unchanged.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
     /// The store has a seal of this name.
     #[error("the store has a seal {0} already")]
     Exists(String),
-    /// The store has as many seals as it can.
+    /// The store has the maximum number of seals.
     #[error("a store has {MAX_WRAPS} seals at most")]
     Full,
-    /// No other seal would start the node; with why each that was tried has failed.
+    /// No other seal would start the node. Holds the error of each seal that was tried.
     #[error("without seal {0} the node would not start{others}", others = .1.iter().map(|one| format!("\n  {one}")).collect::<String>())]
     Needed(String, Vec<SealError>),
-    /// Printed parts cannot have this name.
+    /// The name is not valid for a printed seal.
     #[error(
-        "{0:?} cannot be the name of printed parts: it has 1 to 32 small letters, digits, - and _, and is no seal of the configuration"
+        "{0:?} cannot be the name of printed parts: use 1 to 32 lower-case letters, digits, - and _, and not the name of a configured seal"
     )]
     Name(String),
     /// The configuration has no such seal.
@@ -60,42 +61,43 @@ impl From<SealError> for ChangeError {
     }
 }
 
-/// A seal that the store has, or the configuration, or both.
+/// A seal in the store, the configuration, or both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listed {
-    /// Its name. Only a test shows that the store is right about it.
+    /// The seal's name. The stored name is unauthenticated until the seal is tested.
     pub name: String,
-    /// Its kind: one of the configuration, `parts`, or `unknown`.
+    /// The seal's kind: a configurable kind, `parts`, or `unknown`.
     pub kind: &'static str,
     /// Whether the configuration names it.
     pub is_configured: bool,
     /// Whether the store has its wrap.
     pub is_kept: bool,
-    /// Whether the node would try it at a start.
+    /// Whether the node would try it at startup.
     pub starts: bool,
 }
 
-/// What was done.
+/// The outcome of adding or removing a seal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changed {
     /// The kind of the seal.
     pub kind: &'static str,
-    /// The seal that opened the store for it.
+    /// The seal that opened the store for this change.
     pub opened_by: String,
     /// Whether bytes of a removed wrap stay in the store's files until the node's next start.
     pub has_remains: bool,
-    /// The seals that stay and need the secret of a removed one.
+    /// Remaining seals that depend on the removed seal's secret.
     pub shared_with: Vec<String>,
-    /// Those of which the configuration does not tell that.
+    /// Remaining seals for which the configuration does not show whether they depend on it.
     pub maybe_shared_with: Vec<String>,
-    /// Why the node's audit log will not hear of it, if it will not.
+    /// The error, if the change could not be queued for the node's audit log.
     pub unrecorded: Option<String>,
 }
 
 impl Changed {
-    /// Leaves an entry for the node's audit log. One that a crash prevents shows there as a difference between two starts.
+    /// Queues an entry for the node's audit log. If a crash prevents that, the log still shows the
+    /// change as a difference between two starts.
     fn record(
         config: &Config,
         event: &str,
@@ -125,15 +127,15 @@ fn owner(config: &Config) -> Result<Owner, OpenError> {
 }
 
 fn kind(name: &str, wrap: &[u8]) -> &'static str {
-    Kept::decode(name, wrap).map_or(UNKNOWN, |kept| kept.kind)
+    StoredSeal::decode(name, wrap).map_or(UNKNOWN, |kept| kept.kind)
 }
 
-/// The data key, once the store has passed its checks with it.
-fn proved(config: &Config, vault: Vault) -> Result<Arc<Vault>, StoreError> {
+/// Returns the vault after verifying the whole store with it.
+fn verify_store(config: &Config, vault: Vault) -> Result<Arc<Vault>, StoreError> {
     Store::look_by(&config.store, |_| Ok(vault)).map(|(_, vault)| vault)
 }
 
-/// The seal of this name in the configuration.
+/// Returns the configured seal with this name.
 ///
 /// # Errors
 /// [`ChangeError::NotConfigured`].
@@ -142,8 +144,8 @@ pub fn configured(config: &Config, name: &str) -> Result<Seal, ChangeError> {
     found.ok_or_else(|| ChangeError::NotConfigured(name.to_owned()))
 }
 
-/// The seals of the configuration in the order in which they are tried, then those that only the store has. Asks no device; the node may
-/// run.
+/// Lists the configured seals in the order in which they are tried, then those that only the store
+/// has. Contacts no device; the node may be running.
 ///
 /// # Errors
 /// The store cannot be read.
@@ -170,24 +172,26 @@ pub fn list(config: &Config) -> Result<Vec<Listed>, ChangeError> {
     Ok(listed)
 }
 
-/// Opens the store with one seal, and says why that fails. The node may run.
+/// Opens the store with one seal; the inner result is the seal's own error. The node may be
+/// running.
 ///
 /// # Errors
 /// The store cannot be read, or is damaged.
 pub fn test(config: &Config, seal: &Seal) -> Result<Result<(), SealError>, ChangeError> {
     match seal.open(&Store::wraps(&config.store)?, &owner(config)?) {
         Ok(vault) => {
-            proved(config, vault)?;
+            verify_store(config, vault)?;
             Ok(Ok(()))
         }
         Err(error) => Ok(Err(error)),
     }
 }
 
-/// Opens the store with the key of printed parts, and says which seal they are. The node may run.
+/// Opens the store with the key recovered from printed parts and returns the name of their seal.
+/// The node may be running.
 ///
 /// # Errors
-/// They are of no seal of this store, or the store is not in order.
+/// The parts belong to no seal of this store, or the store fails its checks.
 pub fn test_parts(config: &Config, parts: &ExchangeKey) -> Result<String, ChangeError> {
     let (name, _) = open(config, &Store::wraps(&config.store)?, Some(parts))?;
     Ok(name)
@@ -207,11 +211,11 @@ fn open(
             (seal.name.clone(), vault)
         }
     };
-    Ok((name, proved(config, vault)?))
+    Ok((name, verify_store(config, vault)?))
 }
 
-/// Wraps the data key under a seal of the configuration. A key file that is not there is made. The store is opened with `parts`, or else
-/// with another seal; its node must not run.
+/// Wraps the data key under a configured seal, and creates its key file if that is missing. The
+/// store is opened with `parts`, or else with another seal. The node must be stopped.
 ///
 /// # Errors
 /// [`ChangeError`].
@@ -277,7 +281,7 @@ fn make_key_file(seal: &Seal) -> Result<(), SealError> {
     Ok(())
 }
 
-/// Whether two seals of the store, by name and kind, need one secret; none if that is not known.
+/// Returns whether two seals, given by name and kind, depend on the same secret; `None` if unknown.
 fn shares_secret(config: &Config, one: (&str, &str), other: (&str, &str)) -> Option<bool> {
     if let (Ok(one), Ok(other)) = (configured(config, one.0), configured(config, other.0)) {
         return one.shares_secret(&other);
@@ -289,9 +293,11 @@ fn shares_secret(config: &Config, one: (&str, &str), other: (&str, &str)) -> Opt
     }
 }
 
-/// Erases the wrap of a seal, once another that the node starts with has opened the store. The node must not run.
+/// Erases a seal's wrap, after another seal that the node can start with has opened the store. The
+/// node must be stopped.
 ///
-/// The data key stays the same: a copy of the store from before opens with the removed seal, and its data key opens later copies.
+/// The data key does not change: an earlier copy of the store still opens with the removed seal,
+/// and its data key opens later copies.
 ///
 /// # Errors
 /// [`ChangeError`].
@@ -310,7 +316,7 @@ pub fn remove(config: &Config, name: &str) -> Result<Changed, ChangeError> {
             };
             ChangeError::Needed(name.to_owned(), failures)
         })?;
-    proved(config, vault)?;
+    verify_store(config, vault)?;
     let has_remains = !editor.remove(name)?;
     let seal = (name, kind(name, wrap));
     let those = |answer: Option<bool>| {

@@ -1,6 +1,7 @@
-//! What a store keeps of one seal: its kind, the ticket for its device, and the data key under the seal's secret.
+//! The stored form of a seal: its kind, the ticket for its device, and the data key wrapped under
+//! the seal's secret.
 //!
-//! Of [`UNLOCK`] it keeps the last alone, as it always has.
+//! For [`UNLOCK`] only the wrapped key is stored, which keeps its format compatible.
 
 use quorate_core::identity::ExchangeKey;
 use quorate_keystore::{Cause, Device};
@@ -15,13 +16,13 @@ const MAGIC: &[u8; 8] = b"QKEPT/1\n";
 /// The kind of a seal whose secret is on paper.
 pub(super) const PARTS: &str = "parts";
 
-pub(super) struct Kept<'a> {
+pub(super) struct StoredSeal<'a> {
     pub(super) kind: &'static str,
     ticket: &'a [u8],
     wrapped: &'a [u8],
 }
 
-impl<'a> Kept<'a> {
+impl<'a> StoredSeal<'a> {
     pub(super) fn decode(name: &str, bytes: &'a [u8]) -> Result<Self, SealError> {
         Self::read(name, bytes).map_err(|_| SealError::Malformed("data key".to_owned()))
     }
@@ -54,7 +55,7 @@ fn encode(kind: &str, ticket: &[u8], wrapped: &[u8]) -> Vec<u8> {
 }
 
 impl Seal {
-    /// What the store is to keep of this seal.
+    /// Wraps the data key and returns this seal's stored form.
     pub(super) fn wrap(&self, vault: &Vault) -> Result<Vec<u8>, SealError> {
         let (secret, ticket) = match &self.source {
             Source::Device(device) => {
@@ -70,7 +71,7 @@ impl Seal {
         })
     }
 
-    /// Gets the data key out of this seal's wrap. Blocking.
+    /// Unwraps the data key with this seal. Blocking.
     pub(super) fn open(&self, wraps: &Wraps, owner: &Owner) -> Result<Vault, SealError> {
         let name = &self.name;
         let bytes = wraps.get(name).ok_or_else(|| {
@@ -78,7 +79,7 @@ impl Seal {
                 "the store has no such seal; add it with `quorate node seal add {name}`, or take its table out of the configuration"
             )))
         })?;
-        let kept = Kept::decode(name, bytes)?;
+        let kept = StoredSeal::decode(name, bytes)?;
         let secret = match &self.source {
             Source::Device(device) if kept.kind == device.kind() => {
                 Secret::KeyFile(device.recover(kept.ticket).map_err(SealError::Device)?)
@@ -99,13 +100,14 @@ fn secret_of(parts: &ExchangeKey) -> Secret {
     Secret::KeyFile(parts.dangerous_to_bytes())
 }
 
-/// What the store is to keep of a key in printed parts. Its public half tells it from other such seals.
+/// Returns the stored form of a printed seal. Its public key distinguishes it from other printed
+/// seals.
 pub(super) fn wrap_for_parts(parts: &ExchangeKey, vault: &Vault) -> Result<Vec<u8>, SealError> {
     let wrapped = vault.wrap(&secret_of(parts), Effort::default())?;
     Ok(encode(PARTS, &parts.public(), &wrapped))
 }
 
-/// The seal that these parts are of, and its data key.
+/// Returns the name of the seal that these parts belong to, and the unlocked vault.
 pub(super) fn open_with_parts(
     parts: &ExchangeKey,
     wraps: &Wraps,
@@ -113,7 +115,7 @@ pub(super) fn open_with_parts(
 ) -> Result<(String, Vault), SealError> {
     let (name, kept) = wraps
         .iter()
-        .filter_map(|(name, bytes)| Some((name, Kept::decode(name, bytes).ok()?)))
+        .filter_map(|(name, bytes)| Some((name, StoredSeal::decode(name, bytes).ok()?)))
         .find(|(_, kept)| kept.kind == PARTS && kept.ticket == parts.public())
         .ok_or(SealError::WrongSecret("set of parts"))?;
     let vault = Vault::unlock(&secret_of(parts), owner.clone(), kept.wrapped)?;

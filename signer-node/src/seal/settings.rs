@@ -17,9 +17,9 @@ pub(super) const KEY_FILE: &str = "key-file";
 pub(super) const PASSPHRASE: &str = "passphrase";
 
 const TABLE: &str = "seal";
-const MOST: usize = 8;
+const MAX_SEALS: usize = 8;
 
-/// One way to open a store without people.
+/// One way to unlock a store unattended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seal {
     pub(super) name: String,
@@ -53,7 +53,8 @@ fn read_file(
     })
 }
 
-/// systemd hands over one credential of a name, which would be taken for that of both seals.
+/// Refuses two seals with the same credential name: systemd passes one credential per name, which
+/// both would use.
 fn check_credentials<'s>(reader: &mut Reader<'_>, seals: impl Iterator<Item = &'s Seal>) {
     let mut taken = BTreeMap::new();
     for seal in seals {
@@ -77,7 +78,7 @@ impl Seals {
         store: Option<&Path>,
     ) -> Option<(Unlock, Self)> {
         let places = Places::new(base, store.and_then(Path::parent).unwrap_or(base));
-        let names = reader.tables_below(TABLE, MOST).into_iter();
+        let names = reader.tables_below(TABLE, MAX_SEALS).into_iter();
         let named: Vec<_> = names.map(|name| Seal::read(reader, name, base, places)).collect();
         check_credentials(reader, named.iter().flatten());
         let unlock = if named.is_empty() || reader.has_table(UNLOCK) {
@@ -100,13 +101,14 @@ impl Seals {
         Some((unlock?, seals))
     }
 
-    /// Whether `[unlock]` is the only seal.
+    /// Returns whether `[unlock]` is the only seal.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.named.is_empty()
     }
 
-    /// Whether a node starts with this seal. One that stops without its devices would otherwise be started again from a file.
+    /// Returns whether the node may start with this seal. With `stop_after`, only monitored devices
+    /// qualify; otherwise a stopped node could restart from a file.
     pub(super) fn starts_with(&self, seal: &Seal) -> bool {
         self.stop_after.is_none() || seal.is_watched()
     }
@@ -134,8 +136,8 @@ impl Seal {
         Some(Self { name, source })
     }
 
-    /// All seals of a configuration in the order in which they are tried: tokens and transit engines, credentials, key files,
-    /// passphrases; among equals by name.
+    /// Returns all configured seals in the order in which they are tried: tokens and transit
+    /// engines, credentials, key files, passphrases; then by name.
     #[must_use]
     pub fn all(config: &Config) -> Vec<Self> {
         let mut all = config.seals.named.clone();
@@ -150,13 +152,13 @@ impl Seal {
         all
     }
 
-    /// Its name.
+    /// Returns the seal's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its kind, as the configuration says it.
+    /// Returns the seal's kind, as written in the configuration.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match &self.source {
@@ -166,7 +168,7 @@ impl Seal {
         }
     }
 
-    /// Its device, unless it is a file.
+    /// Returns the seal's device; `None` for a file.
     #[must_use]
     pub fn device(&self) -> Option<&Device> {
         match &self.source {
@@ -175,7 +177,8 @@ impl Seal {
         }
     }
 
-    /// Whether both depend on one key or file; none if the configuration does not tell.
+    /// Returns whether both seals depend on the same key or file; `None` if the configuration does
+    /// not show it.
     pub(super) fn shares_secret(&self, other: &Self) -> Option<bool> {
         match (&self.source, &other.source) {
             (Source::Device(one), Source::Device(other)) => one.shares_secret(other),
@@ -190,7 +193,7 @@ impl Seal {
         self.device().is_some_and(Device::can_be_withdrawn)
     }
 
-    /// The files that the node must be able to read for it.
+    /// Returns the files that the node must be able to read for this seal.
     #[must_use]
     pub fn files(&self) -> Vec<&Path> {
         match &self.source {
@@ -199,7 +202,7 @@ impl Seal {
         }
     }
 
-    /// Looks at its files, and asks no device.
+    /// Checks the seal's files without contacting a device.
     ///
     /// # Errors
     /// [`SealError::Seal`].

@@ -1,4 +1,4 @@
-//! Opening and making a store with the seals of a configuration.
+//! Opens or creates a store with the configured seals.
 
 use std::sync::Arc;
 
@@ -6,7 +6,8 @@ use super::{Owner, Seal, SealError, UNLOCK, Vault, Watch};
 use crate::config::Config;
 use crate::store::{Contents, Store, StoreError, Wraps};
 
-/// The first seal that gives a data key, with that key. `tried` hears of every seal that is asked.
+/// Returns the first seal that unwraps the data key, with the vault. `tried` is called for every
+/// attempt.
 pub(super) fn first<'s>(
     seals: &'s [Seal],
     wraps: &Wraps,
@@ -19,19 +20,19 @@ pub(super) fn first<'s>(
         tried(seal, opened.as_ref().map(drop));
         match opened {
             Ok(vault) => return Ok((seal, vault)),
-            Err(error) if is_plain(seals) => return Err(error),
+            Err(error) if is_unlock_only(seals) => return Err(error),
             Err(error) => failures.push(error.of_seal(&seal.name)),
         }
     }
     Err(SealError::Closed(failures))
 }
 
-/// Whoever has only `[unlock]` is told nothing of seals.
-fn is_plain(seals: &[Seal]) -> bool {
+/// Returns whether `[unlock]` is the only seal. Errors then do not mention seals.
+fn is_unlock_only(seals: &[Seal]) -> bool {
     matches!(seals, [only] if only.name == UNLOCK)
 }
 
-/// What [`Store::open`] gives.
+/// The result of [`Store::open`].
 type Opened = (Store, Contents, Arc<Vault>);
 
 /// Opens the store for its node.
@@ -58,12 +59,13 @@ pub(crate) fn look(config: &Config, owner: &Owner) -> Result<(Contents, Arc<Vaul
     })
 }
 
-/// A fresh data key under every seal of the configuration: one that is left out would be missed only when it is needed.
+/// Generates a data key and wraps it under every configured seal. Any failure is an error, since a
+/// missing seal would be noticed only when needed.
 pub(crate) fn create(config: &Config, owner: Owner) -> Result<(Vault, Wraps), SealError> {
     let (seals, vault) = (Seal::all(config), Vault::fresh(owner)?);
     let wraps = seals.iter().map(|seal| match seal.wrap(&vault) {
         Ok(wrap) => Ok((seal.name.clone(), wrap)),
-        Err(error) if is_plain(&seals) => Err(error),
+        Err(error) if is_unlock_only(&seals) => Err(error),
         Err(error) => Err(error.of_seal(&seal.name)),
     });
     let wraps = wraps.collect::<Result<_, _>>()?;

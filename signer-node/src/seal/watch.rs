@@ -1,7 +1,7 @@
-//! Whether the devices of a running node would still open its store.
+//! Monitors whether a running node's devices could still unlock its store.
 //!
-//! The node needs none of them after its start. They are asked all the same, so that a loss is known before the next start, and so that an
-//! operator can stop a node by taking its devices away.
+//! The node needs no device after startup. They are probed anyway, so that a loss is detected
+//! before the next start, and so that an operator can stop a node by withdrawing its devices.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,21 +16,21 @@ use super::{Owner, Seal, SealError};
 use crate::config::Config;
 use crate::store::Wraps;
 
-/// How one seal of the configuration is.
+/// The health of one configured seal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// Its name.
+    /// The seal's name.
     pub name: String,
-    /// Its kind.
+    /// The seal's kind.
     pub kind: &'static str,
-    /// Whether it is asked again and again; the others are tried at the start at most.
+    /// Whether it is probed periodically. Other seals are tried at most once, at startup.
     pub is_watched: bool,
-    /// Whether it gave the data key when it was last asked; none if it never was.
+    /// Whether the last attempt returned the data key; `None` if it was never tried.
     pub is_up: Option<bool>,
-    /// When it last did, in Unix milliseconds.
+    /// Time of the last success, in Unix milliseconds.
     pub answered_ms: Option<u64>,
-    /// Why it is not up, as [`quorate_keystore::Cause::word`] says it.
+    /// The cause of the current failure, as given by [`quorate_keystore::Cause::word`].
     pub cause: Option<&'static str>,
     /// Failures since the start, by cause.
     pub failures: BTreeMap<&'static str, u64>,
@@ -49,20 +49,20 @@ impl Health {
             .with("reason", self.cause)
     }
 
-    /// The entry that it is as it is now.
+    /// Returns the audit entry for a change to the current state.
     fn change(&self, recorder: &Recorder) -> Entry {
         self.entry(recorder, self.cause.map_or("back", |_| "lost"))
     }
 }
 
-/// No device has answered for as long as the configuration allows.
+/// No device has responded within `seal.stop_after`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "no device has opened the store for {0}, so the node has stopped as seal.stop_after says; bring one back, then start it"
 )]
 pub struct Withdrawn(String);
 
-/// The seals of a running node. It holds no secret.
+/// Monitors the seals of a running node. It holds no secret.
 #[derive(Debug)]
 pub struct Watch {
     owner: Owner,
@@ -96,7 +96,8 @@ impl Watch {
         }
     }
 
-    /// The store was opened with this seal. Its wraps do not change while the node holds it.
+    /// Records the seal that opened the store. The wraps cannot change while the node holds the
+    /// store.
     pub(super) fn begin(&mut self, opener: &Seal, wraps: &Wraps) {
         self.wraps = Arc::new(wraps.clone());
         for one in self.lock().iter_mut() {
@@ -109,13 +110,14 @@ impl Watch {
         self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Every seal of the configuration. Touches neither disk nor device.
+    /// Returns the health of every configured seal, without accessing disk or devices.
     #[must_use]
     pub fn health(&self) -> Vec<Health> {
         self.lock().clone()
     }
 
-    /// Enters how the store was opened, which was before the log was, and which seals it has.
+    /// Logs how the store was unlocked, which happened before the audit log was open, and which
+    /// seals it has.
     pub(crate) fn record_start(&self, recorder: &Recorder) {
         for one in self.health() {
             if one.opened {
@@ -127,7 +129,7 @@ impl Watch {
         }
     }
 
-    /// Counts an answer or a failure. Only a change is logged, and given back.
+    /// Records the outcome of an attempt. Logs and returns the health only if it changed.
     pub(super) fn note(&self, seal: &Seal, end: Result<(), &SealError>) -> Option<Health> {
         let mut all = self.lock();
         let health = all.iter_mut().find(|one| one.name == seal.name)?;
@@ -150,8 +152,8 @@ impl Watch {
         Some(changed)
     }
 
-    /// Asks the devices for ever, or until the node has to stop. That is decided only when all have just failed: a node that was paused
-    /// itself asks first.
+    /// Probes the devices until the node has to stop. It stops only right after all have failed, so
+    /// a node that was itself paused probes first.
     pub(crate) async fn keep(&self, recorder: &Recorder) -> Withdrawn {
         if self.watched.is_empty() {
             return core::future::pending().await;
@@ -171,7 +173,8 @@ impl Watch {
         }
     }
 
-    /// Whether any device gives the data key. One that hangs delays no other, but for the tokens of its own PKCS#11 module.
+    /// Returns whether any device unwraps the data key. A device that hangs delays only the tokens
+    /// of the same PKCS#11 module.
     async fn probe(&self, recorder: &Recorder) -> bool {
         let mut probes = JoinSet::new();
         for seal in self.watched.iter().cloned() {

@@ -1,4 +1,4 @@
-//! The data key under a key file or a passphrase.
+//! Wraps the data key under a key file or a passphrase.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
@@ -19,11 +19,11 @@ const MAX_PASSES: u32 = 64;
 /// The kind of a wrap under a passphrase.
 const PASSPHRASE: u8 = 2;
 
-/// What unlocks a store; wiped when dropped.
+/// The secret that unlocks a store; wiped when dropped.
 pub enum Secret {
     /// 32 random bytes.
     KeyFile(Zeroizing<[u8; 32]>),
-    /// A text that a person chose.
+    /// A passphrase.
     Passphrase(Zeroizing<Vec<u8>>),
 }
 
@@ -78,7 +78,7 @@ impl Secret {
     }
 }
 
-/// What a guess at the passphrase costs (Argon2id, one lane).
+/// The cost of one passphrase guess (Argon2id, one lane).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Effort {
@@ -198,7 +198,7 @@ fn parse(bytes: &[u8]) -> Result<Wrapped<'_>, Malformed> {
     Ok(Wrapped { header, owner, kind, effort, salt, check, nonce, sealed })
 }
 
-/// Whether a wrap says that it is under a passphrase.
+/// Returns whether a wrap's header marks it as protected by a passphrase.
 pub(super) fn is_passphrase(bytes: &[u8]) -> Result<bool, Malformed> {
     parse(bytes).map(|wrapped| wrapped.kind == PASSPHRASE)
 }

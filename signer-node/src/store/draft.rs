@@ -1,4 +1,4 @@
-//! One transaction: its changes, and what they mean for the head record.
+//! Applies the changes of one transaction and updates the head record.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -6,18 +6,18 @@ use std::sync::Mutex;
 use rusqlite::Connection;
 
 use super::head::Head;
-use super::keyed::{self, Kept, Place, Tag, Tags};
+use super::keyed::{self, BucketRow, Place, Tag, Tags};
 use super::open::{damaged, failed, run, unreadable};
 use super::{Change, StoreError, Table, log};
 use crate::seal::Vault;
 
-/// A transaction that is being put together.
+/// A transaction in progress.
 pub(super) struct Draft<'a> {
     connection: &'a Connection,
     vault: &'a Vault,
     tags: &'a Mutex<Tags>,
     pub(super) head: Head,
-    /// When its rows are written, witnessed milliseconds.
+    /// The time recorded for its rows, in witnessed milliseconds.
     pub(super) at_ms: u64,
     buckets: BTreeMap<Place, Tag>,
 }
@@ -64,7 +64,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Writes the tags and the head. What comes out holds once the transaction is committed; [`Tags::end`] must follow in any case.
+    /// Writes the tags and the head. The returned head is valid once the transaction commits;
+    /// [`Tags::end`] must follow either way.
     pub(super) fn finish(mut self) -> Result<Head, StoreError> {
         for (place, tag) in &self.buckets {
             keyed::write_tag(self.connection, *place, *tag)?;
@@ -80,8 +81,9 @@ impl<'a> Draft<'a> {
         Ok(self.head)
     }
 
-    /// The rows of a bucket as this transaction has left them, checked: a change must not make good what somebody else has done.
-    fn bucket(&self, place: Place) -> Result<Vec<Kept>, StoreError> {
+    /// Returns a bucket's rows as of this transaction, verified: a write must not authenticate rows
+    /// that were tampered with.
+    fn bucket(&self, place: Place) -> Result<Vec<BucketRow>, StoreError> {
         let rows = keyed::rows(self.connection, place)?;
         let expected = self.buckets.get(&place).copied();
         let expected = expected.unwrap_or_else(|| keyed::lock(self.tags).tag(&place));
@@ -117,7 +119,7 @@ impl<'a> Draft<'a> {
         let mut extent = self.head.extent(table);
         extent.last = extent.last.saturating_add(1);
         let full = |_| damaged(table.name(), extent.last, "the table is full");
-        let row = Kept {
+        let row = BucketRow {
             key: key.to_vec(),
             number: i64::try_from(extent.last).map_err(full)?,
             at_ms: i64::try_from(self.at_ms).unwrap_or(i64::MAX),
@@ -147,7 +149,7 @@ impl<'a> Draft<'a> {
         self.tagged(place, &rows)
     }
 
-    fn tagged(&mut self, place: Place, rows: &[Kept]) -> Result<(), StoreError> {
+    fn tagged(&mut self, place: Place, rows: &[BucketRow]) -> Result<(), StoreError> {
         let tag = keyed::tag(self.vault, place, rows)?;
         self.buckets.insert(place, tag);
         Ok(())
@@ -158,10 +160,10 @@ impl<'a> Draft<'a> {
         self.retain(place, |row| row.key != key)
     }
 
-    /// Removes the rows of a bucket that are not to be kept.
-    fn retain(&mut self, place: Place, keep: impl Fn(&Kept) -> bool) -> Result<(), StoreError> {
+    /// Removes the rows of a bucket for which `keep` is false.
+    fn retain(&mut self, place: Place, keep: impl Fn(&BucketRow) -> bool) -> Result<(), StoreError> {
         let rows = self.bucket(place)?;
-        let (kept, gone): (Vec<Kept>, Vec<Kept>) = rows.into_iter().partition(keep);
+        let (kept, gone): (Vec<BucketRow>, Vec<BucketRow>) = rows.into_iter().partition(keep);
         let (table, bucket) = place;
         let sql = format!("DELETE FROM {} WHERE bucket = ?1 AND key = ?2", table.name());
         for row in &gone {

@@ -1,17 +1,18 @@
-//! Where every log starts and ends, what the rows of every keyed table must hash to, and the last believed time: one authenticated record.
+//! The authenticated head record: the extent of every log, the root tag of every keyed table, and
+//! the last trusted time.
 
 use super::{StoreError, Table};
 use crate::clock::Mark;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::seal::Vault;
 
-/// Start and end of one log. Of a keyed table only the end is used: the number of the row that was written last, and the tag over all of
-/// its buckets.
+/// Start and end of one log. A keyed table uses only the end: the number of its last written row
+/// and its root tag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     /// Rows up to this number were pruned.
     pub(super) base: u64,
-    /// Tag of the row `base`, zeros at the beginning of time.
+    /// Tag of the row `base`; zeros if nothing was pruned.
     pub(super) base_tag: [u8; 32],
     /// Number of the last row.
     pub(super) last: u64,
@@ -65,7 +66,7 @@ impl Head {
         writer.bytes(&mark).finish()
     }
 
-    /// Reads the record of a store with that many tables; those that it has not are empty.
+    /// Decodes the head of a store that has `tables` tables. The remaining tables are empty.
     pub(super) fn decode(bytes: &[u8], vault: &Vault, tables: usize) -> Result<Self, StoreError> {
         let damaged = |what: &str| StoreError::Damaged {
             table: "meta",

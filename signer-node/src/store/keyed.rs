@@ -1,7 +1,8 @@
-//! Keyed tables: a keyed hash sorts their rows into buckets, and each bucket has a tag over all of its rows.
+//! Keyed tables: a keyed hash assigns rows to buckets, and each bucket has a tag over all its rows.
 //!
-//! The tags of 256 buckets make that of a group, those of all groups the one in the head record. A change costs one bucket and one group,
-//! whatever the size of the table. Nobody without the data key can choose keys that fill one bucket.
+//! The tags of 256 buckets form a group tag, and the group tags form the root tag in the head
+//! record. A change recomputes one bucket and one group, whatever the table's size. Without the
+//! data key, nobody can choose keys that fill one bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -29,16 +30,16 @@ pub(super) type Tag = Option<[u8; 32]>;
 
 /// One row of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct BucketRow {
     pub(super) key: Vec<u8>,
-    /// The how manieth write of the table this was.
+    /// Sequence number of the write within the table.
     pub(super) number: i64,
-    /// When it was written, witnessed milliseconds.
+    /// Time of the write, in witnessed milliseconds.
     pub(super) at_ms: i64,
     pub(super) body: Vec<u8>,
 }
 
-/// Where a key belongs.
+/// Returns the bucket of a key.
 pub(super) fn place(vault: &Vault, table: Table, key: &[u8]) -> Result<Place, StoreError> {
     let hash = vault.row_tag(&[b"place", table.name().as_bytes(), key])?;
     let [high, low, ..] = hash;
@@ -46,7 +47,7 @@ pub(super) fn place(vault: &Vault, table: Table, key: &[u8]) -> Result<Place, St
 }
 
 /// The tag of a bucket with these rows, in the order of their keys.
-pub(super) fn tag(vault: &Vault, (table, bucket): Place, rows: &[Kept]) -> Result<Tag, StoreError> {
+pub(super) fn tag(vault: &Vault, (table, bucket): Place, rows: &[BucketRow]) -> Result<Tag, StoreError> {
     if rows.is_empty() {
         return Ok(None);
     }
@@ -65,7 +66,7 @@ pub(super) fn tag(vault: &Vault, (table, bucket): Place, rows: &[Kept]) -> Resul
 pub(super) fn rows(
     connection: &Connection,
     (table, bucket): Place,
-) -> Result<Vec<Kept>, StoreError> {
+) -> Result<Vec<BucketRow>, StoreError> {
     let sql = format!(
         "SELECT key, number, at_ms, body FROM {} WHERE bucket = ?1 ORDER BY key",
         table.name()
@@ -73,7 +74,7 @@ pub(super) fn rows(
     let read = || {
         let mut statement = connection.prepare_cached(&sql)?;
         let rows = statement.query_map([bucket], |row| {
-            Ok(Kept {
+            Ok(BucketRow {
                 key: row.get(0)?,
                 number: row.get(1)?,
                 at_ms: row.get(2)?,
@@ -85,17 +86,17 @@ pub(super) fn rows(
     read().map_err(|error| unreadable(table.name(), 0, &error))
 }
 
-/// A bucket whose rows are not those that were written.
+/// Returns the error for a bucket whose rows do not match its tag.
 pub(super) fn changed((table, bucket): Place) -> StoreError {
     let what = format!("a row of bucket {bucket} was changed, removed, added or put back");
     damaged(table.name(), 0, what)
 }
 
-/// Reads a whole table and gives out each bucket with its rows; not checked.
+/// Reads a whole table and passes each bucket's rows to `each`, unverified.
 fn buckets(
     connection: &Connection,
     table: Table,
-    mut each: impl FnMut(Place, Vec<Kept>) -> Result<(), StoreError>,
+    mut each: impl FnMut(Place, Vec<BucketRow>) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let failed = |error: rusqlite::Error| unreadable(table.name(), 0, &error);
     let sql = format!(
@@ -112,7 +113,7 @@ fn buckets(
         }
         bucket = next;
         let read = || {
-            Ok(Kept {
+            Ok(BucketRow {
                 key: row.get(1)?,
                 number: row.get(2)?,
                 at_ms: row.get(3)?,
@@ -149,7 +150,7 @@ pub(super) fn write_tag(
 struct Tree {
     buckets: BTreeMap<u16, [u8; 32]>,
     groups: BTreeMap<u8, [u8; 32]>,
-    /// Groups whose tags are those of before a change.
+    /// Groups whose tags must be recomputed.
     stale: BTreeSet<u8>,
 }
 
@@ -192,23 +193,24 @@ impl Tree {
     }
 }
 
-/// The tags of all buckets in memory; the writer changes them, and whoever looks up compares with them.
+/// The tags of all buckets, in memory. The writer updates them and lookups verify against them.
 #[derive(Debug, Default)]
 pub(super) struct Tags {
     tables: BTreeMap<Table, Tree>,
-    /// What buckets had that a commit under way changes: whoever looks up may still find it.
+    /// Previous tags of the buckets that the current commit changes. Lookups may still see the old
+    /// rows.
     before: BTreeMap<Place, Tag>,
-    /// Up to where rows that have had their time were looked for.
+    /// The bucket at which the next expiry scan of each table starts.
     swept: BTreeMap<Table, u16>,
 }
 
-/// Locks the tags, for moments only: nobody waits for the disk to sync meanwhile.
+/// Locks the tags. Hold the lock only briefly, and never across an fsync.
 pub(super) fn lock(tags: &Mutex<Tags>) -> MutexGuard<'_, Tags> {
     tags.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Tags {
-    /// Reads the tags and holds them against the head.
+    /// Reads the tags and verifies them against the head.
     pub(super) fn read(
         connection: &Connection,
         head: &Head,
@@ -234,7 +236,8 @@ impl Tags {
         Ok(all)
     }
 
-    /// Computes and writes the tags of a table that was filled without any, and gives the one for the head.
+    /// Computes and writes the tags of a table that was filled without them, and returns its root
+    /// tag.
     pub(super) fn make(
         connection: &Connection,
         vault: &Vault,
@@ -249,7 +252,7 @@ impl Tags {
         tree.root(vault, table)
     }
 
-    /// Every row of a table in the order in which they were written, checked.
+    /// Reads and verifies all rows of a table, in the order in which they were written.
     pub(super) fn read_whole(
         &self,
         connection: &Connection,
@@ -276,18 +279,18 @@ impl Tags {
         Ok(all)
     }
 
-    /// What the rows of a bucket must hash to.
+    /// Returns the expected tag of a bucket.
     pub(super) fn tag(&self, (table, bucket): &Place) -> Tag {
         let tree = self.tables.get(table)?;
         tree.buckets.get(bucket).copied()
     }
 
-    /// Whether somebody who reads beside the writer may find a bucket so.
+    /// Returns whether a reader that runs concurrently with the writer may see this tag.
     pub(super) fn allows(&self, place: &Place, tag: Tag) -> bool {
         self.tag(place) == tag || self.before.get(place) == Some(&tag)
     }
 
-    /// Takes the tags of a commit that is about to be made, and gives those for the head.
+    /// Applies the tags of an imminent commit and returns the new root tags.
     pub(super) fn begin(
         &mut self,
         vault: &Vault,
@@ -306,7 +309,7 @@ impl Tags {
         roots.collect()
     }
 
-    /// The commit was made; or it was not, and everything is as before.
+    /// Ends a commit, and restores the previous tags if it failed.
     pub(super) fn end(&mut self, committed: bool) {
         let before = core::mem::take(&mut self.before);
         if !committed {
@@ -320,7 +323,7 @@ impl Tags {
         self.tables.entry(table).or_default().set(bucket, tag);
     }
 
-    /// The buckets of a table that hold anything, from one on.
+    /// Returns the non-empty buckets of a table, starting at `from`.
     pub(super) fn from(&self, table: Table, from: u16) -> Vec<Place> {
         let tree = self.tables.get(&table);
         let buckets = tree.map(|tree| tree.buckets.range(from..));
@@ -328,7 +331,7 @@ impl Tags {
         buckets.map(|(bucket, _)| (table, *bucket)).collect()
     }
 
-    /// The next buckets to be looked through for rows that have had their time, round and round.
+    /// Returns the next buckets to scan for expired rows, wrapping around at the end.
     pub(super) fn sweep(&mut self, table: Table) -> Vec<Place> {
         let Some(tree) = self.tables.get(&table) else {
             return Vec::new();

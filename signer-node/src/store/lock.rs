@@ -1,8 +1,8 @@
-//! One process for a store: a share must never be active twice.
+//! Restricts a store to one process: a share must never be active twice.
 //!
-//! The lock is a file of its own, `node.db.lock`. SQLite has locks on the database file that every `close` of that file in the same
-//! process lets go of, and copies take the place of the file. Builds that know only the database file as a lock are kept out by a
-//! second lock on it.
+//! The lock is a separate file, `node.db.lock`, because any `close` of the database file in this
+//! process releases SQLite's locks on it, and because a copy may replace that file. A second lock
+//! on the database file excludes builds that lock only that file.
 
 use std::fs::{File, OpenOptions};
 use std::io::ErrorKind;
@@ -13,7 +13,7 @@ use rustix::fs::FlockOperation;
 
 use super::StoreError;
 
-/// Both locks of a store; they end when this is dropped.
+/// Both locks of a store, released on drop.
 #[derive(Debug)]
 pub(super) struct Lock {
     _own: File,
@@ -21,11 +21,12 @@ pub(super) struct Lock {
 }
 
 impl Lock {
-    /// Takes the locks of a store that is there.
+    /// Locks an existing store.
     pub(super) fn take(path: &Path) -> Result<Self, StoreError> {
         let missing = |reason: String| StoreError::Missing { path: path.to_path_buf(), reason };
         std::fs::metadata(path).map_err(|error| missing(error.to_string()))?;
-        // First: nobody else has the database open then, and it may be opened and closed here.
+        // Take this lock first: then no other user has the database open, so it is safe to open and
+        // close it here.
         let own = lock(path)?;
         quorate_proto::settings::check_secret_file(path).map_err(missing)?;
         let database = OpenOptions::new().read(true).write(true).open(path);
@@ -34,7 +35,7 @@ impl Lock {
         Ok(Self { _own: own, _database: database })
     }
 
-    /// Makes an empty database file, with its locks.
+    /// Creates and locks an empty database file.
     pub(super) fn create(path: &Path) -> Result<Self, StoreError> {
         let failed = |error: std::io::Error| match error.kind() {
             ErrorKind::AlreadyExists => StoreError::Exists(path.to_path_buf()),

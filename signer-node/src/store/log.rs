@@ -30,7 +30,7 @@ fn row_tag(
     ])?)
 }
 
-/// Reads a log from its beginning to its end and gives out each row once it is checked.
+/// Reads a whole log and passes each verified row to `each`.
 pub(super) fn read(
     connection: &Connection,
     extent: Extent,
@@ -77,7 +77,7 @@ pub(super) fn read(
     Ok(())
 }
 
-/// Adds a row, and says where the log ends then.
+/// Appends a row and returns the log's new extent.
 pub(super) fn append(
     connection: &Connection,
     mut extent: Extent,
@@ -106,7 +106,7 @@ pub(super) fn append(
     }
 }
 
-/// Removes the rows up to a number, and says where the log begins then.
+/// Removes the rows up to a number and returns the log's new extent.
 pub(super) fn prune(
     connection: &Connection,
     mut extent: Extent,

@@ -1,4 +1,5 @@
-//! The layout of the database, and how older ones are brought up to it: step by step, all in the transaction that opens the store.
+//! The database layout and its migrations. They run in order, inside the transaction that opens the
+//! store.
 
 use rusqlite::Connection;
 
@@ -9,10 +10,10 @@ use super::{StoreError, Table, log};
 use crate::engine::names;
 use crate::seal::Vault;
 
-/// Layout of the database; raised with every change of it.
+/// The layout version; increased with every change of the layout.
 pub(super) const LAYOUT: i64 = 5;
 
-/// Brings a store up to date that has the layout `found` or a later one.
+/// Migrates a store from layout `found` to the current one.
 pub(super) fn migrate(
     connection: &Connection,
     vault: &Vault,
@@ -24,7 +25,7 @@ pub(super) fn migrate(
             // Layout 5 stores a decision with each new governance record. Old rows stay as they are.
             4 => {}
             _ => {
-                let what = format!("layout {layout} is none that was ever released");
+                let what = format!("layout {layout} was never released");
                 return Err(damaged("meta", 0, what));
             }
         }
@@ -36,7 +37,7 @@ pub(super) fn migrate(
     written.map_err(|error| failed(&error))
 }
 
-/// Makes a table of today's layout.
+/// Creates a table in the current layout.
 pub(super) fn make_table(connection: &Connection, table: Table) -> Result<(), StoreError> {
     let name = table.name();
     let sql = if table.is_keyed() {
@@ -47,13 +48,14 @@ pub(super) fn make_table(connection: &Connection, table: Table) -> Result<(), St
     run(connection, &sql, ())
 }
 
-/// Makes the table of tags of keyed tables.
+/// Creates the table of bucket tags.
 pub(super) fn make_tags(connection: &Connection) -> Result<(), StoreError> {
     let sql = format!("CREATE TABLE tags ({}) STRICT, WITHOUT ROWID", keyed::TAG_COLUMNS);
     run(connection, &sql, ())
 }
 
-/// From layout 3, which had nothing but logs, to 4: those that grow with every payment become keyed tables.
+/// Migrates layout 3, which had only logs, to 4: logs that grow with every payment become keyed
+/// tables.
 fn key_tables(connection: &Connection, vault: &Vault) -> Result<(), StoreError> {
     let old = Head::decode(&meta(connection, "head")?, vault, Table::ALL.len())?;
     let mut head = old.clone();
@@ -70,7 +72,7 @@ fn key_tables(connection: &Connection, vault: &Vault) -> Result<(), StoreError> 
     run(connection, sql, (head.encode(vault)?,))
 }
 
-/// Binds the names of all requests that the older build still remembered.
+/// Binds the idempotency keys of all requests that the older build still had.
 fn bind_names(connection: &Connection, vault: &Vault, old: &Head) -> Result<Extent, StoreError> {
     let at_ms = old.mark.map_or(0, |mark| mark.witnessed_ms);
     let at_ms = i64::try_from(at_ms).unwrap_or(i64::MAX);
@@ -96,8 +98,8 @@ fn bind_names(connection: &Connection, vault: &Vault, old: &Head) -> Result<Exte
     })
 }
 
-/// Moves the rows of a log into a keyed table. They count as written when the store was last used: they are kept longer for it, never
-/// shorter.
+/// Moves the rows of a log into a keyed table. They are dated to the store's last use, which can
+/// only lengthen their retention.
 fn key_table(
     connection: &Connection,
     vault: &Vault,

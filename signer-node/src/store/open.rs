@@ -1,4 +1,4 @@
-//! Making a store, opening one, and reading everything back with every check.
+//! Creates and opens a store, and verifies its contents.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -15,26 +15,26 @@ use super::{Change, Store, StoreError, Table, Wraps, log, parent, wraps, writer}
 use crate::clock::Mark;
 use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
 
-/// How many prepared statements a connection keeps: all that the store has.
+/// Capacity of a connection's statement cache, enough for all the store's statements.
 const STATEMENTS: usize = 128;
 
 /// One row of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Row {
-    /// Its number: rows are in the order in which they were written. Those of a log have no gaps.
+    /// The row's number, in write order. A log has no gaps.
     pub number: u64,
     /// Its key, unique within the table.
     pub key: Vec<u8>,
-    /// What it says.
+    /// The row's contents.
     pub body: Vec<u8>,
 }
 
-/// Everything that a start reads, checked; secrets are still sealed.
+/// The verified data that is read at startup. Secrets are still sealed.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Contents {
-    /// The last believed time; none in a store that never ran.
+    /// The last trusted time; `None` if the node has never run.
     pub mark: Option<Mark>,
     logs: Vec<(Table, Vec<Row>)>,
     sealed: Vec<(Vec<u8>, Vec<u8>)>,
@@ -47,7 +47,7 @@ impl Contents {
         self.logs.iter().find(|(name, _)| *name == table).map_or(&[], |(_, rows)| rows.as_slice())
     }
 
-    /// The sealed record in a label's place.
+    /// Returns the sealed record with this label.
     #[must_use]
     pub fn sealed(&self, label: &Label) -> Option<&[u8]> {
         let row = label.row();
@@ -69,7 +69,7 @@ impl Contents {
 }
 
 impl Store {
-    /// Makes a store that holds the wrapped data key and what these changes put there and nothing else; mode 0600.
+    /// Creates a store with mode 0600 that holds only the wrapped data key and the given changes.
     ///
     /// # Errors
     /// [`StoreError::Exists`], or [`StoreError::Unavailable`].
@@ -83,7 +83,7 @@ impl Store {
         Self::create_with(path, vault, &wraps, first)
     }
 
-    /// The same with the data key under any seals.
+    /// Like [`Self::create`], with the data key wrapped under any set of seals.
     pub(crate) fn create_with(
         path: &Path,
         vault: &Vault,
@@ -119,8 +119,8 @@ impl Store {
         Ok(())
     }
 
-    /// Opens a store: takes the process lock, unlocks the data key, brings an older layout up to date, reads and checks what a start
-    /// needs, starts the writer.
+    /// Opens a store: takes the process lock, unlocks the data key, migrates an older layout, reads
+    /// and verifies the startup data, and starts the writer.
     ///
     /// # Errors
     /// [`StoreError::Busy`], [`StoreError::Missing`], [`StoreError::Seal`] for a wrong secret, [`StoreError::Newer`] for the store of a
@@ -133,7 +133,7 @@ impl Store {
         Self::open_by(path, |wraps| by_secret(wraps, secret, owner))
     }
 
-    /// The same with whatever gets the data key out of its wraps.
+    /// Like [`Self::open`], with a function that unwraps the data key.
     pub(crate) fn open_by(
         path: &Path,
         unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
@@ -152,8 +152,8 @@ impl Store {
         Ok((store, contents, vault))
     }
 
-    /// Reads and checks a store without the process lock and without a writer: beside a node that runs, too. What comes
-    /// back is the state of one moment. Nothing is changed, not even an older layout.
+    /// Reads and verifies a consistent snapshot without the process lock or a writer, so the node
+    /// may be running. Changes nothing, not even an older layout.
     ///
     /// # Errors
     /// As [`Self::open`], without [`StoreError::Busy`].
@@ -165,7 +165,7 @@ impl Store {
         Self::look_by(path, |wraps| by_secret(wraps, secret, owner))
     }
 
-    /// The same with whatever gets the data key out of its wraps.
+    /// Like [`Self::look`], with a function that unwraps the data key.
     pub(crate) fn look_by(
         path: &Path,
         unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
@@ -178,7 +178,7 @@ impl Store {
     }
 }
 
-/// A store after every check.
+/// A verified store.
 struct Opened {
     head: Head,
     tags: Tags,
@@ -199,7 +199,7 @@ pub(super) fn connect_beside(path: &Path) -> Result<Connection, StoreError> {
     connect(path)
 }
 
-/// The layout of a store that this build can read.
+/// Returns the store's layout version, or an error if it is too new for this build.
 pub(super) fn layout(connection: &Connection, path: &Path) -> Result<i64, StoreError> {
     let found = connection.query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0));
     let found = found.map_err(|error| unreadable("meta", 0, &error))?;
@@ -215,7 +215,7 @@ fn checked(
     unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
 ) -> Result<Opened, StoreError> {
     let found = layout(connection, path)?;
-    // The pages of tables that are not read whole are looked at by whoever reads them.
+    // Pages of the other tables are checked when they are read.
     let mut whole = vec!["meta", "sealed"];
     whole.extend(Table::ALL.iter().filter(|table| table.is_read_whole()).map(|table| table.name()));
     for table in whole {
@@ -257,7 +257,7 @@ pub(super) fn damaged(table: &'static str, row: u64, what: impl Into<String>) ->
     StoreError::Damaged { table, row, what: what.into() }
 }
 
-/// A file that is no database is damaged; a disk that does not answer is unavailable.
+/// Classifies a read error: disk and lock failures are `Unavailable`, anything else is `Damaged`.
 pub(super) fn unreadable(table: &'static str, row: u64, error: &rusqlite::Error) -> StoreError {
     use rusqlite::ErrorCode::{
         CannotOpen, DatabaseBusy, DatabaseLocked, DiskFull, OutOfMemory, PermissionDenied,

@@ -1,4 +1,4 @@
-//! Looking up single rows beside the writer.
+//! Reads rows of keyed tables concurrently with the writer.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,10 +10,10 @@ use super::open::{connect, unreadable};
 use super::{Page, StoreError, Table, gone};
 use crate::seal::Vault;
 
-/// A page ends with the bucket in which it has so many rows.
+/// A page ends with the bucket in which it reaches this many rows.
 const PAGE: usize = 1_024;
 
-/// A connection of its own: it waits for no write.
+/// A separate read connection, which never waits for a write.
 pub(super) struct Reader {
     /// None once the store is closed.
     connection: Mutex<Option<Connection>>,
@@ -40,7 +40,8 @@ impl Reader {
         let place = keyed::place(&self.vault, table, key)?;
         let guard = self.lock();
         let connection = guard.as_ref().ok_or_else(gone)?;
-        // Held while the rows are read: what a commit changes in the meantime is allowed before and after.
+        // Hold the lock while reading, so that both the old and the new tag of a concurrent commit
+        // are accepted.
         let tags = keyed::lock(&self.tags);
         let rows = keyed::rows(connection, place)?;
         if !tags.allows(&place, keyed::tag(&self.vault, place, &rows)?) {
@@ -50,7 +51,7 @@ impl Reader {
         Ok(found.map(|row| row.body))
     }
 
-    /// Some of the rows of a table, from a bucket on, and the bucket to go on with.
+    /// Returns a page of a table, starting at bucket `from`.
     pub(super) fn page(&self, table: Table, from: u16) -> Result<Page, StoreError> {
         let guard = self.lock();
         let connection = guard.as_ref().ok_or_else(gone)?;
@@ -69,7 +70,7 @@ impl Reader {
         Ok((page, None))
     }
 
-    /// Lets go of the file.
+    /// Closes the connection.
     pub(super) fn close(&self) {
         drop(self.lock().take());
     }

@@ -1,15 +1,19 @@
-//! Emptying the write-ahead log so that what was erased is not left in it.
+//! Wipes the write-ahead log, so that erased secrets do not remain in it.
 //!
-//! SQLite cuts the log off and leaves its bytes on the disk's blocks. So they are overwritten first. The order matters:
+//! SQLite truncates the log but leaves its bytes in the disk's blocks, so they are overwritten
+//! first. The order matters:
 //!
-//! 1. A checkpoint moves everything into the database file and syncs it. From then on no connection reads the log, and the next write
-//!    begins it anew. Nobody else writes: the process lock is held.
-//! 2. The header of the log is overwritten and synced. A start after a crash takes a log without a header for an empty one; with a header it
-//!    would take old pages of a half overwritten log for new ones.
-//! 3. The rest is overwritten and synced, and the log is cut off.
+//! 1. A checkpoint moves everything into the database file and syncs it. From then on no connection
+//!    reads the log, and the next write restarts it. There is no other writer, because the process
+//!    lock is held.
+//! 2. The log's header is overwritten and synced. After a crash, SQLite treats a log without a
+//!    header as empty. With a header it would mistake old pages of a half-overwritten log for new
+//!    ones.
+//! 3. The rest is overwritten and synced, and the log is truncated.
 //!
-//! SQLite has no locks on this file, so opening and closing it here lets go of none. On disks that write elsewhere each time (SSDs, copying
-//! file systems) the old bytes stay until the disk itself clears them.
+//! SQLite holds no locks on this file, so opening and closing it here releases none. On storage
+//! that does not overwrite in place (SSDs, copy-on-write file systems), the old bytes remain until
+//! the storage clears them.
 
 use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
@@ -21,10 +25,11 @@ use super::open::failed;
 
 /// The length of the log's header, in bytes.
 const HEADER: u64 = 32;
-/// How much is overwritten at a time.
+/// Bytes overwritten per write.
 const PIECE: u64 = 1 << 16;
 
-/// Overwrites and empties the log of the database at `path`. False if somebody reads the store at this moment; nothing is lost then.
+/// Overwrites and truncates the log of the database at `path`. Returns false, without losing data,
+/// if a reader is active.
 pub(super) fn wipe(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
     if !checkpoint(connection, "RESTART")? {
         return Ok(false);
@@ -81,7 +86,7 @@ mod tests {
         assert_eq!(std::fs::read(&other).unwrap(), b"another's");
     }
 
-    /// What a crash leaves at each moment, told by copies of both files.
+    /// Simulates a crash by copying both files.
     #[test]
     fn nothing_erased_stays_in_the_log_and_nothing_written_is_lost() {
         let dir = tempfile::tempdir().unwrap();
@@ -96,7 +101,7 @@ mod tests {
         connection.execute("DELETE FROM t WHERE id = 1", []).unwrap();
         let bytes = |name: &str| std::fs::read(dir.path().join(name)).unwrap();
         let holds = |bytes: &[u8]| bytes.windows(900).any(|window| window == secret);
-        assert!(holds(&bytes("a.db-wal")), "the test shows nothing");
+        assert!(holds(&bytes("a.db-wal")), "the secret must be in the log before the wipe");
 
         assert!(checkpoint(&connection, "RESTART").unwrap());
         overwrite(&path).unwrap();
@@ -114,7 +119,7 @@ mod tests {
         let crashed = super::super::open::connect(&dir.path().join("crash.db")).unwrap();
         assert_eq!(rows(&crashed), 1);
 
-        // The connection goes on as if nothing had happened.
+        // The connection still works.
         connection.execute(insert, [&[2; 9][..]]).unwrap();
         assert!(wipe(&connection, &path).unwrap());
         assert!(bytes("a.db-wal").is_empty());

@@ -1,7 +1,8 @@
-//! The data key under each of its seals: rows of `meta`.
+//! The wrapped data keys, one row of `meta` per seal.
 //!
-//! They are read before there is a key to authenticate anything with, so they choose nothing: the configuration says which are tried, and
-//! with what. Builds that know one seal only find theirs under the name they gave it, and overlook the others.
+//! They are read before any key is available to authenticate them, so they control nothing: the
+//! configuration decides which are tried, and with which secret. Builds that support only one seal
+//! find it under its original name and ignore the others.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,12 +14,12 @@ use super::open::{connect, connect_beside, damaged, failed, layout, run, unreada
 use super::{Store, StoreError, wal};
 use crate::seal::UNLOCK;
 
-/// How many seals a store can have.
+/// Maximum number of seals per store.
 pub(crate) const MAX_WRAPS: usize = 16;
 
 /// The row of the seal [`UNLOCK`].
 const FIRST: &str = "data_key";
-/// What the rows of the other seals begin with.
+/// Name prefix of the other seals' rows.
 const OTHER: &str = "seal/";
 
 /// Wraps by the names of their seals.
@@ -32,7 +33,7 @@ fn row(name: &str) -> String {
 }
 
 pub(super) fn read(connection: &Connection) -> Result<Wraps, StoreError> {
-    // No name and no wrap is that long, and one that is cut does not open.
+    // Valid names and wraps are shorter than these bounds, and a truncated wrap does not open.
     let sql = format!(
         "SELECT substr(name, 1, 64), substr(body, 1, 8192) FROM meta WHERE name = '{FIRST}' OR name GLOB '{OTHER}*' LIMIT {MAX_WRAPS}"
     );
@@ -59,7 +60,7 @@ pub(super) fn insert(connection: &Connection, name: &str, wrap: &[u8]) -> Result
 }
 
 impl Store {
-    /// The wraps of a store, whose node may run.
+    /// Reads the wraps of a store. The node may be running.
     pub(crate) fn wraps(path: &Path) -> Result<Wraps, StoreError> {
         let connection = connect_beside(path)?;
         layout(&connection, path)?;
@@ -67,7 +68,7 @@ impl Store {
     }
 }
 
-/// The right to change the seals of a store: its process lock. Every change is one transaction.
+/// Changes the seals of a store while holding its process lock. Every change is one transaction.
 pub(crate) struct Editor {
     path: PathBuf,
     _lock: Lock,
@@ -82,7 +83,8 @@ impl Editor {
         insert(&connect(&self.path)?, name, wrap)
     }
 
-    /// Removes a wrap, and says whether its bytes are gone too. If a reader or a crash comes between, they go at the node's next start.
+    /// Removes a wrap and returns whether its bytes were wiped too. If a reader or a crash prevents
+    /// that, they are wiped at the node's next start.
     pub(crate) fn remove(&self, name: &str) -> Result<bool, StoreError> {
         let mut connection = connect(&self.path)?;
         let mut rewrite = || {
@@ -91,8 +93,8 @@ impl Editor {
                 .prepare("SELECT name, body FROM meta WHERE name <> ?1")?
                 .query_map([row(name)], |row| Ok((row.get(0)?, row.get(1)?)))?
                 .collect::<Result<_, _>>()?;
-            // SQLite overwrites a row that is deleted, but not the copies that it left behind when it moved rows between pages. Of a table
-            // that is emptied it overwrites every page.
+            // SQLite overwrites a deleted row, but not the copies left behind when it moved rows
+            // between pages. Emptying the table overwrites every page.
             transaction.execute("DELETE FROM meta", [])?;
             for one in kept {
                 transaction.execute("INSERT INTO meta (name, body) VALUES (?1, ?2)", one)?;

@@ -1,4 +1,4 @@
-//! The writer thread: many changes, one transaction, one fsync, then the answers.
+//! The writer thread. It commits many changes with one transaction and one fsync, then replies.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -18,20 +18,20 @@ use super::{Change, Receipt, StoreError, wal};
 use crate::clock::Mark;
 use crate::seal::{Kind, Vault};
 
-/// At most so many jobs share a transaction, so that no answer waits for long.
+/// Maximum number of jobs per transaction, which bounds their latency.
 const MAX_GROUP: usize = 256;
 
-/// Changes that belong together, and who waits for them.
+/// An atomic set of changes, with its reply channel.
 pub(super) struct Job {
     pub(super) changes: Vec<Change>,
     pub(super) mark: Mark,
     pub(super) reply: oneshot::Sender<Result<Receipt, StoreError>>,
 }
 
-/// What the writer is told.
-pub(super) enum Order {
+/// A message to the writer.
+pub(super) enum Command {
     Write(Job),
-    /// To write what came before, and to let go of the store.
+    /// Writes the earlier jobs and releases the store.
     Close(oneshot::Sender<()>),
 }
 
@@ -41,10 +41,10 @@ struct Writer {
     vault: Arc<Vault>,
     head: Head,
     tags: Arc<Mutex<Tags>>,
-    /// Something secret was removed, and copies of its pages may still stand in the write-ahead log.
+    /// Whether a secret was removed and copies of its pages may remain in the write-ahead log.
     unwiped: bool,
     writes: Arc<Writes>,
-    // Declared last: the process lock goes after the connection is closed.
+    // Declared last, so that the process lock is released after the connection closes.
     _lock: Lock,
 }
 
@@ -55,7 +55,7 @@ pub(super) fn start(
     vault: Arc<Vault>,
     head: Head,
     tags: Arc<Mutex<Tags>>,
-) -> Result<(Sender<Order>, Arc<Writes>), StoreError> {
+) -> Result<(Sender<Command>, Arc<Writes>), StoreError> {
     let (sender, receiver) = channel();
     let writes = Arc::default();
     let writer = Writer {
@@ -76,18 +76,18 @@ pub(super) fn start(
 }
 
 impl Writer {
-    /// Serves until it is told to close, or until nobody is left who could ask.
-    fn run(mut self, orders: &Receiver<Order>) {
+    /// Runs until it is told to close or all senders are dropped.
+    fn run(mut self, commands: &Receiver<Command>) {
         let mut closed = None;
         while closed.is_none()
-            && let Ok(first) = orders.recv()
+            && let Ok(first) = commands.recv()
         {
-            let more = orders.try_iter().take(MAX_GROUP.saturating_sub(1));
+            let more = commands.try_iter().take(MAX_GROUP.saturating_sub(1));
             let mut group = Vec::new();
-            for order in core::iter::once(first).chain(more) {
-                match order {
-                    Order::Write(job) => group.push(job),
-                    Order::Close(reply) => {
+            for command in core::iter::once(first).chain(more) {
+                match command {
+                    Command::Write(job) => group.push(job),
+                    Command::Close(reply) => {
                         closed = Some(reply);
                         break;
                     }
@@ -101,7 +101,7 @@ impl Writer {
         // The last connection to close moves the write-ahead log into the database and removes it.
         drop(self);
         if let Some(reply) = closed {
-            // Whoever asked may have given up waiting.
+            // The caller may have stopped waiting.
             let _ = reply.send(());
         }
     }
@@ -114,7 +114,8 @@ impl Writer {
             }
             return;
         }
-        // Nothing of the group was written. One bad job must not fail the others: each goes alone.
+        // The group was rolled back. Retry each job alone, so that one bad job does not fail the
+        // others.
         for job in group {
             let outcome = self.write(core::slice::from_ref(&job)).err();
             self.wipe();
@@ -122,8 +123,8 @@ impl Writer {
         }
     }
 
-    /// Empties the write-ahead log after something secret was removed: the database file has been overwritten with zeros there. Whoever
-    /// reads the store at this moment may delay it until the next change.
+    /// Wipes the write-ahead log after a secret was removed; the database file is already zeroed
+    /// there. An active reader may delay this until the next change.
     fn wipe(&mut self) {
         if !self.unwiped {
             return;
@@ -131,10 +132,10 @@ impl Writer {
         match wal::wipe(&self.connection, &self.path) {
             Ok(true) => self.unwiped = false,
             Ok(false) => tracing::debug!(
-                "a reader keeps old pages of the store; they go with the next change"
+                "a reader blocks wiping the write-ahead log; will retry after the next change"
             ),
             Err(error) => {
-                tracing::warn!(%error, "the write-ahead log of the store could not be emptied");
+                tracing::warn!(%error, "failed to wipe the store's write-ahead log");
             }
         }
     }
@@ -176,7 +177,7 @@ impl Writer {
     }
 }
 
-/// Whether a change removes something that must not be found again.
+/// Returns whether a change removes a secret that must be unrecoverable.
 const fn is_erasure(change: &Change) -> bool {
     let Change::Erase { label } = change else {
         return false;
@@ -186,6 +187,6 @@ const fn is_erasure(change: &Change) -> bool {
 
 fn answer(job: Job, error: Option<StoreError>) {
     let outcome = error.map_or_else(|| Ok(Receipt::of(&job.changes)), Err);
-    // Whoever asked may have given up waiting; the change is durable all the same.
+    // The caller may have stopped waiting; that does not affect the change.
     let _ = job.reply.send(outcome);
 }
