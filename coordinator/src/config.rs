@@ -1,7 +1,7 @@
 //! The coordinator's configuration file, `coordinator.toml`.
 //!
-//! Unknown keys are refused and every problem of a file is reported at once with its line. Relative paths are relative
-//! to the file that names them.
+//! Unknown keys are refused and every problem of a file is reported at once with its line. Relative
+//! paths are relative to the file that names them.
 
 use std::{
     net::SocketAddr,
@@ -287,7 +287,8 @@ impl Config {
         self
     }
 
-    /// Reads the text of a configuration without looking at the file system; `base` is where relative paths start.
+    /// Reads the text of a configuration without looking at the file system; `base` is where
+    /// relative paths start.
     ///
     /// A configuration is returned only if the list of problems is empty.
     #[must_use]
@@ -381,7 +382,8 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
 
 fn read_retention(reader: &mut Reader<'_>, base: &Path) -> Option<Retention> {
     let usual = Retention::default();
-    let mut period = |key, usual| reader.duration("retention", key, usual, 3_600_000, RETENTION_MS.1);
+    let mut period =
+        |key, usual| reader.duration("retention", key, usual, 3_600_000, RETENTION_MS.1);
     let requests_ms = period("requests", usual.requests_ms);
     let events_ms = period("events", usual.events_ms);
     let archive = reader.text("retention", "archive", usual.archive.to_str());

@@ -31,7 +31,7 @@ use crate::store::{
     bookings::{Booked, Division, Plan},
 };
 
-use account::Account;
+use account::CounterState;
 
 /// The state of the nodes at the time of a decision, by node number.
 #[derive(Clone, Debug, Default)]
@@ -80,13 +80,19 @@ impl<'a> Weigher<'a> {
         Self { case, nodes, booked: RefCell::new(BTreeMap::new()) }
     }
 
-    fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> Account<'b> {
+    fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> CounterState<'b> {
         let mut known = self.booked.borrow_mut();
         let booked = known.entry(asked.meter.clone()).or_insert_with(|| {
             let start = window_start(self.case.now_ms, asked.meter.window());
             Rc::new(self.case.books.booked(&asked.meter, version, start))
         });
-        Account { asked, nodes: self.nodes, case: self.case, booked: Rc::clone(booked), version }
+        CounterState {
+            asked,
+            nodes: self.nodes,
+            case: self.case,
+            booked: Rc::clone(booked),
+            version,
+        }
     }
 
     fn version(&self, uses: &[ConflictKey]) -> Option<[u8; 32]> {
@@ -109,7 +115,7 @@ impl<'a> Weigher<'a> {
         }
         let nodes = self.nodes;
         let accounts = metered.iter().map(|asked| self.account(asked, version));
-        let accounts: Vec<Account<'_>> = accounts.collect();
+        let accounts: Vec<CounterState<'_>> = accounts.collect();
         let rooms = |nodes: &BTreeSet<u16>| -> Vec<Rooms> {
             let rooms = accounts.iter().map(|account| Rooms {
                 asked: account.asked.asked,
@@ -151,9 +157,9 @@ fn reuse_signers(
     chosen: &mut division::Division,
     earlier: &BTreeSet<u16>,
     threshold: u16,
-    accounts: &[Account<'_>],
+    accounts: &[CounterState<'_>],
 ) {
-    let has_quota = |account: &Account<'_>| {
+    let has_quota = |account: &CounterState<'_>| {
         let share = Part::of(account.asked.asked, threshold);
         let rooms = account.rooms(earlier, account.start_ms());
         rooms.len() == earlier.len() && rooms.values().all(|room| share <= *room)

@@ -53,8 +53,9 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
 /// Decodes and validates a submitted intent.
 ///
 /// # Errors
-/// `MALFORMED` for bytes that are no signed intent; `NOT_AUTHORISED` for another cluster, an unknown initiator or a
-/// signature that does not verify; `UNKNOWN` for a wallet that the policy does not have or whose key is not ready.
+/// `MALFORMED` for bytes that are no signed intent; `NOT_AUTHORISED` for another cluster, an
+/// unknown initiator or a signature that does not verify; `UNKNOWN` for a wallet that the policy
+/// does not have or whose key is not ready.
 pub(crate) fn read(
     cluster_id: &str,
     policy: &Installed,

@@ -487,7 +487,8 @@ pub trait Store: Send + Sync + fmt::Debug {
         self.add_policy(row)
     }
 
-    /// As [`Store::policies`], each with its encoded acceptance; that is empty if an earlier release stored the document.
+    /// As [`Store::policies`], each with its encoded acceptance; that is empty if an earlier
+    /// release stored the document.
     fn accepted_policies(&self) -> Answer<'_, Vec<(PolicyRow, Bytes)>> {
         Box::pin(async {
             let rows = self.policies().await?.into_iter();

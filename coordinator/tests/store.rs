@@ -1,4 +1,4 @@
-//! One suite for every implementation of the store, and what is particular to SQLite.
+//! A conformance suite for every store implementation, and SQLite-specific tests.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -53,35 +53,36 @@ use quorate_policy::{
 use quorate_proto::v1;
 
 use archive::{
-    a_name_is_free_once_nothing_counts_any_more, an_archived_request_goes_on_counting,
-    only_what_is_over_is_archived, the_trail_goes_on_where_it_was_cut,
-    what_a_freeze_refused_leaves_no_name_behind,
+    an_archived_request_still_counts,
+    an_idempotency_key_is_freed_once_its_request_no_longer_counts,
+    archiving_a_request_refused_by_a_freeze_frees_its_key, only_finished_requests_are_archived,
+    the_event_chain_continues_after_archiving,
 };
 use bookings::{
-    a_division_moves_with_a_new_one, a_nodes_word_replaces_what_was_thought,
+    a_failed_request_is_refunded_once_it_cannot_have_been_signed,
+    a_new_split_moves_the_reservations, a_node_report_replaces_its_known_reservations,
     a_reserved_request_that_ends_leaves_nothing_behind,
-    bookings_count_for_others_and_stay_after_a_release,
-    requests_that_exclude_each_other_count_once, sets_of_nodes_are_kept_with_their_times,
-    what_failed_is_given_back_once_nobody_can_have_signed_it,
+    reservations_count_for_others_and_survive_a_release, sets_of_nodes_are_kept_with_their_times,
+    versions_of_one_payment_count_once,
 };
 use lists::{
-    a_page_has_room_for_one_request_and_does_not_move,
-    pages_show_every_request_once_whatever_is_asked_for,
+    a_page_holds_at_least_one_request_and_its_cursor_is_stable,
+    pages_list_every_request_once_for_any_filter,
 };
-use proposals::proposals_are_bounded_and_lapse;
+use proposals::proposals_are_bounded_and_expire;
 use search::{
-    invented_tokens_hide_no_payment, payments_are_found_by_all_that_can_be_asked,
-    the_index_follows_what_comes_and_goes,
+    payments_are_found_by_every_search_field, spam_tokens_hide_no_payment,
+    the_index_tracks_added_and_removed_requests,
 };
 
 /// A store that can be closed and opened again.
-trait Place {
+trait Backend {
     fn open(&self) -> Arc<dyn Store>;
 }
 
-struct Lite(tempfile::TempDir);
+struct SqliteBackend(tempfile::TempDir);
 
-impl Lite {
+impl SqliteBackend {
     fn new() -> Self {
         Self(tempfile::tempdir().expect("folder"))
     }
@@ -91,24 +92,24 @@ impl Lite {
     }
 }
 
-impl Place for Lite {
+impl Backend for SqliteBackend {
     fn open(&self) -> Arc<dyn Store> {
         lock::until_released(&self.path());
         Arc::new(Sqlite::open(&self.path()).expect("opens"))
     }
 }
 
-/// A database of its own on the server that `QUORATE_POSTGRES` names, where tests may make databases.
-struct Shared(Option<Database>);
+/// A new database on the server that `QUORATE_POSTGRES` names.
+struct PostgresBackend(Option<Database>);
 
-impl Shared {
+impl PostgresBackend {
     fn new() -> Self {
         let address = |url: String| Postgres::address(&url, None).expect("an address");
         Self(server::database().map(address))
     }
 }
 
-impl Place for Shared {
+impl Backend for PostgresBackend {
     fn open(&self) -> Arc<dyn Store> {
         let address = self.0.as_ref().expect("a server");
         Arc::new(Postgres::open(address).expect("opens"))
@@ -120,62 +121,62 @@ macro_rules! suite {
         mod postgres {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                let place = super::Shared::new();
-                if place.0.is_some() {
-                    super::$name(&place).await;
+                let backend = super::PostgresBackend::new();
+                if backend.0.is_some() {
+                    super::$name(&backend).await;
                 }
             })*
         }
         mod sqlite {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                super::$name(&super::Lite::new()).await;
+                super::$name(&super::SqliteBackend::new()).await;
             })*
         }
     };
 }
 
 use sign_counts::a_sign_counter_only_rises;
-use votes::one_person_leaves_room_for_a_rejection;
+use votes::one_approver_cannot_crowd_out_a_rejection;
 
 suite! {
-    proposals_are_bounded_and_lapse
-    a96_what_one_request_uses_is_refused_to_another_until_it_has_expired
+    proposals_are_bounded_and_expire
+    a96_a_conflict_key_is_held_until_its_request_expires
     a_sign_counter_only_rises
-    one_person_leaves_room_for_a_rejection
-    failures_of_a_set_are_counted_for_ever
+    one_approver_cannot_crowd_out_a_rejection
+    signer_set_failures_survive_a_restart
     a86_fifty_reservations_of_six_tenths_at_once_admit_one
     a87_many_small_requests_do_not_pass_the_limit
-    a87_a_window_begins_where_it_says
+    a87_a_window_includes_its_first_instant
     a87_a_clock_that_goes_back_frees_nothing
     a96_the_same_key_and_body_is_one_request_for_ever
     a96_the_same_key_with_another_body_is_a_conflict
-    what_a_freeze_refused_may_be_asked_again
+    a_request_refused_by_a_freeze_can_be_resubmitted
     a89_a_failed_signature_stays_spent
     a_refused_step_leaves_nothing_behind
-    every_move_is_guarded_by_the_state
+    every_transition_is_checked_against_the_state
     votes_decide_and_are_counted_once
     live_requests_are_bounded
     everything_is_there_after_reopening
-    the_audit_trail_chains
+    events_form_a_hash_chain
     starts_are_counted
-    bookings_count_for_others_and_stay_after_a_release
+    reservations_count_for_others_and_survive_a_release
     a_reserved_request_that_ends_leaves_nothing_behind
-    a_division_moves_with_a_new_one
-    a_nodes_word_replaces_what_was_thought
-    requests_that_exclude_each_other_count_once
-    what_failed_is_given_back_once_nobody_can_have_signed_it
+    a_new_split_moves_the_reservations
+    a_node_report_replaces_its_known_reservations
+    versions_of_one_payment_count_once
+    a_failed_request_is_refunded_once_it_cannot_have_been_signed
     sets_of_nodes_are_kept_with_their_times
-    pages_show_every_request_once_whatever_is_asked_for
-    a_page_has_room_for_one_request_and_does_not_move
-    payments_are_found_by_all_that_can_be_asked
-    the_index_follows_what_comes_and_goes
-    invented_tokens_hide_no_payment
-    only_what_is_over_is_archived
-    an_archived_request_goes_on_counting
-    a_name_is_free_once_nothing_counts_any_more
-    what_a_freeze_refused_leaves_no_name_behind
-    the_trail_goes_on_where_it_was_cut
+    pages_list_every_request_once_for_any_filter
+    a_page_holds_at_least_one_request_and_its_cursor_is_stable
+    payments_are_found_by_every_search_field
+    the_index_tracks_added_and_removed_requests
+    spam_tokens_hide_no_payment
+    only_finished_requests_are_archived
+    an_archived_request_still_counts
+    an_idempotency_key_is_freed_once_its_request_no_longer_counts
+    archiving_a_request_refused_by_a_freeze_frees_its_key
+    the_event_chain_continues_after_archiving
 }
 
 fn id(number: u32) -> RequestId {
@@ -260,8 +261,8 @@ fn release(now_ms: u64) -> Move {
     }
 }
 
-async fn a86_fifty_reservations_of_six_tenths_at_once_admit_one(place: &impl Place) {
-    let store = place.open();
+async fn a86_fifty_reservations_of_six_tenths_at_once_admit_one(backend: &impl Backend) {
+    let store = backend.open();
     let tasks: Vec<_> = (0..50)
         .map(|number| {
             let store = Arc::clone(&store);
@@ -283,8 +284,8 @@ async fn a86_fifty_reservations_of_six_tenths_at_once_admit_one(place: &impl Pla
     assert_eq!(counts, BTreeMap::from([(State::Signing, 1), (State::Denied, 49)]));
 }
 
-async fn a87_many_small_requests_do_not_pass_the_limit(place: &impl Place) {
-    let store = place.open();
+async fn a87_many_small_requests_do_not_pass_the_limit(backend: &impl Backend) {
+    let store = backend.open();
     for number in 0..10 {
         let decided = store
             .submit(new(number), within(1_000, 60_000, 100), Reach::Sign, 100_000)
@@ -300,8 +301,8 @@ async fn a87_many_small_requests_do_not_pass_the_limit(place: &impl Place) {
     assert_eq!(decided.record.status.reasons, [reason("limit")]);
 }
 
-async fn a87_a_window_begins_where_it_says(place: &impl Place) {
-    let store = place.open();
+async fn a87_a_window_includes_its_first_instant(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), approve(900), Reach::Sign, 100_000).await.expect("stored");
     let at = |number, now_ms| {
         store.submit(new(number), within(1_000, 60_000, 200), Reach::Reserve, now_ms)
@@ -316,8 +317,8 @@ async fn a87_a_window_begins_where_it_says(place: &impl Place) {
     assert_eq!(at(4, 161_000).await.expect("stored").record.state, State::Reserved);
 }
 
-async fn a87_a_clock_that_goes_back_frees_nothing(place: &impl Place) {
-    let store = place.open();
+async fn a87_a_clock_that_goes_back_frees_nothing(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), approve(900), Reach::Sign, 500_000).await.expect("stored");
     store.submit(new(1), approve(50), Reach::Sign, 100_000).await.expect("stored");
     let seen = Arc::new(Mutex::new(Vec::new()));
@@ -333,10 +334,10 @@ async fn a87_a_clock_that_goes_back_frees_nothing(place: &impl Place) {
     assert_eq!(*seen.lock().expect("lock"), [(sums, 2)]);
 }
 
-async fn a96_the_same_key_and_body_is_one_request_for_ever(place: &impl Place) {
+async fn a96_the_same_key_and_body_is_one_request_for_ever(backend: &impl Backend) {
     let judge = || within(1_000, 60_000, 600);
     for round in 0..10_u64 {
-        let store = place.open();
+        let store = backend.open();
         let decided =
             store.submit(new(0), judge(), Reach::Sign, 100_000 + round).await.expect("stored");
         assert_eq!(decided.changed, round == 0);
@@ -356,8 +357,8 @@ async fn a96_the_same_key_and_body_is_one_request_for_ever(place: &impl Place) {
     }
 }
 
-async fn a96_the_same_key_with_another_body_is_a_conflict(place: &impl Place) {
-    let store = place.open();
+async fn a96_the_same_key_with_another_body_is_a_conflict(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), approve(1), Reach::Sign, 1).await.expect("stored");
     let other = NewRequest { idempotency_key: "key-0".into(), ..new(1) };
     let refused =
@@ -370,8 +371,8 @@ async fn a96_the_same_key_with_another_body_is_a_conflict(place: &impl Place) {
     );
 }
 
-async fn what_a_freeze_refused_may_be_asked_again(place: &impl Place) {
-    let store = place.open();
+async fn a_request_refused_by_a_freeze_can_be_resubmitted(backend: &impl Backend) {
+    let store = backend.open();
     let deny = |codes: &'static [&'static str]| -> Judge {
         Arc::new(move |_: &Case<'_>| {
             judgement(Decision::Deny(codes.iter().map(|code| reason(code)).collect()))
@@ -383,16 +384,16 @@ async fn what_a_freeze_refused_may_be_asked_again(place: &impl Place) {
     };
     let denied = Ok((true, State::Denied));
     assert_eq!(submit(new(0), deny(&["frozen"]), 1).await, denied);
-    let known = store.request(id(0)).await.expect("it can be looked at");
+    let known = store.request(id(0)).await.expect("the refused request is readable");
     assert_eq!(known.state, State::Denied);
     assert_eq!(submit(new(0), deny(&["frozen"]), 2).await, denied);
-    // The same name with another transaction, as one with a newer blockhash is; then the name is taken.
+    // Reuse the key with another transaction, as after a new blockhash. The key is then taken.
     let newer = NewRequest { idempotency_key: "key-0".into(), ..new(1) };
     let signed = submit(newer, approve(1), 3).await;
     assert_eq!(signed, Ok((true, State::Signing)));
     let existing = id(1);
     assert_eq!(submit(new(0), approve(1), 4).await, Err(StoreError::Conflict { existing }));
-    // Whatever else was said against it stands.
+    // A refusal with any other reason is final.
     assert_eq!(submit(new(2), deny(&["frozen", "no_rule"]), 5).await, denied);
     let again = submit(new(2), approve(1), 6).await;
     assert_eq!(again, Ok((false, State::Denied)));
@@ -403,8 +404,8 @@ async fn what_a_freeze_refused_may_be_asked_again(place: &impl Place) {
     assert_eq!((asked(0), asked(1), asked(2)), (2, 1, 1));
 }
 
-async fn a89_a_failed_signature_stays_spent(place: &impl Place) {
-    let store = place.open();
+async fn a89_a_failed_signature_stays_spent(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), within(1_000, 60_000, 600), Reach::Sign, 100_000).await.expect("stored");
     store.advance(id(0), Move::failed(v1::Failure::default(), 100_001)).await.expect("stored");
     let decided = store
@@ -414,8 +415,8 @@ async fn a89_a_failed_signature_stays_spent(place: &impl Place) {
     assert_eq!(decided.record.state, State::Denied);
 }
 
-async fn a_refused_step_leaves_nothing_behind(place: &impl Place) {
-    let store = place.open();
+async fn a_refused_step_leaves_nothing_behind(backend: &impl Backend) {
+    let store = backend.open();
     let twin = NewRequest { transaction: new(0).transaction, ..new(1) };
     store.submit(new(0), approve(5), Reach::Sign, 100).await.expect("stored");
     // The judge does not look for the conflict, so the ledger itself must refuse the second debit.
@@ -432,8 +433,8 @@ async fn a_refused_step_leaves_nothing_behind(place: &impl Place) {
     assert_eq!(about, []);
 }
 
-async fn every_move_is_guarded_by_the_state(place: &impl Place) {
-    let store = place.open();
+async fn every_transition_is_checked_against_the_state(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), wait(), Reach::Sign, 1).await.expect("stored");
     let wrong = |found| Err(StoreError::WrongState { found });
     assert_eq!(store.advance(id(0), release(2)).await, wrong(State::Announced));
@@ -454,7 +455,7 @@ async fn every_move_is_guarded_by_the_state(place: &impl Place) {
     assert_eq!(store.advance(id(2), release(10)).await, wrong(State::Released));
 }
 
-async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(place: &impl Place) {
+async fn a96_a_conflict_key_is_held_until_its_request_expires(backend: &impl Backend) {
     let name = [0xee; 32];
     let judge = |seen: &Arc<Mutex<Vec<Option<[u8; 32]>>>>| -> Judge {
         let seen = Arc::clone(seen);
@@ -468,7 +469,7 @@ async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(pl
         })
     };
     let seen = Arc::default();
-    let store = place.open();
+    let store = backend.open();
     let end = new(0).expires_ms + quorate_policy::conflict::MARGIN_MS;
     for (number, now_ms, state) in
         [(0, 1, State::Signing), (1, end - 1, State::Denied), (2, end, State::Signing)]
@@ -483,27 +484,27 @@ async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(pl
     let expected = [None, Some(*id(0).as_bytes()), None, None];
     assert_eq!(*seen.lock().expect("lock"), expected);
     drop(store);
-    let store = place.open();
+    let store = backend.open();
     store.weigh(id(9), judge(&seen), end).await.expect("weighed");
     assert_eq!(seen.lock().expect("lock").pop(), Some(Some(*id(2).as_bytes())));
 }
 
-async fn failures_of_a_set_are_counted_for_ever(place: &impl Place) {
-    let store = place.open();
+async fn signer_set_failures_survive_a_restart(backend: &impl Backend) {
+    let store = backend.open();
     for (set, count) in [(&[1, 2][..], 1), (&[1, 3], 1), (&[1, 2], 2), (&[1, 2], 3)] {
         let stored =
             store.count_failure(set.to_vec(), Some(id(0)), 10 * count).await.expect("stored");
         assert_eq!(u64::from(stored), count);
     }
     drop(store);
-    let sets = place.open().failed_sets().await.expect("reads");
+    let sets = backend.open().failed_sets().await.expect("reads");
     let row =
         |signers: &[u16], failures, at_ms| FailedSet { signers: signers.to_vec(), failures, at_ms };
     assert_eq!(sets, [row(&[1, 2], 3, 30), row(&[1, 3], 1, 10)]);
 }
 
-async fn votes_decide_and_are_counted_once(place: &impl Place) {
-    let store = place.open();
+async fn votes_decide_and_are_counted_once(backend: &impl Backend) {
+    let store = backend.open();
     let vote = |person: &str| {
         let info = v1::ApprovalInfo {
             person: person.into(),
@@ -533,8 +534,8 @@ async fn votes_decide_and_are_counted_once(place: &impl Place) {
     );
 }
 
-async fn live_requests_are_bounded(place: &impl Place) {
-    let store = place.open();
+async fn live_requests_are_bounded(backend: &impl Backend) {
+    let store = backend.open();
     let bounded = |number| NewRequest { live_bound: 2, ..new(number) };
     store.submit(bounded(0), wait(), Reach::Sign, 1).await.expect("stored");
     store.submit(bounded(1), wait(), Reach::Sign, 1).await.expect("stored");
@@ -542,14 +543,14 @@ async fn live_requests_are_bounded(place: &impl Place) {
     assert!(matches!(refused, Err(StoreError::Full { bound: 2, .. })), "{refused:?}");
     assert!(
         store.submit(bounded(1), wait(), Reach::Sign, 1).await.is_ok(),
-        "one that is there is answered"
+        "resubmitting a stored request succeeds"
     );
     store.advance(id(0), Move::plain(Event::Expire, 2)).await.expect("stored");
     assert!(store.submit(bounded(2), wait(), Reach::Sign, 3).await.is_ok());
 }
 
-async fn everything_is_there_after_reopening(place: &impl Place) {
-    let store = place.open();
+async fn everything_is_there_after_reopening(backend: &impl Backend) {
+    let store = backend.open();
     let policy = PolicyRow {
         version: 3,
         hash: vec![1; 32].into(),
@@ -591,7 +592,7 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
     assert_eq!(
         store.step_key([5; 32], KeyStep::Abort, 15).await,
         Err(StoreError::NotFound),
-        "a certificate stands"
+        "a certified generation cannot be aborted"
     );
     let finished =
         store.step_key([5; 32], KeyStep::Activate(vec![9].into()), 16).await.expect("stored");
@@ -605,7 +606,7 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
     assert_eq!(before.receipts, BTreeMap::from([(2, vec![4; 137].into())]));
     drop(store);
 
-    let store = place.open();
+    let store = backend.open();
     assert_eq!(store.request(id(0)).await.expect("read"), before);
     assert_eq!(store.live().await.expect("read"), [before]);
     assert_eq!(store.policies().await.expect("read"), [policy]);
@@ -614,8 +615,8 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
     assert_eq!(store.evidence().await.expect("read"), [evidence]);
 }
 
-async fn the_audit_trail_chains(place: &impl Place) {
-    let store = place.open();
+async fn events_form_a_hash_chain(backend: &impl Backend) {
+    let store = backend.open();
     store.submit(new(0), approve(1), Reach::Sign, 5).await.expect("stored");
     store.advance(id(0), release(6)).await.expect("stored");
     store.note("alert", None, serde_json::json!({ "what": "x" }), 7).await.expect("stored");
@@ -626,42 +627,42 @@ async fn the_audit_trail_chains(place: &impl Place) {
     assert_eq!(store.events(4, 1).await.expect("read"), rows[4..5]);
 }
 
-async fn starts_are_counted(place: &impl Place) {
+async fn starts_are_counted(backend: &impl Backend) {
     for expected in 1..4 {
-        assert_eq!(place.open().begin(1).await, Ok(expected));
+        assert_eq!(backend.open().begin(1).await, Ok(expected));
     }
 }
 
 #[tokio::test]
 async fn a_second_process_is_kept_out() {
-    let place = Lite::new();
-    let first = place.open();
-    let refused = Sqlite::open(&place.path()).expect_err("locked");
+    let backend = SqliteBackend::new();
+    let first = backend.open();
+    let refused = Sqlite::open(&backend.path()).expect_err("locked");
     assert!(refused.to_string().contains("in use by another process"), "{refused}");
     drop(first);
-    lock::until_released(&place.path());
-    assert!(Sqlite::open(&place.path()).is_ok());
+    lock::until_released(&backend.path());
+    assert!(Sqlite::open(&backend.path()).is_ok());
 }
 
 #[tokio::test]
-async fn a_changed_row_of_the_trail_is_noticed() {
-    let place = Lite::new();
-    let store = place.open();
+async fn a_changed_event_is_detected() {
+    let backend = SqliteBackend::new();
+    let store = backend.open();
     for at in 0..3 {
         store.note("alert", None, serde_json::json!({ "at": at }), at).await.expect("stored");
     }
     drop(store);
-    let database = rusqlite::Connection::open(place.path()).expect("opens");
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
     database.execute("UPDATE event SET detail = '{}' WHERE seq = 2", []).expect("changes");
     drop(database);
-    let store = place.open();
+    let store = backend.open();
     assert_eq!(
         store.events(0, 10).await,
-        Err(StoreError::Damaged("the audit trail does not chain"))
+        Err(StoreError::Damaged("the hash chain of the event table is broken"))
     );
 }
 
-/// What a sudden end of the process leaves: the files as they are at this moment, without a checkpoint.
+/// Simulates a crash by copying the files as they are, without a checkpoint.
 fn snapshot(from: &Path, to: &Path) {
     for suffix in ["", "-wal"] {
         let name = |base: &Path| PathBuf::from(format!("{}{suffix}", base.display()));
@@ -672,13 +673,13 @@ fn snapshot(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a96_whatever_was_answered_survives_a_crash_at_every_step() {
-    let place = Lite::new();
-    let store = place.open();
+async fn a96_acknowledged_steps_survive_a_crash_at_every_step() {
+    let backend = SqliteBackend::new();
+    let store = backend.open();
     let judge = || within(1_000, 60_000, 600);
     let crashed = |number: u32| {
-        let path = place.0.path().join(format!("crash-{number}.db"));
-        snapshot(&place.path(), &path);
+        let path = backend.0.path().join(format!("crash-{number}.db"));
+        snapshot(&backend.path(), &path);
         Sqlite::open(&path).expect("opens")
     };
     store.submit(new(0), judge(), Reach::Reserve, 100_000).await.expect("stored");
@@ -700,7 +701,7 @@ async fn a96_whatever_was_answered_survives_a_crash_at_every_step() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
-    /// The stored ledger gives the answers of the in-memory model for any history and any window.
+    /// The stored ledger matches the in-memory model for any history and any window.
     #[test]
     fn the_ledger_equals_its_model(
         history in prop::collection::vec((0_u64..50, prop::collection::vec((0_u8..2, 0_u8..3, 0_u8..2, 1_u64..1_000), 1..4)), 1..12),
@@ -708,8 +709,8 @@ proptest! {
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
         runtime.block_on(async {
-            let place = Lite::new();
-            let store = place.open();
+            let backend = SqliteBackend::new();
+            let store = backend.open();
             let mut model = Ledger::new();
             let mut now = 0;
             let mut scopes = std::collections::BTreeSet::new();

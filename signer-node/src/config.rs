@@ -1,7 +1,8 @@
 //! The signer node's configuration file, `node.toml`.
 //!
-//! Unknown keys are refused, every problem of a file is reported at once with its line, and the files that hold a secret
-//! must be readable by their owner only. Relative paths are relative to the file that names them.
+//! Unknown keys are refused, every problem of a file is reported at once with its line, and the
+//! files that hold a secret must be readable by their owner only. Relative paths are relative to
+//! the file that names them.
 
 use std::path::{Path, PathBuf};
 
@@ -69,7 +70,8 @@ pub struct Limits {
     pub dkg_sessions: u64,
     /// Concurrent reshares.
     pub reshare_sessions: u64,
-    /// Whether reshares of many keys share their signatures, once all nodes and coordinators can read that.
+    /// Whether reshares of many keys share their signatures, once all nodes and coordinators can
+    /// read that.
     pub reshare_batches: bool,
     /// Concurrent calls; further calls fail with `unavailable`.
     pub concurrent_calls: u64,
@@ -77,7 +79,8 @@ pub struct Limits {
     pub call_deadline_ms: u64,
     /// Maximum duration of a key generation, in milliseconds.
     pub dkg_deadline_ms: u64,
-    /// Pool entries that are kept ready for every set of ECDSA signers with this node; 0 makes them on demand only.
+    /// Pool entries that are kept ready for every set of ECDSA signers with this node; 0 makes them
+    /// on demand only.
     pub pool_entries: u64,
     /// Minimum free bytes on the store's file system; below this, nothing new is reserved.
     pub free_bytes: u64,
@@ -240,7 +243,8 @@ impl Config {
         self
     }
 
-    /// Reads the text of a configuration without looking at the file system; `base` is where relative paths start.
+    /// Reads the text of a configuration without looking at the file system; `base` is where
+    /// relative paths start.
     ///
     /// A configuration is returned only if the list of problems is empty.
     #[must_use]

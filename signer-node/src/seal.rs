@@ -257,8 +257,8 @@ impl Vault {
     /// Unwraps the data key.
     ///
     /// # Errors
-    /// [`SealError::WrongSecret`], [`SealError::Swapped`] for the wrap of another node, [`SealError::Damaged`] or
-    /// [`SealError::Malformed`].
+    /// [`SealError::WrongSecret`], [`SealError::Swapped`] for the wrap of another node,
+    /// [`SealError::Damaged`] or [`SealError::Malformed`].
     pub fn unlock(secret: &Secret, owner: Owner, wrapped: &[u8]) -> Result<Self, SealError> {
         let data_key = wrap::unwrap(secret, &owner, wrapped)?;
         Ok(Self { data_key, owner })
@@ -270,7 +270,8 @@ impl Vault {
         &self.owner
     }
 
-    /// Seals a secret under its label. The result is 24 bytes of nonce, 16 of tag and the header longer than the secret.
+    /// Seals a secret under its label. The result is 24 bytes of nonce, 16 of tag and the header
+    /// longer than the secret.
     ///
     /// # Errors
     /// [`SealError::Randomness`].
@@ -446,8 +447,8 @@ pub fn wrap_key(
 /// Unwraps the output of [`wrap_key`].
 ///
 /// # Errors
-/// [`SealError::WrongSecret`], [`SealError::Swapped`] for the key of another owner, [`SealError::Damaged`] or
-/// [`SealError::Malformed`].
+/// [`SealError::WrongSecret`], [`SealError::Swapped`] for the key of another owner,
+/// [`SealError::Damaged`] or [`SealError::Malformed`].
 pub fn unwrap_key(
     secret: &Secret,
     owner: &Owner,

@@ -1,4 +1,5 @@
-//! `node.toml`: the shipped example, defaults, all problems at once, modes of secret files.
+//! Tests of `node.toml`: the shipped example, defaults, problem reports and permissions of secret
+//! files.
 #![cfg(test)]
 
 use std::fs;
@@ -82,7 +83,7 @@ fn broken_toml_names_its_line() {
 }
 
 #[test]
-fn a_folder_that_was_moved_away_has_what_it_needs() {
+fn a_moved_node_folder_uses_its_own_copies_of_public_files() {
     let dir = tempfile::tempdir().unwrap();
     let own = dir.path().join("node-1");
     fs::create_dir(&own).unwrap();
@@ -99,7 +100,7 @@ fn a_folder_that_was_moved_away_has_what_it_needs() {
     let alone = Config::load(&file).unwrap();
     assert_eq!(alone.cluster, own.join("cluster.toml"));
     assert_eq!((alone.tls.ca, alone.tls.crl), (own.join("ca.pem"), own.join("crl.pem")));
-    // Beside the others of its cluster it reads the common files, as a folder without copies does.
+    // Next to the cluster's other folders it reads the shared files, like a folder without copies.
     fs::create_dir(dir.path().join("ca")).unwrap();
     for name in ["cluster.toml", "ca/ca.pem", "ca/crl.pem"] {
         fs::write(dir.path().join(name), "x").unwrap();
@@ -111,7 +112,9 @@ fn a_folder_that_was_moved_away_has_what_it_needs() {
     fs::remove_file(dir.path().join("ca/crl.pem")).unwrap();
     let missing = Config::load(&file).unwrap_err().to_string();
     assert!(
-        missing.contains("crl.pem is not there; a copy beside this configuration"),
+        missing.contains(
+            "crl.pem does not exist; create it, or put a copy next to this configuration"
+        ),
         "{missing}"
     );
 }

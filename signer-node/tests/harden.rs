@@ -1,4 +1,5 @@
-//! The process keeps its memory to itself. Alone in its file: the measures hold for the whole process.
+//! Tests process hardening. It has its own test binary because the measures affect the whole
+//! process.
 #![cfg(test)]
 
 #[path = "../../.ci/skip.rs"]
@@ -20,7 +21,7 @@ fn a80_no_core_file_and_no_debugger() {
         skip::report("locked-memory", "run `ulimit -l unlimited` first");
         return;
     }
-    // What is mapped from now on is locked as soon as it is used.
+    // Memory mapped from now on is locked on first use.
     let locked = || {
         let status = std::fs::read_to_string("/proc/self/status").unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmLck:"));

@@ -1,4 +1,4 @@
-//! Making a new node's store.
+//! Tests of creating a new node's store.
 #![cfg(test)]
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +11,7 @@ use signer_node::seal::{Owner, SealError, Secret};
 use signer_node::store::{Store, StoreError};
 
 #[test]
-fn a_passphrase_opens_what_it_made_and_nothing_is_overwritten() {
+fn a_passphrase_opens_its_store_and_nothing_is_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let (path, pass) = (dir.path().join("node.db"), dir.path().join("pass"));
     let cluster = ClusterId::parse("c-01").unwrap();

@@ -1,4 +1,4 @@
-//! The store's keyed tables: rows that are looked up, replaced and forgotten, and what somebody else did to them.
+//! Tests of the store's keyed tables: lookup, replacement, expiry and tamper detection.
 #![cfg(test)]
 
 use std::path::Path;
@@ -17,7 +17,7 @@ fn owner() -> Owner {
     Owner::new("c-01", [1; 32])
 }
 
-/// A mark whose witnessed time is this.
+/// Returns a clock checkpoint with this witnessed time.
 fn mark(at_ms: u64) -> Mark {
     let reading = Reading::new(at_ms, 0, [1; 16]);
     Clock::resume(ClockLimits::default(), None, reading).mark()
@@ -81,7 +81,7 @@ async fn a_row_is_bound_once_replaced_and_removed_by_its_key() {
 }
 
 #[tokio::test]
-async fn rows_leave_by_their_age_a_few_at_a_time() {
+async fn rows_expire_by_age_in_small_batches() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("node.db");
     let store = new_store(&path);
@@ -106,9 +106,10 @@ async fn rows_leave_by_their_age_a_few_at_a_time() {
     assert_eq!((left(old), left(new)), (0, 200));
 }
 
-/// Everything that can be done to a row without the data key, in a table that a start reads and in one that it does not.
+/// Tries every edit that is possible without the data key, in a table that is read at startup and
+/// in one that is not.
 #[tokio::test]
-async fn no_answer_is_taken_from_a_bucket_that_somebody_else_has_changed() {
+async fn a_tampered_bucket_is_never_used() {
     let dir = tempfile::tempdir().unwrap();
     let original = dir.path().join("node.db");
     let store = new_store(&original);
@@ -118,7 +119,7 @@ async fn no_answer_is_taken_from_a_bucket_that_somebody_else_has_changed() {
         }
     }
     store.close().await;
-    // An earlier state, of which single rows and tags are put back below.
+    // Save an earlier state, to roll single rows and tags back to below.
     let before = dir.path().join("before.db");
     std::fs::copy(&original, &before).unwrap();
     let store = open(&original).unwrap().0;
@@ -156,7 +157,7 @@ async fn no_answer_is_taken_from_a_bucket_that_somebody_else_has_changed() {
                 "{sql}: {damage}"
             );
         }
-        // With the tags put back as well, the head tells.
+        // If the tags are rolled back too, the head record detects it.
         let copy = dir.path().join(format!("{number}-tags.db"));
         std::fs::copy(&original, &copy).unwrap();
         edit(
@@ -170,7 +171,7 @@ async fn no_answer_is_taken_from_a_bucket_that_somebody_else_has_changed() {
 }
 
 #[tokio::test]
-async fn lookups_beside_a_busy_writer_find_one_state_or_the_next() {
+async fn concurrent_lookups_see_the_old_or_the_new_row() {
     let dir = tempfile::tempdir().unwrap();
     let store = new_store(&dir.path().join("node.db"));
     let first = put(Table::Names, b"name", &0_u32.to_be_bytes());
@@ -181,7 +182,7 @@ async fn lookups_beside_a_busy_writer_find_one_state_or_the_next() {
         let mut last = Vec::new();
         while stopped.try_recv() != Err(std::sync::mpsc::TryRecvError::Disconnected) {
             let found = reader.lookup(Table::Names, b"name").unwrap().unwrap();
-            assert!(found >= last, "it went back");
+            assert!(found >= last, "a lookup returned an older value");
             last = found;
         }
     });

@@ -1,4 +1,5 @@
-//! The link, against a real listener with real certificates: greeting, calls side by side, deadlines, coming back.
+//! Tests the node's link against a real TLS listener: handshake, concurrent calls, deadlines and
+//! reconnection.
 #![cfg(test)]
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -29,13 +30,13 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One link as the coordinator's side sees it.
 struct Link {
-    /// Which coordinator it leads to.
+    /// Index of the coordinator.
     at: usize,
-    /// Of the frames that it sends.
+    /// Version of the frames that it sends.
     version: u32,
     peer: Peer,
     frames: Streaming<NodeFrame>,
@@ -64,10 +65,10 @@ impl NodeLink for Listener {
     }
 }
 
-struct Setting {
+struct Fixture {
     dir: tempfile::TempDir,
     file: ClusterFile,
-    /// Where each coordinator listens.
+    /// The coordinators' listen addresses.
     addresses: Vec<String>,
     links: mpsc::Receiver<Link>,
     identity: IdentityPublic,
@@ -101,12 +102,12 @@ fn files(
 }
 
 /// A listener and one node that dials it.
-async fn start(limits: &str) -> Setting {
+async fn start(limits: &str) -> Fixture {
     start_with(limits, 1, 1).await
 }
 
-/// So many coordinators, and one node that is told of the first few.
-async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
+/// Starts `count` coordinators and one node whose cluster file lists the first `told`.
+async fn start_with(limits: &str, count: usize, told: usize) -> Fixture {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().to_path_buf();
     let cluster = ClusterId::parse("c-01").unwrap();
@@ -174,24 +175,24 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
     let node = tokio::spawn(signer_node::run(config, async {
         let _ = stopped.await;
     }));
-    Setting { dir, file, addresses, links, identity, stop: Some(stop), node }
+    Fixture { dir, file, addresses, links, identity, stop: Some(stop), node }
 }
 
-impl Setting {
+impl Fixture {
     async fn next(&mut self) -> Link {
-        timeout(PATIENCE, self.links.recv()).await.expect("a link in time").expect("a link")
+        timeout(TIMEOUT, self.links.recv()).await.expect("a link in time").expect("a link")
     }
 
     async fn end(mut self) {
         self.stop.take().unwrap().send(()).unwrap();
-        timeout(PATIENCE, self.node).await.expect("it stops").unwrap().unwrap();
+        timeout(TIMEOUT, self.node).await.expect("it stops").unwrap().unwrap();
         drop(self.dir);
     }
 }
 
 impl Link {
     async fn receive(&mut self) -> Option<NodeFrame> {
-        timeout(PATIENCE, self.frames.message()).await.expect("a frame in time").ok().flatten()
+        timeout(TIMEOUT, self.frames.message()).await.expect("a frame in time").ok().flatten()
     }
 
     async fn send(&self, call_id: u64, body: Call) {
@@ -201,12 +202,13 @@ impl Link {
             .unwrap();
     }
 
-    /// Greets as a coordinator does that names no version; returns what the node said of itself, with a valid proof.
+    /// Performs the handshake without choosing a version, verifies the node's proof and returns its
+    /// hello.
     async fn greet(&mut self, identity: &IdentityPublic) -> v1::Hello {
         self.greet_in(identity, 0).await
     }
 
-    /// Greets as a coordinator does that chooses this version.
+    /// Performs the handshake with this version.
     async fn greet_in(&mut self, identity: &IdentityPublic, version: u32) -> v1::Hello {
         let Some(Answer::Hello(hello)) = self.receive().await.unwrap().body else {
             panic!("no hello")
@@ -234,7 +236,7 @@ impl Link {
         }
     }
 
-    /// The next answer to a call; what the node says unasked is passed over.
+    /// Returns the next response to a call, skipping unsolicited frames.
     async fn answer(&mut self) -> NodeFrame {
         loop {
             let frame = self.receive().await.expect("the link is up");
@@ -254,14 +256,14 @@ fn failure(frame: NodeFrame) -> FailureCode {
 
 #[tokio::test]
 async fn a71_the_node_proves_its_roster_key_and_reports_itself() {
-    let mut setting = start("").await;
-    let mut link = setting.next().await;
+    let mut fixture = start("").await;
+    let mut link = fixture.next().await;
     assert_eq!(link.peer.role, Role::Node(1));
-    let identity = setting.identity;
+    let identity = fixture.identity;
     let hello = link.greet(&identity).await;
     assert_eq!((hello.cluster_id.as_str(), hello.index), ("c-01", 1));
     assert_eq!(hello.node_id.as_ref(), identity.node_id().as_bytes());
-    // Heartbeats come unasked, and so do attempts to reach other nodes.
+    // Heartbeats are unsolicited, and so are attempts to reach other nodes.
     for _ in 0..2 {
         let frame = link.told().await;
         assert!(
@@ -273,15 +275,15 @@ async fn a71_the_node_proves_its_roster_key_and_reports_itself() {
     assert!(
         matches!((answer.call_id, answer.body), (9, Some(Answer::Status(status))) if status.clock_ms > 0 && status.keys.is_empty())
     );
-    setting.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
 async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
-    let mut setting = start("").await;
-    let identity = setting.identity;
+    let mut fixture = start("").await;
+    let identity = fixture.identity;
     for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
-        let mut link = setting.next().await;
+        let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
         assert_eq!((hello.lowest_version, hello.highest_version), (1, 6));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
@@ -295,23 +297,23 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
         assert_eq!(refused.version, spoken);
         assert_eq!(failure(refused), FailureCode::Version);
     }
-    // A version that the node has not offered: it gives no proof.
-    let mut link = setting.next().await;
+    // The node sends no proof for a version that it has not offered.
+    let mut link = fixture.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
     link.send(0, Call::Challenge(v1::Challenge { nonce, version: 7 })).await;
     assert!(link.receive().await.is_none());
-    setting.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn a_lost_link_comes_back_with_the_same_boot_and_a_coordinator_that_greets_wrongly_is_left() {
-    let mut setting = start("").await;
-    let identity = setting.identity;
-    let mut first = setting.next().await;
+async fn a_lost_link_reconnects_with_the_same_boot_id_and_a_bad_handshake_is_dropped() {
+    let mut fixture = start("").await;
+    let identity = fixture.identity;
+    let mut first = fixture.next().await;
     let hello = first.greet(&identity).await;
     drop(first);
-    let mut second = setting.next().await;
+    let mut second = fixture.next().await;
     let Some(Answer::Hello(again)) = second.receive().await.unwrap().body else {
         panic!("no hello")
     };
@@ -319,7 +321,7 @@ async fn a_lost_link_comes_back_with_the_same_boot_and_a_coordinator_that_greets
     // A call before the challenge, a challenge of the wrong length.
     second.send(1, Call::StatusQuery(v1::StatusQuery {})).await;
     assert!(second.receive().await.is_none(), "nothing is answered before the proof");
-    let mut third = setting.next().await;
+    let mut third = fixture.next().await;
     third.receive().await.unwrap();
     third
         .send(
@@ -331,18 +333,18 @@ async fn a_lost_link_comes_back_with_the_same_boot_and_a_coordinator_that_greets
         )
         .await;
     assert!(third.receive().await.is_none(), "no proof over a short nonce");
-    let mut fourth = setting.next().await;
+    let mut fourth = fixture.next().await;
     fourth.greet(&identity).await;
-    setting.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
 async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
-    let mut setting = start("[limits]\nconcurrent_calls = 2\n").await;
-    let identity = setting.identity;
-    let mut link = setting.next().await;
+    let mut fixture = start("[limits]\nconcurrent_calls = 2\n").await;
+    let identity = fixture.identity;
+    let mut link = fixture.next().await;
     link.greet(&identity).await;
-    // Far more calls than are worked on side by side: every one is answered, some with a refusal.
+    // Far more calls than the concurrency limit: each gets a response, some a refusal.
     let announce =
         v1::Announce { signed_intent: vec![7; 60_000].into(), ..v1::Announce::default() };
     for call_id in 1..=500 {
@@ -356,7 +358,8 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
         codes.iter().all(|code| matches!(code, FailureCode::Malformed | FailureCode::Unavailable)),
         "{codes:?}"
     );
-    // Frames above the size of their kind, without a body, of another version; tunnel frames of strangers.
+    // Oversized frames, frames without a body or of another version, and tunnel frames from unknown
+    // parties.
     link.send(
         600,
         Call::Withdraw(v1::Withdraw {
@@ -388,14 +391,14 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     }
     link.send(603, Call::StatusQuery(v1::StatusQuery {})).await;
     assert_eq!(link.answer().await.call_id, 603);
-    setting.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn a_call_that_outlives_its_deadline_is_carried_to_its_end() {
-    let mut setting = start("[limits]\ncall_deadline = \"200ms\"\ndkg_sessions = 1\n").await;
-    let identity = setting.identity;
-    let mut link = setting.next().await;
+async fn a_call_that_outlives_its_deadline_runs_to_completion() {
+    let mut fixture = start("[limits]\ncall_deadline = \"200ms\"\ndkg_sessions = 1\n").await;
+    let identity = fixture.identity;
+    let mut link = fixture.next().await;
     link.greet(&identity).await;
     let generation = |request: u8| {
         Call::StartDkg(v1::StartDkg {
@@ -409,36 +412,37 @@ async fn a_call_that_outlives_its_deadline_is_carried_to_its_end() {
             import: None,
         })
     };
-    let store = rusqlite::Connection::open(setting.dir.path().join("node-1.db")).unwrap();
+    let store = rusqlite::Connection::open(fixture.dir.path().join("node-1.db")).unwrap();
     store.execute_batch("BEGIN IMMEDIATE").unwrap();
     link.send(1, generation(1)).await;
     assert_eq!(failure(link.answer().await), FailureCode::Unavailable);
     drop(store);
-    // The generation goes on by itself, ends by its own deadline for want of the peer, and gives its place back.
+    // The key generation continues, times out because the peer is missing, and frees its slot.
     let begun = std::time::Instant::now();
     for call_id in 2_u64.. {
-        // Another one each time: this call may outlive its deadline as well, and no generation is run twice.
+        // Use a new request each time: this call may also outlive its deadline, and no generation
+        // runs twice.
         let request = u8::try_from(call_id).unwrap();
         link.send(call_id, generation(request)).await;
         match link.answer().await.body {
             Some(Answer::DkgProgress(_)) => break,
-            other => assert!(begun.elapsed() < PATIENCE, "{other:?}"),
+            other => assert!(begun.elapsed() < TIMEOUT, "{other:?}"),
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     drop(link);
-    setting.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
 async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
-    let mut setting = start_with("", 3, 2).await;
-    let identity = setting.identity;
-    let mut links = [setting.next().await, setting.next().await];
+    let mut fixture = start_with("", 3, 2).await;
+    let identity = fixture.identity;
+    let mut links = [fixture.next().await, fixture.next().await];
     links.sort_by_key(|link| link.at);
     let [mut first, mut second] = links;
     assert_eq!((first.at, second.at), (0, 1));
-    // Each has its own version, its answers and the status unasked.
+    // Each link has its own version, responses and heartbeats.
     first.greet_in(&identity, 2).await;
     second.greet(&identity).await;
     for (link, version) in [(&mut first, 2), (&mut second, 1)] {
@@ -447,28 +451,28 @@ async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
         let told = link.told().await;
         assert!(matches!(told.body, Some(Answer::Status(_))), "{told:?}");
     }
-    // One that is lost is dialled again, and the other link lives on.
+    // A lost link is redialled, and the other stays up.
     drop(first);
-    let mut again = setting.next().await;
+    let mut again = fixture.next().await;
     assert_eq!(again.at, 0);
     again.greet(&identity).await;
     second.send(8, Call::StatusQuery(v1::StatusQuery {})).await;
     assert_eq!(second.answer().await.call_id, 8);
 
-    // The third takes the place of the first in the cluster file.
-    let now = format!("{},{}", setting.addresses[2], setting.addresses[1]);
-    setting.file.coordinator.addr = now;
-    write(&setting.dir.path().join("cluster.toml"), &setting.file.render());
-    let mut third = setting.next().await;
+    // The third coordinator replaces the first in the cluster file.
+    let now = format!("{},{}", fixture.addresses[2], fixture.addresses[1]);
+    fixture.file.coordinator.addr = now;
+    write(&fixture.dir.path().join("cluster.toml"), &fixture.file.render());
+    let mut third = fixture.next().await;
     assert_eq!(third.at, 2);
     third.greet(&identity).await;
     for link in [&mut again, &mut second, &mut third] {
         link.send(9, Call::StatusQuery(v1::StatusQuery {})).await;
         assert_eq!(link.answer().await.call_id, 9);
     }
-    // Once lost, it is not dialled again; the second one is.
+    // The removed coordinator is not redialled once its link is lost; the second is.
     drop(again);
     drop(second);
-    assert_eq!(setting.next().await.at, 1);
-    setting.end().await;
+    assert_eq!(fixture.next().await.at, 1);
+    fixture.end().await;
 }

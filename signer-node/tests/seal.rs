@@ -1,11 +1,12 @@
-//! Sealed records: the wrong secret, changed bytes and swapped places are three different errors.
+//! Tests of sealed records. A wrong secret, changed bytes and swapped records give three different
+//! errors.
 #![cfg(test)]
 
 use signer_node::config::Unlock;
 use signer_node::seal::{Effort, Kind, Label, Owner, SealError, Secret, Vault};
 use std::os::unix::fs::PermissionsExt as _;
 
-// What holds a secret, or stands for a durable write, exists once.
+// Types that hold a secret or prove a durable write must not be cloneable.
 static_assertions::assert_not_impl_any!(Vault: Clone);
 static_assertions::assert_not_impl_any!(Secret: Clone);
 static_assertions::assert_not_impl_any!(signer_node::store::Receipt: Clone);
@@ -79,7 +80,7 @@ fn every_byte_of_a_sealed_record_is_authenticated() {
 }
 
 #[test]
-fn a83_a_record_in_another_ones_place_is_named() {
+fn a83_a_swapped_record_is_detected_and_named() {
     let (vault, wrapped) = vault();
     let label = Label::new(Kind::Share, [9; 32], 3, 4);
     let record = vault.seal(&label, b"secret").unwrap();
@@ -96,13 +97,13 @@ fn a83_a_record_in_another_ones_place_is_named() {
             "{error}"
         );
     }
-    // A header rewritten to match does not help: the key of the kind and the associated data differ.
+    // Rewriting the header to match does not help: the associated data differs.
     let other = Label::new(Kind::Share, [8; 32], 3, 4);
     let mut rewritten = record.clone();
     let at = rewritten.windows(32).position(|window| window == [9; 32]).unwrap();
     rewritten[at..at + 32].copy_from_slice(&[8; 32]);
     assert_eq!(vault.open(&other, &rewritten).unwrap_err(), SealError::Damaged(other.to_string()));
-    // Nor do two nodes that share a key file.
+    // A node that shares the key file cannot open the record either.
     let (foreign, _) = Vault::create(&key_file(1), Owner::new("c-01", [2; 32]), CHEAP).unwrap();
     assert!(matches!(foreign.open(&label, &record).unwrap_err(), SealError::Swapped { .. }));
     let same = Vault::unlock(&key_file(1), owner(), &wrapped).unwrap();

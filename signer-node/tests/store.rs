@@ -1,4 +1,4 @@
-//! The store: group commit, every kind of damage, two processes, a full disk.
+//! Tests of the store: group commit, every kind of damage, two processes and a full disk.
 #![cfg(test)]
 
 #[path = "store/lock.rs"]
@@ -42,7 +42,7 @@ fn new_store(path: &Path) {
 }
 
 fn open(path: &Path) -> Result<(Store, Contents, Arc<Vault>), StoreError> {
-    // The writer of a dropped store finishes by itself; wait until it let go of the lock.
+    // The writer of a dropped store finishes in the background; wait until it releases the lock.
     for _ in 0..6_000 {
         match Store::open(path, &secret(), owner()) {
             Err(StoreError::Busy(_)) => std::thread::sleep(std::time::Duration::from_millis(10)),
@@ -56,10 +56,10 @@ fn append(table: Table, key: &[u8], body: &[u8]) -> Change {
     Change::Append { table, key: key.to_vec(), body: body.to_vec() }
 }
 
-/// Tables that a start does not read.
+/// Tables that are not read at startup.
 const LOOKED_UP: [Table; 2] = [Table::Entries, Table::Replay];
 
-/// A store with three rows in every table that takes new ones only.
+/// Creates a store with three rows in every write-once table.
 fn filled(path: &Path) {
     new_store(path);
     let (store, _, _) = open(path).unwrap();
@@ -92,7 +92,7 @@ fn damage_at(error: StoreError) -> (&'static str, u64) {
 }
 
 #[test]
-fn what_was_committed_is_there_after_a_restart() {
+fn commits_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("node.db");
     filled(&path);
@@ -214,18 +214,19 @@ fn a_truncated_or_overwritten_file_does_not_start() {
             let _ = std::fs::remove_file(dir.path().join(side));
         }
         let Err(error) = open(&path) else {
-            panic!("{length} of {} bytes do", whole.len());
+            panic!("the store opened with {length} of {} bytes", whole.len());
         };
         assert!(matches!(error, StoreError::Damaged { .. }), "{length}: {error}");
     }
-    // Noise over any one page is found too.
+    // Corruption of any single page is detected too.
     for page in 0..whole.len() / 4_096 {
         let mut noisy = whole.clone();
         noisy[page * 4_096..page * 4_096 + 4_096].fill(0xa5);
         std::fs::write(&path, &noisy).unwrap();
         match open(&path) {
             Err(StoreError::Damaged { .. } | StoreError::Seal(_)) => {}
-            // A page of the sealed table is covered by the records' own authentication, one of a long table is found by whoever reads it.
+            // A page of the sealed table is covered by the records' own authentication. Damage in a
+            // keyed table is detected on lookup.
             Ok((store, contents, vault)) => {
                 let record = contents.sealed(&label());
                 let is_bad = |table: &Table| store.lookup(*table, &[1; 32]).is_err();
@@ -241,7 +242,7 @@ fn a_truncated_or_overwritten_file_does_not_start() {
 }
 
 #[test]
-fn answers_come_only_after_the_commit_and_in_groups() {
+fn commits_are_grouped_and_acknowledged_only_when_durable() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("node.db");
     new_store(&path);
@@ -328,10 +329,10 @@ fn pruning_keeps_the_chain_and_the_clock_never_goes_back() {
     assert_eq!(damage_at(open(&path).unwrap_err()), ("pairs", 3));
 }
 
-/// Kills the process (this test binary, run again as a child) in the middle of a stream of commits: every row whose
-/// commit was answered is there afterwards, and what is there is a prefix.
+/// Kills a child process (this test binary) during a stream of commits. Every acknowledged row must
+/// survive, and the rows must be a prefix of the stream.
 #[test]
-fn a_killed_process_loses_nothing_it_had_answered_for() {
+fn a_killed_process_loses_no_acknowledged_commit() {
     const ROLE: &str = "QUORATE_TEST_STORE_CHILD";
     if let Ok(path) = std::env::var(ROLE) {
         let (store, _, _) = open(Path::new(&path)).unwrap();
@@ -349,7 +350,7 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
     for round in 0..4_u64 {
         use std::io::{BufRead as _, BufReader};
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "a_killed_process_loses_nothing_it_had_answered_for", "--nocapture"])
+            .args(["--exact", "a_killed_process_loses_no_acknowledged_commit", "--nocapture"])
             .env(ROLE, &path)
             .stdout(std::process::Stdio::piped())
             .stderr(std::process::Stdio::null())

@@ -1,4 +1,4 @@
-//! Stores of other builds, locks of other builds, and what a clean stop leaves.
+//! Tests of stores and locks of other builds, and of the files left by a clean stop.
 #![cfg(test)]
 
 #[path = "store/lock.rs"]
@@ -35,7 +35,7 @@ fn layout(path: &Path) -> i64 {
     version.unwrap()
 }
 
-/// Who the node of the test data is; the figures are in its cluster file.
+/// Returns the secret and owner of the test data's node. The values come from its cluster file.
 fn of_data(folder: &Path) -> (Secret, Owner) {
     let identity = id("911a6c8b309360d66f5303e3b608b29552a299eb5c528e78ff1a491215010ee4");
     let node = IdentityPublic::from_bytes(&identity).unwrap().node_id();
@@ -51,7 +51,7 @@ async fn a_store_of_layout_3_is_brought_up_to_date_with_every_key_and_row() {
     let folder = dir.path().join("layout-3/node-1");
     let path = folder.join("node.db");
     let (secret, owner) = of_data(&folder);
-    // Looking at it changes nothing.
+    // A read-only inspection changes nothing.
     let (seen, _) = Store::look(&path, &secret, owner.clone()).unwrap();
     assert_eq!((seen.rows(Table::Intents).len(), layout(&path)), (3, 3));
     for _ in ["the upgrade", "the start after it"] {
@@ -129,7 +129,7 @@ async fn builds_with_either_lock_keep_each_other_out() {
     lock::until_released(&path);
     let (store, ..) = Store::open(&path, &secret, owner.clone()).unwrap();
     assert!(std::fs::File::open(&path).unwrap().try_lock().is_err());
-    // A copy that takes the place of the file does not take the lock along.
+    // Replacing the file with a copy does not release the lock.
     std::fs::copy(&path, dir.path().join("copy.db")).unwrap();
     std::fs::rename(dir.path().join("copy.db"), &path).unwrap();
     let refused = Store::open(&path, &secret, owner).unwrap_err();

@@ -16,7 +16,7 @@ use crate::store::{
 };
 
 /// A request's amount on one limit counter, with the existing reservations.
-pub(super) struct Account<'a> {
+pub(super) struct CounterState<'a> {
     pub(super) asked: &'a Metered,
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
@@ -25,7 +25,7 @@ pub(super) struct Account<'a> {
     pub(super) version: Option<[u8; 32]>,
 }
 
-impl Account<'_> {
+impl CounterState<'_> {
     /// Returns the start of the window.
     pub(super) fn start_ms(&self) -> u64 {
         window_start(self.case.now_ms, self.asked.meter.window())

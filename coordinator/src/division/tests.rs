@@ -104,7 +104,7 @@ fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
     assert_eq!(
         weigh(&books, &two, &metered(25, 30)),
         exceeds(
-            "1d limit of native on solana:devnet has 30 left; node 3 is away, so at most 20 would pass now; this asks 25",
+            "1d limit of native on solana:devnet has 30 left; node 3 is offline, so at most 20 would pass now; this asks 25",
             "ask for at most 20, or wait until node 3 is back"
         )
     );
@@ -121,8 +121,11 @@ fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
 
 #[test]
 fn an_exhausted_window_reports_when_quota_returns() {
-    let books =
-        FakeBooks { nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]), spent: 30, ..FakeBooks::default() };
+    let books = FakeBooks {
+        nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]),
+        spent: 30,
+        ..FakeBooks::default()
+    };
     let Weighed::Exceeds { message, remedy } = weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
     else {
         panic!("the limit should be exceeded");
@@ -167,7 +170,7 @@ fn without_reservation_proofs_only_the_signers_quota_is_available() {
     assert_eq!(
         weigh(&books, &old, &metered(21, 30)),
         exceeds(
-            "1d limit of native on solana:devnet has 30 left; nodes 1, 2 and 3 do not vouch, so at most 20 would pass now; this asks 21",
+            "1d limit of native on solana:devnet has 30 left; nodes 1, 2 and 3 issue no reservation proofs, so at most 20 would pass now; this asks 21",
             "ask for at most 20"
         )
     );
@@ -196,8 +199,12 @@ fn new_and_restored_nodes_have_no_quota() {
     let new = Nodes { keepers: Arc::new(keepers), ..nodes(&[1, 2, 3]) };
     // Each of the two nodes that have held quota for a day has a third.
     assert_eq!(weigh(&FakeBooks::default(), &new, &metered(20, 30)), Weighed::Fits);
-    assert!(matches!(weigh(&FakeBooks::default(), &new, &metered(21, 30)), Weighed::Exceeds { .. }));
-    let restored = FakeBooks { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..FakeBooks::default() };
+    assert!(matches!(
+        weigh(&FakeBooks::default(), &new, &metered(21, 30)),
+        Weighed::Exceeds { .. }
+    ));
+    let restored =
+        FakeBooks { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..FakeBooks::default() };
     let two = nodes(&[1, 2]);
     assert!(matches!(weigh(&restored, &two, &metered(1, 30)), Weighed::Exceeds { .. }));
 }

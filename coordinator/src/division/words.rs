@@ -11,9 +11,9 @@ use quorate_policy::{
     time::format_utc,
 };
 
-use super::account::Account;
+use super::account::CounterState;
 
-pub(super) fn weigh(account: &Account<'_>) -> Weighed {
+pub(super) fn weigh(account: &CounterState<'_>) -> Weighed {
     let (asked, start) = (account.asked, account.start_ms());
     let fits = |since_ms: u64| {
         Part::of(asked.asked, 1) < Part::ENDLESS && asked.asked <= account.passes(since_ms)
@@ -22,16 +22,16 @@ pub(super) fn weigh(account: &Account<'_>) -> Weighed {
         return Weighed::Fits;
     }
     let (left, now) = (account.left(start), account.passes(start));
-    let hindrance = (now < left).then(|| Hindrance::of(account));
+    let shortfall = (now < left).then(|| Shortfall::of(account));
     let message = match asked.meter.counted() {
-        Counted::Amounts => amounts(account, left, now, hindrance.as_ref()),
-        Counted::Requests => requests(account, left, hindrance.as_ref()),
+        Counted::Amounts => amounts(account, left, now, shortfall.as_ref()),
+        Counted::Requests => requests(account, left, shortfall.as_ref()),
     };
     let mut ways = Vec::new();
     if asked.meter.counted() == Counted::Amounts && !now.is_zero() {
         ways.push(format!("ask for at most {now}"));
     }
-    let back = hindrance.and_then(|hindrance| hindrance.back());
+    let back = shortfall.and_then(|shortfall| shortfall.back());
     if let Some(back) = back.filter(|_| asked.asked <= left) {
         ways.push(format!("wait until {back}"));
     } else if let Some(ms) = unlocks(start, asked.meter.window(), fits) {
@@ -41,33 +41,38 @@ pub(super) fn weigh(account: &Account<'_>) -> Weighed {
     Weighed::Exceeds { message, remedy: (!ways.is_empty()).then(|| ways.join(", or ")) }
 }
 
-fn amounts(account: &Account<'_>, left: Amount, now: Amount, why: Option<&Hindrance>) -> String {
+fn amounts(
+    account: &CounterState<'_>,
+    left: Amount,
+    now: Amount,
+    why: Option<&Shortfall>,
+) -> String {
     let (name, asked) = (&account.asked.name, account.asked.asked);
     let hindered =
         why.map_or_else(String::new, |why| format!("; {why}, so at most {now} would pass now"));
     format!("{name} has {left} left{hindered}; this asks {asked}")
 }
 
-fn requests(account: &Account<'_>, left: Amount, why: Option<&Hindrance>) -> String {
+fn requests(account: &CounterState<'_>, left: Amount, why: Option<&Shortfall>) -> String {
     let (name, limit) = (&account.asked.name, account.asked.limit);
     let hindered = why.map_or_else(String::new, |why| format!("; {why}, so none would pass now"));
     format!("{name} is {limit} transactions and has {left} left{hindered}")
 }
 
 /// The reason why less than the remaining limit is available now.
-struct Hindrance {
+struct Shortfall {
     /// Quota holders that are not connected.
-    away: Vec<u16>,
+    offline: Vec<u16>,
     /// Quota holders that issue no reservation proofs.
     mute: Vec<u16>,
 }
 
-impl Hindrance {
-    fn of(account: &Account<'_>) -> Self {
+impl Shortfall {
+    fn of(account: &CounterState<'_>) -> Self {
         let nodes = account.nodes;
         let keepers = nodes.keepers.at(account.now_ms()).cloned().unwrap_or_default();
         Self {
-            away: keepers.difference(&nodes.up).copied().collect(),
+            offline: keepers.difference(&nodes.up).copied().collect(),
             mute: keepers.intersection(&nodes.mute).copied().collect(),
         }
     }
@@ -75,17 +80,18 @@ impl Hindrance {
     /// Describes the event that would remove the shortfall, if waiting helps.
     fn back(&self) -> Option<String> {
         let plain = self.mute.is_empty();
-        listed(&self.away, "is back", "are back").filter(|_| plain)
+        listed(&self.offline, "is back", "are back").filter(|_| plain)
     }
 }
 
-impl fmt::Display for Hindrance {
+impl fmt::Display for Shortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let away = listed(&self.away, "is away", "are away");
-        let mute = listed(&self.mute, "does not vouch", "do not vouch");
-        let reasons: Vec<String> = away.into_iter().chain(mute).collect();
+        let offline = listed(&self.offline, "is offline", "are offline");
+        let mute =
+            listed(&self.mute, "issues no reservation proofs", "issue no reservation proofs");
+        let reasons: Vec<String> = offline.into_iter().chain(mute).collect();
         if reasons.is_empty() {
-            f.write_str("not enough nodes can be asked")
+            f.write_str("too few nodes are available")
         } else {
             f.write_str(&reasons.join(" and "))
         }

@@ -71,8 +71,8 @@ pub trait Books {
     /// version. Covers periods for which [`Booked`] is incomplete.
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part;
 
-    /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a version,
-    /// and none of `version`.
+    /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a
+    /// version, and none of `version`.
     fn spent_by_payments(&self, meter: &Meter, _version: Option<[u8; 32]>, since_ms: u64) -> Part {
         self.spent(meter, since_ms)
     }
@@ -82,7 +82,8 @@ pub trait Books {
         BTreeSet::new()
     }
 
-    /// Reports the digests of the request's conflict keys, which the store keeps whatever the decision.
+    /// Reports the digests of the request's conflict keys, which the store keeps whatever the
+    /// decision.
     fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}
 
     /// Reports the split of an approved request. The step that reserves the request stores it.

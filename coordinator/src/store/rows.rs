@@ -29,7 +29,8 @@ pub struct OrderRow {
     pub accepted_ms: u64,
     /// Encoded signed statements.
     pub statements: Vec<Bytes>,
-    /// The encoded [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored the freeze state after the order.
+    /// The encoded [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored the
+    /// freeze state after the order.
     pub state: Bytes,
 }
 

@@ -34,8 +34,8 @@ const DEFAULT_LIMIT: u32 = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Search {
-    /// Whole words of note, idempotency key or initiator, in any case and order; or at least the first 8 digits of a request id; or a
-    /// recipient.
+    /// Whole words of note, idempotency key or initiator, in any case and order; or at least the
+    /// first 8 digits of a request id; or a recipient.
     pub text: Option<String>,
     /// Submitted at or after this time, Unix milliseconds.
     pub from_ms: Option<u64>,
@@ -148,7 +148,8 @@ pub struct Payment {
     pub approvers: Vec<String>,
     /// All versions of the payment, including this request, oldest first.
     pub versions: Vec<Version>,
-    /// Requests that share a nonce or an outpoint with this one and are not versions of its payment.
+    /// Requests that share a nonce or an outpoint with this one and are not versions of its
+    /// payment.
     pub conflicts_with: Vec<RequestId>,
 }
 

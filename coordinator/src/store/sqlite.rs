@@ -47,7 +47,8 @@ const READERS: usize = 8;
 /// write-ahead log, while the pages of a payment do not.
 const MIN_FREE_BYTES: u64 = 1 << 20;
 
-/// A store in one SQLite file. Dropping it finishes the steps that were accepted and closes the file, which then holds everything.
+/// A store in one SQLite file. Dropping it finishes the steps that were accepted and closes the
+/// file, which then holds everything.
 #[derive(Debug)]
 pub struct Sqlite {
     // Dropped before the lock.
@@ -56,7 +57,8 @@ pub struct Sqlite {
 }
 
 impl Sqlite {
-    /// Opens or creates the file, brings its tables up to date and takes the process lock `<path>.lock`.
+    /// Opens or creates the file, brings its tables up to date and takes the process lock
+    /// `<path>.lock`.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if another process holds the lock or the file cannot be used;
@@ -191,7 +193,8 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     connection.pragma_update(None, "synchronous", "FULL")?;
     connection.pragma_update(None, "foreign_keys", true)?;
     connection.busy_timeout(Duration::from_secs(5))?;
-    // Otherwise SQLite compiles a statement again for every value that is bound to an indexed column.
+    // Otherwise SQLite compiles a statement again for every value that is bound to an indexed
+    // column.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     connection.set_prepared_statement_cache_capacity(96);
     let done: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;

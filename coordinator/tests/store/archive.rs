@@ -1,4 +1,4 @@
-//! What is left of requests and of the audit trail once they are archived.
+//! Tests of archiving requests and events.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,7 +10,7 @@ use coordinator::{
     },
 };
 
-use super::{Place, approve, id, judgement, new, reason, release, wait, within};
+use super::{Backend, approve, id, judgement, new, reason, release, wait, within};
 
 const DAY: u64 = 86_400_000;
 
@@ -29,11 +29,11 @@ fn ids(records: &[Record]) -> Vec<RequestId> {
     records.iter().map(|record| record.id).collect()
 }
 
-pub(super) async fn only_what_is_over_is_archived(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn only_finished_requests_are_archived(backend: &impl Backend) {
+    let store = backend.open();
     pay(&store, 0, 1, 10).await;
     pay(&store, 1, 1, 20).await;
-    // It waits; nodes may have signed it; it ended later.
+    // Three that must stay: one waits, one may have been signed, one ended later.
     let waiting = store.submit(new(2), wait(), Reach::Sign, 10);
     waiting.await.expect("stored");
     let asked = store.submit(new(3), approve(1), Reach::Sign, 10);
@@ -45,25 +45,25 @@ pub(super) async fn only_what_is_over_is_archived(place: &impl Place) {
     assert_eq!(ids(&over), [id(0), id(1)]);
     assert_eq!(over[0], store.request(id(0)).await.expect("read"));
     let one = store.ended(25, 100, 0).await.expect("read");
-    assert_eq!(ids(&one), [id(0)], "there is room for one whatever its size");
+    assert_eq!(ids(&one), [id(0)], "the first is returned whatever its size");
 
-    // What has changed since it was read is not what was written down.
+    // A request that changed since it was read is not archived.
     store.add_receipt(id(1), 3, vec![5; 137].into(), 40).await.expect("stored");
     assert_eq!(store.archive(over.clone(), 50).await, Ok(1));
     assert_eq!(ids(&ended(&store, 25).await), [id(1)]);
-    assert_eq!(store.archive(over, 51).await, Ok(0), "once is enough");
+    assert_eq!(store.archive(over, 51).await, Ok(0), "archiving twice has no effect");
     let shown = store.page(Query::default()).await.expect("read");
     assert_eq!(shown.requests.len(), 4);
 }
 
-pub(super) async fn an_archived_request_goes_on_counting(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn an_archived_request_still_counts(backend: &impl Backend) {
+    let store = backend.open();
     pay(&store, 0, 600, 10).await;
     let over = ended(&store, 100).await;
     assert_eq!(store.archive(over, 100).await, Ok(1));
     drop(store);
 
-    let store = place.open();
+    let store = backend.open();
     let state = State::Released;
     assert_eq!(store.request(id(0)).await, Err(StoreError::Archived { state }));
     let receipt = store.add_receipt(id(0), 2, vec![4].into(), 101).await;
@@ -87,8 +87,10 @@ pub(super) async fn an_archived_request_goes_on_counting(place: &impl Place) {
     assert_eq!(*holder.lock().expect("lock"), Some(*id(0).as_bytes()));
 }
 
-pub(super) async fn a_name_is_free_once_nothing_counts_any_more(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn an_idempotency_key_is_freed_once_its_request_no_longer_counts(
+    backend: &impl Backend,
+) {
+    let store = backend.open();
     let lasting = NewRequest { expires_ms: 20, ..new(0) };
     store.submit(lasting, approve(600), Reach::Sign, 10).await.expect("stored");
     store.advance(id(0), release(11)).await.expect("stored");
@@ -96,8 +98,8 @@ pub(super) async fn a_name_is_free_once_nothing_counts_any_more(place: &impl Pla
     assert_eq!(forget(100, 500 * DAY).await, Ok(0), "it is not archived");
     let over = ended(&store, 100).await;
     store.archive(over, 100).await.expect("stored");
-    assert_eq!(forget(10, 500 * DAY).await, Ok(0), "its name counts");
-    assert_eq!(forget(11, 366 * DAY).await, Ok(0), "a window reaches it");
+    assert_eq!(forget(10, 500 * DAY).await, Ok(0), "its idempotency key is still retained");
+    assert_eq!(forget(11, 366 * DAY).await, Ok(0), "it may still count towards a limit");
     assert_eq!(forget(11, 400 * DAY).await, Ok(1));
     assert_eq!(store.request(id(0)).await, Err(StoreError::NotFound));
     let now_ms = 400 * DAY;
@@ -108,8 +110,8 @@ pub(super) async fn a_name_is_free_once_nothing_counts_any_more(place: &impl Pla
     assert_eq!(next.await.expect("stored").record.state, State::Signing);
 }
 
-pub(super) async fn what_a_freeze_refused_leaves_no_name_behind(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn archiving_a_request_refused_by_a_freeze_frees_its_key(backend: &impl Backend) {
+    let store = backend.open();
     let frozen: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(vec![reason("frozen")])));
     store.submit(new(0), frozen, Reach::Sign, 10).await.expect("stored");
     let over = ended(&store, 100).await;
@@ -117,8 +119,8 @@ pub(super) async fn what_a_freeze_refused_leaves_no_name_behind(place: &impl Pla
     pay(&store, 0, 1, 200).await;
 }
 
-pub(super) async fn the_trail_goes_on_where_it_was_cut(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn the_event_chain_continues_after_archiving(backend: &impl Backend) {
+    let store = backend.open();
     pay(&store, 0, 1, 10).await;
     let rows = store.events(0, 100).await.expect("read");
     assert_eq!(rows.len(), 5);
@@ -127,13 +129,13 @@ pub(super) async fn the_trail_goes_on_where_it_was_cut(place: &impl Place) {
     store.cut_trail(rows[2].clone(), 20).await.expect("stored");
     drop(store);
 
-    let store = place.open();
-    let left = store.events(0, 100).await.expect("it chains");
+    let store = backend.open();
+    let left = store.events(0, 100).await.expect("valid hash chain");
     assert_eq!(left[..2], rows[3..]);
     assert_eq!((left[2].seq, left[2].kind.as_str()), (6, "trail-archive"));
-    assert_eq!(store.events(3, 100).await.expect("it chains"), left);
-    assert_eq!(store.events(4, 1).await.expect("it chains"), left[1..2]);
+    assert_eq!(store.events(3, 100).await.expect("valid hash chain"), left);
+    assert_eq!(store.events(4, 1).await.expect("valid hash chain"), left[1..2]);
     store.cut_trail(left[2].clone(), 30).await.expect("stored");
-    let left = store.events(0, 100).await.expect("it chains");
+    let left = store.events(0, 100).await.expect("valid hash chain");
     assert_eq!(left.iter().map(|row| row.seq).collect::<Vec<_>>(), [7]);
 }

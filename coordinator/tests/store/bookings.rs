@@ -1,4 +1,5 @@
-//! What nodes have booked: kept, moved, told anew, given back; and a store that was written before any of that was known.
+//! Tests of quota reservations: storing, moving, replacing and refunding them, and upgrading a
+//! store that predates them.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,7 @@ fn units(number: u64) -> Part {
     Part::of(Amount::from_u64(number), 1)
 }
 
-/// Of a request for `asked`, so much is booked at each node.
+/// A plan for a request of amount `asked`, with the given quota share per node.
 fn plan(asked: u64, parts: &[(u16, u64)]) -> Plan {
     let parts = parts.iter().map(|(node, part)| (*node, units(*part)));
     let division =
@@ -42,7 +43,7 @@ fn approve_as(plan: Plan, conflicts: Vec<[u8; 32]>) -> Judge {
     })
 }
 
-/// What a request sees of the last day.
+/// Returns the last day's reservations as request `own` sees them.
 async fn seen(store: &Arc<dyn Store>, own: RequestId, version: Option<[u8; 32]>) -> Booked {
     let found = Arc::new(Mutex::new(None));
     let sink = Arc::clone(&found);
@@ -83,8 +84,8 @@ async fn submit(store: &Arc<dyn Store>, number: u32, judge: Judge, reach: Reach)
     assert!(decided.plan.is_some());
 }
 
-pub(crate) async fn bookings_count_for_others_and_stay_after_a_release(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn reservations_count_for_others_and_survive_a_release(backend: &impl Backend) {
+    let store = backend.open();
     submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
     submit(&store, 1, approve_as(plan(4, &[(1, 2), (3, 2)]), vec![]), Reach::Sign).await;
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 3, 2]);
@@ -92,7 +93,7 @@ pub(crate) async fn bookings_count_for_others_and_stay_after_a_release(place: &i
     let until_ms = store.request(id(0)).await.expect("read").status.booked_until_ms;
     assert!((NOW + 24 * HOUR..NOW + 25 * HOUR).contains(&until_ms));
 
-    // Another signer stepped in; one that was asked has booked nothing.
+    // Another signer stepped in, and one of the original signers reserved nothing.
     store.book(id(0), plan(6, &[(3, 3)]), NOW).await.expect("stored");
     store.unbook(id(0), vec![2]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 0, 5]);
@@ -100,15 +101,15 @@ pub(crate) async fn bookings_count_for_others_and_stay_after_a_release(place: &i
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 0, 5]);
 
     drop(store);
-    let store = place.open();
+    let store = backend.open();
     store.forget(NOW + 24 * HOUR).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 0, 5]);
     store.forget(until_ms).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [0, 0, 0, 0]);
 }
 
-pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(backend: &impl Backend) {
+    let store = backend.open();
     let name = [0xee; 32];
     for number in 0..4 {
         let judge = approve_as(plan(10, &[(1, 5), (2, 5)]), vec![name]);
@@ -121,8 +122,8 @@ pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(place: &i
     store.advance(id(3), Move::failed(v1::Failure::default(), NOW)).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 5, 0]);
     assert_eq!(sum(&store, id(9)).await, (Some(10), 1, None));
-    assert_eq!(store.owed(NOW).await, Ok(Vec::new()), "nobody had been asked");
-    // The same bytes can be asked for again.
+    assert_eq!(store.owed(NOW).await, Ok(Vec::new()), "no node had been asked");
+    // The same transaction can be submitted again.
     let twin = NewRequest { transaction: new(0).transaction, ..new(4) };
     let again = store
         .submit(twin, approve_as(plan(1, &[]), vec![name]), Reach::Sign, NOW)
@@ -131,10 +132,10 @@ pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(place: &i
     assert_eq!(again.record.state, State::Signing);
 }
 
-pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn a_new_split_moves_the_reservations(backend: &impl Backend) {
+    let store = backend.open();
     submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Reserve).await;
-    // Nobody was asked, so nothing stays at node 1.
+    // No node was asked, so node 1 keeps no reservation.
     let anew = |parts: &[(u16, u64)]| {
         let judge = approve_as(plan(6, parts), vec![]);
         store.divide(id(0), judge, NOW + HOUR)
@@ -143,7 +144,7 @@ pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
     assert_eq!(divided.plan, plan(6, &[(2, 3), (3, 3)]));
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 0, 3, 3]);
     store.advance(id(0), Move::plain(Event::Sign, NOW + HOUR)).await.expect("stored");
-    // Now each keeps the larger part that it was asked for.
+    // Now each node keeps the larger of its quota shares.
     anew(&[(1, 4), (2, 2)]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 4, 3, 3]);
     let refused = store.divide(id(0), wait(), NOW).await.expect("read");
@@ -155,13 +156,13 @@ pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
     assert_eq!(late, Err(StoreError::WrongState { found }));
 }
 
-pub(crate) async fn a_nodes_word_replaces_what_was_thought(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn a_node_report_replaces_its_known_reservations(backend: &impl Backend) {
+    let store = backend.open();
     submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
     submit(&store, 1, approve_as(plan(2, &[(1, 1), (2, 1)]), vec![]), Reach::Reserve).await;
     let told = vec![(meter(), vec![(NOW - HOUR, units(7)), (NOW, units(3))])];
     store.learn(1, told, NOW - 30 * HOUR).await.expect("stored");
-    // What nobody was asked for yet the node cannot know.
+    // The node cannot know of a request that no node was asked for yet.
     let booked = seen(&store, id(9), None).await;
     assert_eq!(at_nodes(&booked), [8, 11, 4, 0]);
     assert_eq!(booked.full_before, BTreeMap::from([(1, NOW - 30 * HOUR)]));
@@ -170,8 +171,8 @@ pub(crate) async fn a_nodes_word_replaces_what_was_thought(place: &impl Place) {
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 10, 3, 0]);
 }
 
-pub(crate) async fn requests_that_exclude_each_other_count_once(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn versions_of_one_payment_count_once(backend: &impl Backend) {
+    let store = backend.open();
     let version = Some([0xaa; 32]);
     let of = |asked, parts: &[(u16, u64)]| Plan { version, ..plan(asked, parts) };
     submit(&store, 0, approve_as(of(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
@@ -183,8 +184,10 @@ pub(crate) async fn requests_that_exclude_each_other_count_once(place: &impl Pla
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 3, 3, 0]);
 }
 
-pub(crate) async fn what_failed_is_given_back_once_nobody_can_have_signed_it(place: &impl Place) {
-    let store = place.open();
+pub(crate) async fn a_failed_request_is_refunded_once_it_cannot_have_been_signed(
+    backend: &impl Backend,
+) {
+    let store = backend.open();
     for number in 0..3 {
         let judge = approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]);
         submit(&store, number, judge, Reach::Sign).await;
@@ -198,7 +201,7 @@ pub(crate) async fn what_failed_is_given_back_once_nobody_can_have_signed_it(pla
         record.status.booked_until_ms
     };
 
-    // Node 2 is away, and keeps its part for now.
+    // Node 2 is offline and keeps its quota share for now.
     let kept = BTreeMap::from([(1, 0), (3, 0)]);
     assert_eq!(store.give_back(id(0), kept, NOW).await, Ok(false));
     assert_eq!(sum(&store, id(9)).await, (Some(12), 2, None));
@@ -209,7 +212,8 @@ pub(crate) async fn what_failed_is_given_back_once_nobody_can_have_signed_it(pla
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [12, 6, 6, 0]);
     assert_eq!(until_ms(0).await, 0);
 
-    // One that may have been signed stays, and one that a node keeps says until when.
+    // A request that may have been signed keeps counting. One that a node keeps reserved reports
+    // until when.
     store.keep(id(1), NOW).await.expect("stored");
     assert_eq!(store.give_back(id(1), kept, NOW).await, Ok(true));
     assert!(until_ms(1).await > NOW);
@@ -221,21 +225,21 @@ pub(crate) async fn what_failed_is_given_back_once_nobody_can_have_signed_it(pla
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 6, 3, 0]);
 }
 
-pub(crate) async fn sets_of_nodes_are_kept_with_their_times(place: &impl Place) {
+pub(crate) async fn sets_of_nodes_are_kept_with_their_times(backend: &impl Backend) {
     let set = |nodes: &[u16]| nodes.iter().copied().collect::<BTreeSet<u16>>();
     let first = (0, set(&[1, 2, 3]));
     for now_ms in [50, 60] {
-        let sets = place.open().node_sets(set(&[1, 2, 3]), now_ms).await;
+        let sets = backend.open().node_sets(set(&[1, 2, 3]), now_ms).await;
         assert_eq!(sets, Ok(vec![first.clone()]));
     }
-    let sets = place.open().node_sets(set(&[1, 2]), 70).await;
+    let sets = backend.open().node_sets(set(&[1, 2]), 70).await;
     assert_eq!(sets, Ok(vec![first, (70, set(&[1, 2]))]));
 }
 
-/// What was spent, and since when the sums have all of it.
+/// The total spent, and the time from which the bucket totals are complete.
 type Spent = Vec<(Part, Option<u64>)>;
 
-/// The tables that a store had before anything was known of bookings.
+/// The schema of a store that predates quota reservations.
 const RELEASED: [&str; 4] = [
     include_str!("../../src/store/sqlite/schema.sql"),
     include_str!("../../src/store/sqlite/held.sql"),
@@ -245,12 +249,12 @@ const RELEASED: [&str; 4] = [
 
 #[tokio::test]
 async fn a_released_store_opens_with_all_that_was_spent() {
-    let place = Lite::new();
-    let database = rusqlite::Connection::open(place.path()).expect("opens");
+    let backend = SqliteBackend::new();
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
     for tables in RELEASED {
-        database.execute_batch(tables).expect("makes them");
+        database.execute_batch(tables).expect("creates the tables");
     }
-    database.pragma_update(None, "user_version", 4).expect("is told");
+    database.pragma_update(None, "user_version", 4).expect("sets the layout version");
     let amount = Amount::from_u64(40).to_be_bytes();
     database
         .execute(
@@ -267,7 +271,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
         .expect("inserts");
     drop(database);
 
-    let store = place.open();
+    let store = backend.open();
     let record = store.request(id(0)).await.expect("read");
     assert_eq!((record.state, record.status.booked_until_ms), (State::Failed, 0));
     let spent = |seen: &Arc<Mutex<Spent>>| -> Judge {
@@ -283,7 +287,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
     store.weigh(id(9), spent(&seen), NOW).await.expect("read");
     submit(&store, 1, approve_as(plan(2, &[(1, 1)]), vec![]), Reach::Sign).await;
     store.weigh(id(9), spent(&seen), NOW).await.expect("read");
-    // Sums begin with the first booking; before that the debits count.
+    // The totals start with the first reservation; before that the debits count.
     let expected = [(units(40), None), (units(42), Some(NOW))];
     assert_eq!(*seen.lock().expect("lock"), expected);
 }
@@ -291,15 +295,15 @@ async fn a_released_store_opens_with_all_that_was_spent() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
 
-    /// However requests are reserved and given back, the ledger is that of those that are left.
+    /// After any sequence of reservations and refunds, the ledger matches the remaining requests.
     #[test]
-    fn running_totals_hold_after_giving_back(
+    fn running_totals_are_correct_after_refunds(
         steps in prop::collection::vec((0_u64..100, 0_usize..20, any::<bool>()), 1..25), since in 0_u64..800,
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
         runtime.block_on(async {
-            let place = Lite::new();
-            let store = place.open();
+            let backend = SqliteBackend::new();
+            let store = backend.open();
             let (mut now, mut left) = (0, BTreeMap::new());
             for (number, (pause, which, undo)) in (0_u32..).zip(steps) {
                 now += pause;
@@ -341,8 +345,8 @@ async fn read<T: Send + 'static>(
 }
 
 /// Opens an empty store of each kind that is available.
-fn stores(lite: &Lite) -> Vec<Arc<dyn Store>> {
-    let shared = Shared::new();
+fn stores(lite: &SqliteBackend) -> Vec<Arc<dyn Store>> {
+    let shared = PostgresBackend::new();
     let mut stores = vec![lite.open()];
     stores.extend(shared.0.is_some().then(|| shared.open()));
     stores
@@ -364,7 +368,7 @@ fn approve_version(asked: u64, version: [u8; 32]) -> Judge {
 /// These judges have no token, so the store writes the rows of earlier builds: without the sender.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_of_earlier_builds_refuse_duplicates_of_the_same_sender_only() {
-    let lite = Lite::new();
+    let lite = SqliteBackend::new();
     for store in stores(&lite) {
         // The second request replaces the first and takes over its row in `held`.
         for number in 0..2 {
@@ -382,7 +386,7 @@ async fn rows_of_earlier_builds_refuse_duplicates_of_the_same_sender_only() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_ledger_counts_the_largest_version_of_each_payment() {
-    let lite = Lite::new();
+    let lite = SqliteBackend::new();
     for store in stores(&lite) {
         let requests = [(5, 1), (7, 1), (6, 1), (100, 2), (9, 1)];
         for (number, (asked, version)) in (0..).zip(requests) {
@@ -404,7 +408,7 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conflicting_requests_are_found_in_every_state_and_after_their_expiry() {
-    let lite = Lite::new();
+    let lite = SqliteBackend::new();
     for store in stores(&lite) {
         let key = [1; 32];
         let reporting = |judge: Judge| -> Judge {

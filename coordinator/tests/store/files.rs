@@ -1,4 +1,4 @@
-//! The file of the store: its room, its copies, and those of other builds.
+//! Tests of the SQLite file: space reuse, copies, and files written by other builds.
 
 use std::{path::Path, process::Command};
 
@@ -7,7 +7,7 @@ use coordinator::{
     store::{KeyStage, NewRequest, Reach, RequestId, Sqlite, Store, StoreError, lists::Query},
 };
 
-use super::{Lite, Place as _, approve, id, lock::until_released, new, release};
+use super::{Backend as _, SqliteBackend, approve, id, lock::until_released, new, release};
 
 /// Pages of the database, the free ones included.
 fn pages(path: &Path) -> u32 {
@@ -27,51 +27,51 @@ async fn pay(store: &dyn Store, numbers: std::ops::Range<u32>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_room_of_archived_requests_is_used_again() {
-    let place = Lite::new();
-    let store = place.open();
+async fn the_space_of_archived_requests_is_reused() {
+    let backend = SqliteBackend::new();
+    let store = backend.open();
     pay(&*store, 0..300).await;
-    let before = pages(&place.path());
+    let before = pages(&backend.path());
     let over = store.ended(1_000, 1_000, usize::MAX).await.expect("read");
     assert_eq!(store.archive(over, 1_000).await, Ok(300));
     let last = store.events(1_499, 1).await.expect("read").remove(0);
     store.cut_trail(last, 1_000).await.expect("stored");
     pay(&*store, 300..600).await;
-    let after = pages(&place.path());
+    let after = pages(&backend.path());
     assert!(after * 2 < before * 3, "{before} pages, then {after}");
 }
 
 #[tokio::test]
 async fn a_store_that_was_closed_is_one_file() {
-    let place = Lite::new();
-    let store = place.open();
+    let backend = SqliteBackend::new();
+    let store = backend.open();
     pay(&*store, 0..3).await;
     store.request(id(0)).await.expect("read");
     drop(store);
-    let files = std::fs::read_dir(place.0.path()).expect("a folder");
+    let files = std::fs::read_dir(backend.0.path()).expect("a folder");
     let names = files.map(|file| file.expect("a file").file_name().into_string());
     let mut names: Vec<_> = names.map(|name| name.expect("a name")).collect();
     names.sort();
     assert_eq!(names, ["c.db", "c.db.lock"]);
-    let copy = place.0.path().join("copy.db");
-    std::fs::copy(place.path(), &copy).expect("copies");
+    let copy = backend.0.path().join("copy.db");
+    std::fs::copy(backend.path(), &copy).expect("copies");
     let copy = Sqlite::open(&copy).expect("opens");
     assert_eq!(copy.request(id(2)).await.expect("read").state, State::Released);
 }
 
 #[tokio::test]
 async fn a_store_in_use_can_be_copied() {
-    let place = Lite::new();
-    let store = place.open();
+    let backend = SqliteBackend::new();
+    let store = backend.open();
     pay(&*store, 0..3).await;
-    let to = place.0.path().join("copy.db");
-    Sqlite::copy(&place.path(), &to).expect("copies");
+    let to = backend.0.path().join("copy.db");
+    Sqlite::copy(&backend.path(), &to).expect("copies");
     pay(&*store, 3..4).await;
     let copy = Sqlite::open(&to).expect("opens");
     let shown = copy.page(Query::default()).await.expect("read");
     assert_eq!(shown.requests.len(), 3);
-    assert_eq!(copy.events(0, 100).await.expect("it chains").len(), 15);
-    for (from, to) in [(place.path(), to), ("none.db".into(), "new.db".into())] {
+    assert_eq!(copy.events(0, 100).await.expect("valid hash chain").len(), 15);
+    for (from, to) in [(backend.path(), to), ("none.db".into(), "new.db".into())] {
         let refused = Sqlite::copy(&from, &to).expect_err("no copy");
         assert!(matches!(refused, StoreError::Unavailable(_)), "{refused}");
     }
@@ -79,15 +79,15 @@ async fn a_store_in_use_can_be_copied() {
 }
 
 #[test]
-fn a_store_of_a_newer_build_says_what_it_needs() {
-    let place = Lite::new();
-    drop(place.open());
-    let database = rusqlite::Connection::open(place.path()).expect("opens");
+fn a_store_of_a_newer_build_is_refused_with_its_layout() {
+    let backend = SqliteBackend::new();
+    drop(backend.open());
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
     let raised = database.pragma_update(None, "user_version", 1_000);
     raised.expect("writes");
     drop(database);
-    until_released(&place.path());
-    let refused = Sqlite::open(&place.path()).expect_err("newer");
+    until_released(&backend.path());
+    let refused = Sqlite::open(&backend.path()).expect_err("newer");
     assert!(matches!(refused, StoreError::Newer { found: 1_000, .. }), "{refused}");
 }
 
@@ -109,7 +109,7 @@ async fn the_released_builds_store_opens_whole() {
         assert_eq!(store.policies().await.expect("read").len(), 1);
         assert_eq!(store.orders().await.expect("read").len(), 2);
         assert_eq!(store.key_orders(10).await.expect("read").len(), 2);
-        assert_eq!(store.events(0, 100).await.expect("it chains").len(), 33);
+        assert_eq!(store.events(0, 100).await.expect("valid hash chain").len(), 33);
         let requests = store.page(Query::default()).await.expect("read").requests;
         let found: Vec<_> = requests
             .iter()

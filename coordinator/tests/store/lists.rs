@@ -1,4 +1,4 @@
-//! Lists of requests, page by page.
+//! Tests of paginated request lists.
 
 use std::sync::Arc;
 
@@ -10,11 +10,12 @@ use coordinator::{
     },
 };
 
-use super::{Place, approve, id, new, wait};
+use super::{Backend, approve, id, new, wait};
 
 const COUNT: u32 = 12;
 
-/// Three in each millisecond, every second one of wallet `cold`, every third one waits.
+/// Submits three requests per millisecond. Every second is for wallet `cold`, and every third
+/// waits.
 async fn fill(store: &Arc<dyn Store>) {
     for number in 0..COUNT {
         let wallet = wallet_of(number).into();
@@ -45,8 +46,8 @@ fn ids(page: &Page) -> Vec<RequestId> {
     ids.collect()
 }
 
-pub(super) async fn pages_show_every_request_once_whatever_is_asked_for(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn pages_list_every_request_once_for_any_filter(backend: &impl Backend) {
+    let store = backend.open();
     fill(&store).await;
     for wallet in [None, Some("cold"), Some("hot"), Some("none")] {
         for state in [None, Some(State::Announced), Some(State::Signing)] {
@@ -81,8 +82,10 @@ pub(super) async fn pages_show_every_request_once_whatever_is_asked_for(place: &
     }
 }
 
-pub(super) async fn a_page_has_room_for_one_request_and_does_not_move(place: &impl Place) {
-    let store = place.open();
+pub(super) async fn a_page_holds_at_least_one_request_and_its_cursor_is_stable(
+    backend: &impl Backend,
+) {
+    let store = backend.open();
     fill(&store).await;
     let first = Query { bytes: 0, ..Query::default() };
     let page = store.page(first.clone()).await.expect("read");
@@ -91,7 +94,7 @@ pub(super) async fn a_page_has_room_for_one_request_and_does_not_move(place: &im
     store.submit(new(20), approve(1), Reach::Sign, 900).await.expect("stored");
     let next = Query { after: page.next, ..first };
     let page = store.page(next).await.expect("read");
-    assert_eq!(ids(&page), [id(10)], "what came later changes nothing");
+    assert_eq!(ids(&page), [id(10)], "a newer request does not shift the page");
     let all = store.page(Query::default()).await.expect("read");
     assert_eq!((all.requests.len(), all.next), (13, None));
 }

@@ -1,4 +1,4 @@
-//! The lock of a store that was closed a moment ago.
+//! Waits for the lock of a store that was just closed.
 
 use std::{
     fs::File,
@@ -6,8 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Waits until nobody holds it. A runtime that ends in the background may, and so does any program that another test is just starting: until it
-/// runs, it has every file that was open here.
+/// Waits until the lock is free. A runtime that is shutting down may still hold it, and so may
+/// another test's child process, which shares all open files until it calls `exec`.
 pub(crate) fn until_released(store: &Path) {
     let Ok(lock) = File::open(store.with_extension("db.lock")) else {
         return;

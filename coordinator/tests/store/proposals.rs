@@ -1,11 +1,11 @@
-//! What waits for the rest of its quorum.
+//! Tests of proposals and statements that await their quorum.
 
 use coordinator::store::{
     StoreError,
     proposals::{Consent, PER_AUTHOR, Proposal, Step},
 };
 
-use super::Place;
+use super::Backend;
 
 fn proposal(id: u8, base: u8, author: &str) -> Proposal {
     let loosens = id.is_multiple_of(2);
@@ -19,8 +19,8 @@ fn proposal(id: u8, base: u8, author: &str) -> Proposal {
     }
 }
 
-pub(super) async fn proposals_are_bounded_and_lapse(place: &dyn Place) {
-    let store = place.open();
+pub(super) async fn proposals_are_bounded_and_expire(backend: &dyn Backend) {
+    let store = backend.open();
     let propose = |proposal| store.gather_consent(Step::Propose(proposal, "text".into()), 0);
     let consent = |byte| Consent {
         subject: [0; 32],

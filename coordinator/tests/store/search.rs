@@ -1,4 +1,4 @@
-//! Search over payments, and the index that it reads.
+//! Tests of the payment search and its index.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use quorate_policy::{
     transaction::{RootKey, Scheme},
 };
 
-use super::{Lite, Place, approve, id, judgement, new, reason, release, wait};
+use super::{Backend, SqliteBackend, approve, id, judgement, new, reason, release, wait};
 
 const WALLET: [u8; 32] = [1; 32];
 const MINT: [u8; 32] = [40; 32];
@@ -74,8 +74,8 @@ fn request(number: u32, wallet: &str, note: &str, moves: &[Instruction]) -> NewR
     }
 }
 
-async fn open(place: &impl Place) -> Arc<dyn Store> {
-    let store = place.open();
+async fn open(backend: &impl Backend) -> Arc<dyn Store> {
+    let store = backend.open();
     let policy = PolicyRow {
         version: 42,
         hash: new(0).policy_hash,
@@ -123,8 +123,8 @@ async fn pages(store: &dyn Store, mut search: Search) -> (Vec<u32>, usize) {
     }
 }
 
-pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Place) {
-    let store = &*open(place).await;
+pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Backend) {
+    let store = &*open(backend).await;
     let requests = [
         request(0, "hot-sol", "Miete für März", &[coins(10, 255)]),
         request(1, "cold-sol", "三月工资 INV-77", &[coins(11, 256)]),
@@ -184,15 +184,15 @@ pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Pla
     );
 }
 
-pub(super) async fn the_index_follows_what_comes_and_goes(place: &impl Place) {
-    let store = &*open(place).await;
+pub(super) async fn the_index_tracks_added_and_removed_requests(backend: &impl Backend) {
+    let store = &*open(backend).await;
     let noted = |number, note| request(number, "hot-sol", note, &[coins(10, 1)]);
-    // The next request gets the number of one that a freeze refused.
+    // The next request reuses the row number of one that a freeze refused.
     let frozen: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(vec![reason("frozen")])));
     submit(store, noted(0, "early"), frozen, 50).await;
     index(store).await;
     submit(store, noted(0, "late"), approve(1), 50).await;
-    // A clock that went back.
+    // The clock goes back.
     submit(store, noted(1, "late"), wait(), 40).await;
     index(store).await;
     assert!(pages(store, text("early")).await.0.is_empty());
@@ -208,18 +208,18 @@ pub(super) async fn the_index_follows_what_comes_and_goes(place: &impl Place) {
     let over = store.ended(100, 10, usize::MAX).await.expect("read");
     assert_eq!(store.archive(over, 100).await, Ok(1));
     for mut search in [text("late"), text(&payee(10).to_string())] {
-        // An entry that stayed behind would take a place on the page.
+        // A stale index entry would take up a slot on the page.
         search.limit = 2;
         assert_eq!(pages(store, search).await, (vec![2, 1], 0));
     }
 }
 
-pub(super) async fn invented_tokens_hide_no_payment(place: &impl Place) {
-    let store = &*open(place).await;
+pub(super) async fn spam_tokens_hide_no_payment(backend: &impl Backend) {
+    let store = &*open(backend).await;
     let paid = request(0, "hot-sol", "", &[tokens(MINT, 10, 1)]);
     submit(store, paid, approve(1), 1).await;
     let invented = (1..=64).map(|number| {
-        // Their texts begin with the first digit there is.
+        // Their addresses begin with the lowest digit, so they sort first.
         let mut mint = [number; 32];
         mint[0] = 0;
         submit(store, request(number.into(), "hot-sol", "", &[tokens(mint, 11, 1)]), wait(), 2)
@@ -238,10 +238,10 @@ pub(super) async fn invented_tokens_hide_no_payment(place: &impl Place) {
 }
 
 #[tokio::test]
-async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
-    let place = Lite::new();
-    let store = &*open(&place).await;
-    // With so many conditions, each is followed for about 500 entries.
+async fn a_partial_page_is_flagged_and_loses_nothing() {
+    let backend = SqliteBackend::new();
+    let store = &*open(&backend).await;
+    // With this many conditions, about 500 entries are scanned for each.
     let common = "a b c d e f g h i j k l m n o p q r s t u v w x y z aa bb cc dd";
     let submitted = (0..1_200).map(|number| {
         let is_even = number % 2 == 0;
@@ -265,11 +265,11 @@ async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
     search.wallet = Some("cold-sol".into());
     assert_eq!(pages(store, search.clone()).await, (vec![801, 401, 1], 1));
     search.max_amount = Some(10.into());
-    assert_eq!(pages(store, search).await, (vec![1], 0), "a rare condition leads");
+    assert_eq!(pages(store, search).await, (vec![1], 0), "a rare condition drives the scan");
 }
 
 #[test]
-fn a_search_that_cannot_be_meant_names_its_field() {
+fn an_invalid_search_names_its_field() {
     let words: String = (0..33).map(|number| format!("{number} ")).collect();
     for (search, field) in [
         (text(&"a".repeat(257)), "text"),
@@ -282,7 +282,7 @@ fn a_search_that_cannot_be_meant_names_its_field() {
     }
 }
 
-/// What a released build stored is decoded with its own keys and policy.
+/// Checks that payments stored by a released build are decoded with that store's keys and policy.
 pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
     let package = &store.keys().await.expect("read")[0].package;
     let package = quorate_core::keys::PublicKeyPackage::decode(package).expect("a key");

@@ -1,11 +1,11 @@
-//! Databases for tests, on a server that is there already.
+//! Creates test databases on an existing PostgreSQL server.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The server where tests may make databases: a URL without a database.
+/// The environment variable with the test server's URL, without a database name.
 const SERVER: &str = "QUORATE_POSTGRES";
 
-/// The URL of a new and empty database; `None` where no server is named.
+/// Returns the URL of a new, empty database; `None` if no server is configured.
 pub(crate) fn database() -> Option<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let Ok(server) = std::env::var(SERVER) else {
@@ -18,6 +18,6 @@ pub(crate) fn database() -> Option<String> {
         .args([&format!("{server}/postgres"), "-qc", &format!("CREATE DATABASE {name}")])
         .status()
         .expect("psql");
-    assert!(made.success(), "the server makes databases");
+    assert!(made.success(), "failed to create a test database");
     Some(format!("{server}/{name}"))
 }

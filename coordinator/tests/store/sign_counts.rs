@@ -2,11 +2,11 @@
 
 use quorate_policy::passkey::SoftwareAuthenticator;
 
-use super::Place;
+use super::Backend;
 
-pub(super) async fn a_sign_counter_only_rises(place: &dyn Place) {
-    let store = place.open();
-    // Key, challenge, counter, when it was issued, whether it passes. It is always 100 ms.
+pub(super) async fn a_sign_counter_only_rises(backend: &dyn Backend) {
+    let store = backend.open();
+    // Key, challenge, counter, time of issue, expected result. The current time is always 100 ms.
     for step @ (secret, challenge, count, issued_ms, passes) in [
         (1, 1, 0, None, true),
         (1, 2, 0, None, true),

@@ -1,9 +1,9 @@
-//! The room that votes have.
+//! Tests of the limits on stored votes.
 
 use super::*;
 
-pub(super) async fn one_person_leaves_room_for_a_rejection(place: &dyn Place) {
-    let store = place.open();
+pub(super) async fn one_approver_cannot_crowd_out_a_rejection(backend: &dyn Backend) {
+    let store = backend.open();
     let waits: Judge = Arc::new(|_| judgement(Decision::Wait(Vec::new(), v1::Needs::default())));
     let submitted = store.submit(new(0), Arc::clone(&waits), Reach::Reserve, 1);
     submitted.await.expect("stored");

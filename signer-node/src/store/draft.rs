@@ -161,7 +161,11 @@ impl<'a> Draft<'a> {
     }
 
     /// Removes the rows of a bucket for which `keep` is false.
-    fn retain(&mut self, place: Place, keep: impl Fn(&BucketRow) -> bool) -> Result<(), StoreError> {
+    fn retain(
+        &mut self,
+        place: Place,
+        keep: impl Fn(&BucketRow) -> bool,
+    ) -> Result<(), StoreError> {
         let rows = self.bucket(place)?;
         let (kept, gone): (Vec<BucketRow>, Vec<BucketRow>) = rows.into_iter().partition(keep);
         let (table, bucket) = place;

@@ -47,7 +47,11 @@ pub(super) fn place(vault: &Vault, table: Table, key: &[u8]) -> Result<Place, St
 }
 
 /// The tag of a bucket with these rows, in the order of their keys.
-pub(super) fn tag(vault: &Vault, (table, bucket): Place, rows: &[BucketRow]) -> Result<Tag, StoreError> {
+pub(super) fn tag(
+    vault: &Vault,
+    (table, bucket): Place,
+    rows: &[BucketRow],
+) -> Result<Tag, StoreError> {
     if rows.is_empty() {
         return Ok(None);
     }

@@ -22,7 +22,8 @@ pub(super) fn migrate(
     for layout in found..LAYOUT {
         match layout {
             3 => key_tables(connection, vault)?,
-            // Layout 5 stores a decision with each new governance record. Old rows stay as they are.
+            // Layout 5 stores a decision with each new governance record. Old rows stay as they
+            // are.
             4 => {}
             _ => {
                 let what = format!("layout {layout} was never released");

@@ -41,7 +41,8 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// The rows of a log, or of [`Table::Intents`] or [`Table::Ledger`], oldest first. Other tables are not read; see [`Store::lookup`].
+    /// The rows of a log, or of [`Table::Intents`] or [`Table::Ledger`], oldest first. Other tables
+    /// are not read; see [`Store::lookup`].
     #[must_use]
     pub fn rows(&self, table: Table) -> &[Row] {
         self.logs.iter().find(|(name, _)| *name == table).map_or(&[], |(_, rows)| rows.as_slice())
@@ -123,8 +124,9 @@ impl Store {
     /// and verifies the startup data, and starts the writer.
     ///
     /// # Errors
-    /// [`StoreError::Busy`], [`StoreError::Missing`], [`StoreError::Seal`] for a wrong secret, [`StoreError::Newer`] for the store of a
-    /// newer build, [`StoreError::Damaged`] naming the table and row.
+    /// [`StoreError::Busy`], [`StoreError::Missing`], [`StoreError::Seal`] for a wrong secret,
+    /// [`StoreError::Newer`] for the store of a newer build, [`StoreError::Damaged`] naming the
+    /// table and row.
     pub fn open(
         path: &Path,
         secret: &Secret,
@@ -245,7 +247,8 @@ pub(super) fn connect(path: &Path) -> Result<Connection, StoreError> {
         connection.pragma_update(None, "trusted_schema", false)?;
         connection.pragma_update(None, "secure_delete", true)?;
         connection.busy_timeout(core::time::Duration::from_secs(5))?;
-        // Otherwise SQLite compiles a statement again for every value that is bound to an indexed column.
+        // Otherwise SQLite compiles a statement again for every value that is bound to an indexed
+        // column.
         connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
         connection.set_prepared_statement_cache_capacity(STATEMENTS);
         Ok(connection)

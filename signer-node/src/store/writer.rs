@@ -140,7 +140,8 @@ impl Writer {
         }
     }
 
-    /// Returns only after the commit is on disk; on an error nothing was written and the head is as before.
+    /// Returns only after the commit is on disk; on an error nothing was written and the head is as
+    /// before.
     fn write(&mut self, group: &[Job]) -> Result<(), StoreError> {
         let begun = Instant::now();
         let written = self.transact(group);

@@ -1,11 +1,11 @@
-//! The locks of a store that was closed a moment ago.
+//! Waits for the locks of a store that was just closed.
 
 use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Waits until nobody holds them. The writer of a dropped store finishes by itself, and a program that another test is just starting has every
-/// file that was open here until it runs.
+/// Waits until the locks are free. The writer of a dropped store finishes in the background, and
+/// another test's child process shares all open files until it calls `exec`.
 pub(crate) fn until_released(store: &Path) {
     let begun = Instant::now();
     for path in [store.with_extension("db.lock"), store.to_path_buf()] {

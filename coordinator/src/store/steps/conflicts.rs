@@ -38,8 +38,8 @@ pub(super) fn record(
     Ok(())
 }
 
-/// Selects the requests other than `?1` that use one of `keys`. `held` adds those that a coordinator
-/// of an earlier build has reserved in a shared database.
+/// Selects the requests other than `?1` that use one of `keys`. `held` adds those that a
+/// coordinator of an earlier build has reserved in a shared database.
 fn statement(keys: &str) -> String {
     format!(
         "SELECT id, state, created_ms, rowid, (SELECT count(*) FROM spent WHERE spent.request = request.id) \

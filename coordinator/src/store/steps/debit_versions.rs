@@ -9,7 +9,8 @@ use quorate_policy::amount::Amount;
 
 use super::{Database, RequestId, StoreError, exists, ledger::View, params, to_sql};
 
-/// Returns the last request other than `own` that was debited under a version, even if it has expired.
+/// Returns the last request other than `own` that was debited under a version, even if it has
+/// expired.
 fn last_holder(
     db: &dyn Database,
     own: RequestId,
@@ -42,8 +43,8 @@ pub(super) fn record(
 }
 
 impl View<'_> {
-    /// Returns the sum and the number of payments of a scope since a time. Each version counts once,
-    /// with its largest debit; `own_version` does not count.
+    /// Returns the sum and the number of payments of a scope since a time. Each version counts
+    /// once, with its largest debit; `own_version` does not count.
     pub(super) fn payments_in_window(
         &self,
         scope: &str,

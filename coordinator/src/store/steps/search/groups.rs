@@ -1,7 +1,7 @@
 //! Groups conflicting requests into payments.
 //!
-//! A payment is listed under its primary version, see [`Member::supersedes`]. A request that reuses a
-//! nonce to pay another recipient is a payment of its own, so that no signed transfer is hidden.
+//! A payment is listed under its primary version, see [`Member::supersedes`]. A request that reuses
+//! a nonce to pay another recipient is a payment of its own, so that no signed transfer is hidden.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -26,7 +26,8 @@ const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be
 const PAYMENTS: &str = "SELECT number, transfers, payment.id, state, wallet, chain, initiator, idempotency_key, note, created_ms, updated_ms, \
      expires_ms FROM payment JOIN request ON request.id = payment.id";
 
-const SELECT_TRANSFERS: &str = "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
+const SELECT_TRANSFERS: &str =
+    "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
 
 /// Returns the payments at these positions, as many as fit on a page, and the last position read.
 pub(super) fn payments(
