@@ -5,9 +5,9 @@
 //! ask the right nodes. Each node still decides for itself.
 
 mod account;
+mod refusal;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use std::{
     cell::RefCell,
@@ -232,6 +232,6 @@ impl LedgerView for Weigher<'_> {
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
         let account = self.account(asked, self.version(uses));
-        Some(words::weigh(&account))
+        Some(refusal::weigh(&account))
     }
 }

@@ -7,8 +7,8 @@
 //! attempt as associated data, so a record that is swapped for another does not open.
 
 pub mod change;
-mod kept;
 mod settings;
+mod stored;
 mod unlock;
 mod watch;
 mod wrap;

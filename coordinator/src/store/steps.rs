@@ -32,15 +32,15 @@ mod duplicates;
 mod earlier;
 mod ledger;
 pub(super) mod lifecycle;
+mod ownership;
 pub(super) mod pages;
 mod proposals;
+mod refunds;
 mod requests;
-mod returns;
 mod rows;
 mod search;
 mod sign_counts;
 pub(super) mod trail;
-mod turns;
 
 /// Returns whether a query has any rows.
 fn exists(db: &dyn Database, sql: &str, values: &[Param<'_>]) -> Result<bool, StoreError> {
@@ -73,7 +73,7 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn turn(&self, id: RequestId) -> Answer<'_, u32> {
         match self.peers() {
-            Some(_) => self.runner().read(move |db| turns::of(db, id)).boxed(),
+            Some(_) => self.runner().read(move |db| ownership::of(db, id)).boxed(),
             None => core::future::ready(Ok(0)).boxed(),
         }
     }
@@ -130,15 +130,15 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn owed(&self, now_ms: u64) -> Answer<'_, Vec<RequestId>> {
-        self.runner().read(move |db| returns::owed(db, now_ms)).boxed()
+        self.runner().read(move |db| refunds::owed(db, now_ms)).boxed()
     }
 
     fn give_back(&self, id: RequestId, kept: BTreeMap<u16, u64>, now_ms: u64) -> Answer<'_, bool> {
-        self.runner().write(move |db| returns::give_back(db, id, &kept, now_ms)).boxed()
+        self.runner().write(move |db| refunds::give_back(db, id, &kept, now_ms)).boxed()
     }
 
     fn keep(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| returns::keep(db, id, now_ms)).boxed()
+        self.runner().write(move |db| refunds::keep(db, id, now_ms)).boxed()
     }
 
     fn node_sets(

@@ -10,8 +10,8 @@ use quorate_core::identity::ExchangeKey;
 use quorate_keystore::write_private;
 use zeroize::Zeroizing;
 
-use super::kept::{self, PARTS, StoredSeal};
 use super::settings::{KEY_FILE, PASSPHRASE, Source};
+use super::stored::{self, PARTS, StoredSeal};
 use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
 use crate::config::{Config, Unlock};
 use crate::engine::{OpenError, backup::place, host::leave_entry};
@@ -204,7 +204,7 @@ fn open(
 ) -> Result<(String, Arc<Vault>), ChangeError> {
     let owner = owner(config)?;
     let (name, vault) = match parts {
-        Some(parts) => kept::open_with_parts(parts, wraps, &owner)?,
+        Some(parts) => stored::open_with_parts(parts, wraps, &owner)?,
         None => {
             let seals = Seal::all(config);
             let (seal, vault) = unlock::first(&seals, wraps, &owner, |_, _| ())?;
@@ -246,7 +246,7 @@ pub fn add_parts(
     if !is_name || name == UNLOCK || configured(config, name).is_ok() {
         return Err(ChangeError::Name(name.to_owned()));
     }
-    add_wrap(config, (name, PARTS), parts, |vault| kept::wrap_for_parts(new, vault))
+    add_wrap(config, (name, PARTS), parts, |vault| stored::wrap_for_parts(new, vault))
 }
 
 fn add_wrap(

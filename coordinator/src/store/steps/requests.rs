@@ -11,7 +11,7 @@ use super::{
     Database, Decided, Divided, Judge, Judgement, Move, NewApproval, NewRequest, Reach, Record,
     RequestId, StoreError, bookings, conflicts, debit_versions, exists,
     ledger::{self, Findings, View},
-    params, returns, sql, to_sql, trail, turns,
+    ownership, params, refunds, sql, to_sql, trail,
 };
 use crate::{
     state::{Event, State},
@@ -107,11 +107,11 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
         return Err(StoreError::WrongState { found: record.state });
     };
     if matches!(record.state, State::Reserved | State::Signing) {
-        turns::take(db, id)?;
+        ownership::take(db, id)?;
     }
     let mut detail = json!({ "from": record.state.as_str() });
     let before = core::mem::replace(&mut record.state, next);
-    returns::on_move(db, &mut record, before, step.now_ms)?;
+    refunds::on_move(db, &mut record, before, step.now_ms)?;
     if let Some(failure) = step.failure {
         note(&mut detail, "code", json!(failure.code));
         note(&mut detail, "why", json!(failure.message));
@@ -188,7 +188,7 @@ pub(super) fn divide(
     if !matches!(found, State::Reserved | State::Signing) {
         return Err(StoreError::WrongState { found });
     }
-    turns::take(db, id)?;
+    ownership::take(db, id)?;
     let times = (record.status.created_ms, now_ms);
     let (judgement, Findings { plan, .. }) = ask(db, id, judge, times, &record.approvals)?;
     let approved = matches!(judgement.decision, Decision::Approve(..));
@@ -244,7 +244,7 @@ fn settle(
             Ok((changed, None, None))
         }
         Decision::Approve(debits, conflicts) => {
-            turns::take(db, record.id)?;
+            ownership::take(db, record.id)?;
             step(
                 db,
                 record,
