@@ -162,7 +162,7 @@ async fn exports_go_on_where_the_last_one_ended() {
 
     let to_file = "export --log log --format ocsf --out events";
     assert_eq!(place.json(0, to_file)["entries"], 8);
-    place.fails(3, to_file, "exists already");
+    place.fails(3, to_file, "already exists");
     fill(&place.log("anew", 1), 0..8).await;
     place.fails(8, "export --log anew --cursor-file at --out more", "another log");
     assert!(!place.dir.path().join("more").exists());
@@ -186,7 +186,7 @@ async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
 
     place.fails(3, "verify --log log --against log/checkpoint", "the log itself");
     place.fails(10, "verify --log node --cluster made/cluster.toml", "does not know the log key");
-    place.fails(10, "verify --log old --against node", "the log was cut");
+    place.fails(10, "verify --log old --against node", "the log was truncated");
     fill(&place.log("old", 0), 1000..1400).await;
     place.fails(10, "verify --log old --against node", "the log was rewritten");
     fill(&place.log("anew", 0), 0..301).await;

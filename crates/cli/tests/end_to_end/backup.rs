@@ -169,7 +169,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     std::fs::write(dir.join("other.toml"), foreign).expect("a new file");
     let (_, message) =
         refused(&dir, &["backup", "verify", path(&hot), "--offline", "--cluster", "other.toml"]);
-    assert!(message.contains("of cluster"), "{message}");
+    assert!(message.contains("belongs to cluster"), "{message}");
 
     // Opening: wrong keys, wrong passphrase, parts that are too few or mistyped.
     let restore = |file: &Path, rest: &[&str]| -> Vec<String> {
@@ -196,7 +196,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     std::fs::write(dir.join("typo.txt"), format!("{}{other}\n", &page[..at])).expect("a new file");
     let (_, message) = fails(&hot, &["--part", "parts/part-1.txt", "--part", "typo.txt"]);
     assert!(
-        message.contains(&format!("word 36 is wrong; the part is whole with \"{word}\"")),
+        message.contains(&format!("word 36 is wrong; it should be \"{word}\"")),
         "{message}"
     );
     let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
@@ -297,7 +297,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     assert!(message.contains("was changed after node 1 signed it"), "{message}");
     let (code, message) = backups.restore(two, &right);
     assert_eq!(code, "invalid", "{message}");
-    assert!(message.contains("is of node 2"), "{message}");
+    assert!(message.contains("is a backup of node 2"), "{message}");
 
     // Parts of another recovery key, parts of two keys, the same part twice.
     let (code, message) = backups.restore(one, &parts("other/part-1.txt", "other/part-2.txt"));

@@ -99,10 +99,10 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
 fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written() {
     let home = tempfile::tempdir().expect("a temporary directory");
     for (args, said) in [
-        (&["--coordinators", "2"][..], "no database to share"),
+        (&["--coordinators", "2"][..], "need a shared database"),
         (&["--coordinators", "9", "--postgres", URL], "9"),
         (&["--postgres", "mysql://secret@h/d"], "postgres://"),
-        (&["--postgres", "postgres://secret\"@h/d"], "a quote"),
+        (&["--postgres", "postgres://secret\"@h/d"], "quote"),
         (&["--coordinators", "2", "--postgres", URL, "--listen", "127.0.0.1:65535"], "65535"),
     ] {
         let refused = init(home.path(), args);

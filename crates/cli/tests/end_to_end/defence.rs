@@ -293,7 +293,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     let text = |name: &str| std::fs::read_to_string(file(&world, name)).expect("a draft");
     let sdn = part["record"].as_str().expect("a record");
     let told = ends(&world, "tighten lift --by siem --draft three.toml", 0);
-    assert!(told.contains("block lists out") && told.contains(sdn), "{told}");
+    assert!(told.contains("skips these parts of block lists") && told.contains(sdn), "{told}");
     assert!(!text("three.toml").contains(sdn));
     let lifted = json(&world, "tighten lift --by siem --block-lists --draft all.toml");
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));

@@ -92,7 +92,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     assert!(!consent(1, 2, &[]).status.success(), "once is enough");
     let fetch =
         |file: &str| quorate(&root, &["key", "export-fetch", &order, "--out", file, "--json"]);
-    assert!(said(&fetch("none")).contains("no node has given"));
+    assert!(said(&fetch("none")).contains("no node has released"));
 
     let sign = run(&["order", "sign", &order], &signing(&people[1]));
     assert_eq!(ok(&sign)["state"], "running");
@@ -109,7 +109,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     // One operator of node 2 is not enough, and an operator of node 1 is none of node 2.
     ok(&consent(2, 1, &[]));
     fs::copy(root.join("operator-1-2.key"), root.join("operator-2-9.key")).expect("copied");
-    assert!(said(&consent(2, 9, &[])).contains("is none of the operators"));
+    assert!(said(&consent(2, 9, &[])).contains("is not one of the operators"));
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
     let still = ok(&quorate(&root, &["order", "show", &order, "--json"]));
     assert_eq!(still["state"], "running");

@@ -65,7 +65,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
     assert_eq!(done["refreshed"], true, "what the dealer dealt is replaced");
-    assert!(done["warning"].as_str().is_some_and(|text| text.contains("signing alone")));
+    assert!(done["warning"].as_str().is_some_and(|text| text.contains("sign alone")));
 
     // Its children are what they were: the public key and the chain code are those of the wallet it came from.
     let client = cluster.client("operator").await.expect("an operator");

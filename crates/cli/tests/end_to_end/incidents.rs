@@ -164,7 +164,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let told = ok(&run(&[&bundle, &dora, &CONFIGS]));
     assert!(told["entries"].as_u64() > Some(3) && told["signed"] == false, "{told}");
     assert!(told["missing"].to_string().contains("requests, receipts"), "{told}");
-    assert!(left(&verify("case/bundle-2", &[]), 11).contains("nobody has signed"));
+    assert!(left(&verify("case/bundle-2", &[]), 11).contains("it is unsigned"));
     if let Some(approver) = approvers::ssh("dora", "ed25519", &dir.join("dora")) {
         approvers::ssh_sign(&dir.join("dora"), &dir.join("case/bundle-2/SHA256SUMS"));
         assert!(left(&verify("case/bundle-2", &[]), 11).contains("--policy"));

@@ -156,7 +156,7 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     let (code, reply, _) = run(&dir, &mistaken);
     assert_eq!(code, 10, "{reply}");
     let message = reply["error"]["message"].as_str().expect("text");
-    assert!(message.contains("the cluster file here does not"), "{message}");
+    assert!(message.contains("the local cluster file does not"), "{message}");
 
     // A body for ssh-keygen with one more attempt than was shown is another order, though its words are the same.
     let bodied = |extra: &[&str]| {
@@ -220,7 +220,7 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
     let shown = quorate(&dir, &["key", "show", "hot"]);
     let shown = String::from_utf8_lossy(&shown.stdout).into_owned();
     assert!(shown.contains("held by     nodes 1, 2, 3 (away)"), "{shown}");
-    assert!(shown.contains("refresh     by order only"), "{shown}");
+    assert!(shown.contains("refresh     manual only"), "{shown}");
 
     // Nothing that takes a person begins without one, and --dry-run asks for nobody.
     for verb in [

@@ -74,7 +74,7 @@ async fn somebody_joins_and_leaves() {
     }
 
     let key = done(&laptop, "person keygen dora");
-    says(&run(&laptop, "person keygen dora"), 3, "exists already");
+    says(&run(&laptop, "person keygen dora"), 3, "already exists");
     let secret = cli::people::read_key(&laptop.join("dora.key")).expect("a private file");
     assert_eq!(key["public_key"], hex::encode(secret.verifying_key()));
     let machine = done(&laptop, "person keygen payroll --machine");
@@ -123,8 +123,8 @@ async fn somebody_joins_and_leaves() {
 
 fn the_policy_is_edited(dir: &Path) {
     let draft = "policy-2.toml";
-    says(&edit(dir, "(cat entries; echo oops) >>", draft), 11, "what you saved is in");
-    says(&edit(dir, "false", draft), 1, "what you saved is in");
+    says(&edit(dir, "(cat entries; echo oops) >>", draft), 11, "your changes are saved in");
+    says(&edit(dir, "false", draft), 1, "your changes are saved in");
     let comparison = &ok(&edit(dir, "sed -i '/oops/d;1s/^/\u{feff}/'", draft))["comparison"];
     let differences = comparison["differences"].as_array().expect("a list").iter();
     let names: Value = differences.map(|one| one["name"].clone()).collect();
@@ -186,7 +186,7 @@ fn signing_shows_and_asks(dir: &Path) {
     says(&run(dir, &format!("{SIGN} --quiet")), 0, shown);
 
     let offline = format!("{SIGN} --cluster nowhere.toml");
-    says(&run(dir, &offline), 0, "All that it says");
+    says(&run(dir, &offline), 0, "Its full content");
     let active = done(dir, "policy show");
     fs::write(dir.join("first.toml"), active["document"].as_str().expect("a text"))
         .expect("written");

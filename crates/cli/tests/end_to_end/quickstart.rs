@@ -304,7 +304,7 @@ fn the_quick_start_works_as_written() {
     let activate = "quorate policy activate custody/policy.toml --statement alice.statement";
     let stale = reader.run(activate, 7);
     assert!(stale.contains("consent is to another document"), "{stale}");
-    assert!(stale.contains("signs this very document again"), "{stale}");
+    assert!(stale.contains("must sign this exact document again"), "{stale}");
     reader.run(&format!("{sign} --out alice.statement"), 0);
     let alone = reader.run(activate, 5);
     assert!(alone.contains("1 more of the governors (bob, carol)"), "{alone}");
@@ -323,7 +323,7 @@ fn the_quick_start_works_as_written() {
     reader.run(&format!("{sign} --out alice.next"), 0);
     let alone = reader.run("quorate policy activate next.toml --statement alice.next", 5);
     assert!(alone.contains("it waits") && alone.contains("1 more of treasury (bob, carol)"));
-    assert!(alone.contains("with every statement at once"), "{alone}");
+    assert!(alone.contains("with all statements together"), "{alone}");
 
     reader.follow(5);
     // Above the amount of the rule for large payments.

@@ -227,7 +227,7 @@ async fn a_payment_from_the_command_line() {
     let alone = quorate(&dir, &["unfreeze", "--statement", "alice.unfreeze"]);
     let said = heard(&alone, 5);
     assert!(said.contains("1 more of treasury (bob, carol)"), "{said}");
-    assert!(said.contains("send all files at once"), "{said}");
+    assert!(said.contains("send all files together"), "{said}");
     // Signed once more, the statement takes the place of the earlier one.
     let alice = [
         "unfreeze",
@@ -408,7 +408,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
         good.replace("index = 1", "index = 7").replace("log = \"info\"", "log = \"warning\"");
     std::fs::write(&path, wrong).expect("written");
     let said = heard(&quorate(&dir, &["check-config", "node-1/node.toml"]), 11);
-    assert!(said.contains("write error, warn, info, debug or trace"), "{said}");
+    assert!(said.contains("use error, warn, info, debug or trace"), "{said}");
     assert!(said.contains("no such node, only [1, 2, 3]"), "{said}");
     std::fs::write(&path, good).expect("written");
 
@@ -461,6 +461,6 @@ fn nobody_there_is_unavailable_and_help_is_always_there() {
         assert_ne!(told["error"]["message"], "", "{told}");
     }
     let lost = heard(&quorate(home.path(), &["cluster", "status"]), 3);
-    assert!(lost.contains("name the cluster file with --cluster"), "{lost}");
+    assert!(lost.contains("pass the cluster file with --cluster"), "{lost}");
     assert!(quorate(home.path(), &["completion", "bash"]).status.success());
 }
