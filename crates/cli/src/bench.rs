@@ -1,4 +1,4 @@
-//! `quorate bench`: how many transactions a cluster signs, how long each takes, and where the time goes.
+//! `quorate bench`: measures a cluster's signing throughput, latency and time per phase.
 
 mod http;
 mod refresh;
@@ -30,53 +30,53 @@ use crate::{
     transactions::{TRANSFER_GAS, ethereum, solana::transfer},
 };
 
-/// How long one request may take before it counts as failed.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// The part of the time that a payment has only if other nodes had to book parts of it before anybody signed.
+/// Time after which a request counts as failed.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timing phase that is present only if other nodes had to reserve quota before signing.
 const VOUCHERS: &str = "vouchers";
-/// The pause between two scrapes of a local cluster: shorter than anybody would set it.
+/// Interval between metrics scrapes of a local cluster; shorter than any realistic setting.
 const SCRAPE_PAUSE: Duration = Duration::from_secs(1);
-/// Where the transfers of a local cluster go.
+/// Destination of transfers in a local cluster.
 const SINK: [u8; 32] = [0xbe; 32];
 
-/// Lifts the coordinator's limits per client out of the way of the measurement.
-const OPEN: &str =
+/// Raises the coordinator's per-client limits so that they do not affect the measurement.
+const HIGH_LIMITS: &str =
     "[limits]\nrequests_per_second = 100000\nburst = 100000\nlive_requests = 1000000\n";
 
 const NO_LOG: &str = "[audit]\nenabled = false\n";
 
-/// What every worker sends.
+/// The workload shared by all workers.
 #[derive(Debug)]
 struct Load {
     client: Client,
-    /// The way of the payments, unless it is gRPC.
+    /// The HTTP transport, or `None` for gRPC.
     http: Option<Http>,
     wallet: String,
     initiator: String,
     key: SigningKey,
-    what: What,
+    transfer: TransferKind,
     run: [u8; 16],
     next: AtomicU64,
     count: u64,
     until: Instant,
 }
 
-/// What every request moves one base unit of.
+/// The transfer that every request makes, of one base unit.
 #[derive(Clone, Copy, Debug)]
-enum What {
+enum TransferKind {
     Ethereum { chain_id: u64, to: [u8; 20] },
     Solana { from: [u8; 32], to: [u8; 32] },
 }
 
-/// What one worker saw.
+/// Measurements of one worker.
 #[derive(Debug, Default)]
-struct Seen {
+struct Measurements {
     latencies: Vec<Duration>,
     parts_us: BTreeMap<String, (u64, u64)>,
     errors: BTreeMap<String, u64>,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
 /// There is no cluster to measure, or every request failed.
@@ -97,13 +97,13 @@ pub(crate) async fn run_with(
     let dir = tempfile::Builder::new()
         .prefix("quorate-bench-")
         .tempdir()
-        .map_err(|e| Fail::failed(format_args!("no temporary directory: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))?;
     let executable = std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot find this program's own file: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
     let progress = context.output.spinner("starting a cluster");
     let mut cluster = LocalCluster::create(&executable, &dir.path().join("cluster"), false)?;
-    cluster.configure_coordinator(OPEN)?;
-    let ports = surround(&cluster, flags)?;
+    cluster.configure_coordinator(HIGH_LIMITS)?;
+    let ports = configure_observability(&cluster, flags)?;
     if args.refresh {
         drop(progress);
         let end = refresh::measure(context, &mut cluster, args, flags).await;
@@ -127,8 +127,11 @@ pub(crate) async fn run_with(
     end
 }
 
-/// Switches metrics on, or logs off. Returns where figures are served.
-fn surround(cluster: &LocalCluster, flags: &BenchFlags) -> Result<Vec<SocketAddr>, Fail> {
+/// Enables metrics, or disables audit logs with `--bare`. Returns the metrics addresses.
+fn configure_observability(
+    cluster: &LocalCluster,
+    flags: &BenchFlags,
+) -> Result<Vec<SocketAddr>, Fail> {
     if flags.bare {
         cluster.configure_coordinator(NO_LOG)?;
         cluster.configure_nodes(NO_LOG)?;
@@ -141,7 +144,7 @@ fn surround(cluster: &LocalCluster, flags: &BenchFlags) -> Result<Vec<SocketAddr
     Ok(ports.all().collect())
 }
 
-/// Reads the figures of every service, as a monitoring system would, until one does not give them.
+/// Scrapes every service's metrics, as a monitoring system would, until a scrape fails.
 async fn keep_scraping(ports: &[SocketAddr]) -> Fail {
     loop {
         for address in ports {
@@ -195,20 +198,20 @@ impl Load {
         let own = client.wallet(wallet).await?;
         let chain = Chain::parse(&own.chain).map_err(Fail::invalid)?;
         let to = ChainAddress::read(to).map_err(|e| Fail::invalid(format_args!("{to}: {e}")))?;
-        let what = match (chain, to, own.ed25519()) {
+        let kind = match (chain, to, own.ed25519()) {
             (Chain::Ethereum(chain_id), ChainAddress::Ethereum(to), _) => {
-                What::Ethereum { chain_id, to }
+                TransferKind::Ethereum { chain_id, to }
             }
-            (_, ChainAddress::Solana(to), Some(from)) => What::Solana { from, to },
+            (_, ChainAddress::Solana(to), Some(from)) => TransferKind::Solana { from, to },
             _ => {
                 return Err(Fail::invalid(format_args!(
-                    "wallet {wallet} on {chain} and {to} do not go together; solana and ethereum wallets are measured"
+                    "cannot benchmark transfers from wallet {wallet} on {chain} to {to}; use a solana or ethereum wallet and an address on its chain"
                 )));
             }
         };
         let mut run = [0_u8; 16];
         getrandom::fill(&mut run)
-            .map_err(|e| Fail::failed(format_args!("no randomness from this machine: {e}")))?;
+            .map_err(|e| Fail::failed(format_args!("system randomness unavailable: {e}")))?;
         let until = Instant::now()
             .checked_add(Duration::from_secs(args.seconds))
             .ok_or_else(|| Fail::new(Exit::Usage, "--seconds is out of range"))?;
@@ -218,7 +221,7 @@ impl Load {
             wallet: wallet.to_owned(),
             initiator: initiator.to_owned(),
             key,
-            what,
+            transfer: kind,
             run,
             next: AtomicU64::new(0),
             count: u64::from(args.requests),
@@ -226,9 +229,9 @@ impl Load {
         })
     }
 
-    /// Sends one request after another until there are no more, or no more time.
-    async fn work(&self, mut done: impl FnMut()) -> Seen {
-        let mut seen = Seen::default();
+    /// Sends requests one at a time until the request count or the time limit is reached.
+    async fn work(&self, mut done: impl FnMut()) -> Measurements {
+        let mut seen = Measurements::default();
         while Instant::now() < self.until {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             if number >= self.count {
@@ -260,14 +263,15 @@ impl Load {
         {
             *place = *byte;
         }
-        let raw = match self.what {
-            What::Ethereum { chain_id, to } => {
-                // The first bytes of the run keep two runs on one cluster apart.
+        let raw = match self.transfer {
+            TransferKind::Ethereum { chain_id, to } => {
+                // Derive the start nonce from the run ID, so that two runs on one cluster do not
+                // collide.
                 let start = u64::from_be_bytes(self.run.first_chunk().copied().unwrap_or_default());
                 let nonce = (start >> 1).saturating_add(number);
                 ethereum(chain_id, nonce, TRANSFER_GAS, to, 1, Vec::new())
             }
-            What::Solana { from, to } => transfer(from, to, 1, blockhash)?,
+            TransferKind::Solana { from, to } => transfer(from, to, 1, blockhash)?,
         };
         let name = format!("bench-{}-{number}", hex::encode(self.run));
         let order = Order::new(&self.wallet, raw, name, &self.initiator);
@@ -279,7 +283,7 @@ impl Load {
         };
         let end = match status.obstacle() {
             None => self.client.accept(status).await?,
-            Some(Error::Retry(_)) => self.client.wait(prepared.id(), PATIENCE).await?,
+            Some(Error::Retry(_)) => self.client.wait(prepared.id(), REQUEST_TIMEOUT).await?,
             Some(other) => return Err(other.into()),
         };
         let mut parts = end.status().timings_us.clone();
@@ -300,7 +304,7 @@ async fn measure(context: &Context, args: &BenchArgs, load: Load) -> Result<Repl
             tokio::spawn(async move { load.work(|| bar.step()).await })
         })
         .collect();
-    let mut all = Seen::default();
+    let mut all = Measurements::default();
     for worker in workers {
         let seen = worker.await.map_err(|e| Fail::failed(format_args!("a worker stopped: {e}")))?;
         all.latencies.extend(seen.latencies);
@@ -315,10 +319,10 @@ async fn measure(context: &Context, args: &BenchArgs, load: Load) -> Result<Repl
     }
     drop(bar);
     let transport = load.http.as_ref().map_or("grpc", Http::name);
-    Ok(told(args, transport, all, started.elapsed()))
+    Ok(summarize(args, transport, all, started.elapsed()))
 }
 
-fn told(args: &BenchArgs, transport: &str, mut all: Seen, elapsed: Duration) -> Reply {
+fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: Duration) -> Reply {
     all.latencies.sort_unstable();
     let signed = all.latencies.len();
     let failed: u64 = all.errors.values().sum();
@@ -336,12 +340,12 @@ fn told(args: &BenchArgs, transport: &str, mut all: Seen, elapsed: Duration) -> 
     let vouched = share(vouched, signed);
     if signed > 0 {
         human.push_str(&format!(
-            "limits       {:.1} % of the payments needed a further round trip for them\n",
+            "limits       {:.1} % of payments needed an extra round trip to reserve quota\n",
             vouched * 100.0
         ));
     }
     if !all.parts_us.is_empty() {
-        human.push_str("where the time goes, mean per request that had this part:\n");
+        human.push_str("mean time per phase, over the requests that had it:\n");
     }
     let mut parts = serde_json::Map::new();
     for (part, (sum, count)) in &all.parts_us {
@@ -362,7 +366,7 @@ fn told(args: &BenchArgs, transport: &str, mut all: Seen, elapsed: Duration) -> 
     Reply::new(human, json).exit(exit)
 }
 
-/// The smallest latency that this many percent of the requests did not exceed (nearest rank).
+/// Returns the given percentile of the latencies (nearest rank).
 fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     let rank = sorted.len().saturating_mul(percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
@@ -377,7 +381,7 @@ fn rate(count: usize, elapsed: Duration) -> f64 {
     count as f64 / elapsed.as_secs_f64().max(f64::MIN_POSITIVE)
 }
 
-/// How many of so many, from 0 to 1.
+/// Returns `some / all`, from 0 to 1.
 #[expect(clippy::cast_precision_loss, reason = "a count of requests is far below 2^52")]
 fn share(some: u64, all: usize) -> f64 {
     some as f64 / (all as f64).max(1.0)

@@ -1,4 +1,5 @@
-//! Evidence by requirement of the CryptoCurrency Security Standard. Only an auditor finds that a requirement is met, so nothing here does.
+//! Collects evidence for each requirement of the CryptoCurrency Security Standard. It never
+//! declares a requirement met; only an auditor can.
 
 mod evidence;
 
@@ -6,24 +7,24 @@ use serde::Serialize;
 
 pub(crate) use self::evidence::Facts;
 
-/// The standard whose numbers these are.
+/// Version of the standard that the requirement numbers refer to.
 pub(crate) const STANDARD: &str = "CCSS 9.0";
 
 const REQUIREMENTS: &str = include_str!("ccss/requirements.txt");
 
-/// One requirement, and what there is for it.
+/// One requirement and the evidence for it.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Row {
     pub(crate) aspect: &'static str,
     pub(crate) id: &'static str,
-    /// From which level on the standard asks for it.
+    /// Lowest level of the standard that includes the requirement.
     pub(crate) asked_from: &'static str,
     pub(crate) asks: &'static str,
-    /// True of every installation.
+    /// Evidence that holds for every installation.
     pub(crate) built_in: Option<&'static str>,
-    /// Found in this one.
+    /// Evidence found in this installation.
     pub(crate) seen: Vec<String>,
-    /// Found in this one, and an auditor will ask about it.
+    /// Findings in this installation that an auditor will question.
     pub(crate) concerns: Vec<String>,
     pub(crate) operator_adds: &'static str,
 }
@@ -56,13 +57,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_requirements_are_as_many_as_the_standard_has() {
+    fn requirement_counts_match_the_standard() {
         let rows = rows(&Facts::default());
         let at = |level| rows.iter().filter(|row| row.asked_from == level).count();
         assert_eq!([at("I"), at("II"), at("III"), rows.len()], [30, 18, 11, 59]);
         for row in &rows {
             assert_eq!(row.id.get(..4), row.aspect.get(..4), "{}", row.id);
-            assert!(row.seen.is_empty(), "{} sees something in nothing", row.id);
+            assert!(row.seen.is_empty(), "{} reports evidence without any facts", row.id);
         }
     }
 }

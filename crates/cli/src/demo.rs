@@ -1,4 +1,4 @@
-//! `quorate demo`: a whole cluster on this machine, what it signs, and what it refuses.
+//! `quorate demo`: runs a local cluster and shows which payments it signs and which it refuses.
 
 pub(crate) mod console;
 mod coordinators;
@@ -22,21 +22,21 @@ use crate::{
     sample,
 };
 
-/// Where a cluster that keeps running serves its metrics, in its folder.
+/// Prometheus targets file that `--keep-running` writes to the cluster directory.
 const TARGETS: &str = "prometheus-targets.json";
 
-/// Runs the demonstration.
+/// Runs the demo.
 ///
 /// # Errors
-/// The cluster cannot even be set up. Everything after that is reported as a check.
+/// Cluster setup fails. Later failures are reported as failed checks.
 pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     let executable = executable()?;
-    let place = Place::new(args)?;
+    let place = DemoDir::new(args)?;
     let mut report = Report::new(output);
     if let Some(count) = args.coordinators {
-        return several(&executable, &place, args, count, report).await;
+        return run_with_coordinators(&executable, &place, args, count, report).await;
     }
-    report.title("A cluster of nodes and a coordinator, each its own process");
+    report.title("Starting a local cluster, one process per node and coordinator");
     let mut cluster = if args.lifecycle {
         let init = lifecycle::cluster(place.dir())?;
         LocalCluster::create_as(&executable, &init, args.keep_running)?
@@ -46,17 +46,20 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     report.check(
         "cluster-init",
         true,
-        format!("certificates, sealed stores, roster written to {}", place.dir().display()),
+        format!(
+            "certificates, sealed stores and cluster file written to {}",
+            place.dir().display()
+        ),
     );
-    let web = args.keep_running.then(|| Web::configure(&cluster)).transpose()?;
+    let web = args.keep_running.then(|| WebListener::configure(&cluster)).transpose()?;
     if args.keep_running {
         let targets = place.dir().join(TARGETS);
         cluster.serve_metrics()?.write_targets(&targets)?;
     }
     let end = if args.lifecycle {
-        lifecycle::tell(&mut cluster, &mut report).await
+        lifecycle::run(&mut cluster, &mut report).await
     } else {
-        story::tell(&mut cluster, &mut report).await
+        story::run(&mut cluster, &mut report).await
     };
     let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
     if let (Some(web), Ok(())) = (web, &end) {
@@ -67,15 +70,15 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
 
 fn executable() -> Result<PathBuf, Fail> {
     std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot find this program's own file: {e}")))
+        .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))
 }
 
-/// Where the coordinator serves the HTTP API and the console.
+/// Listen address of the coordinator's HTTP API and console.
 #[derive(Clone, Copy, Debug)]
-struct Web(SocketAddr);
+struct WebListener(SocketAddr);
 
-impl Web {
-    /// Browsers have passkeys for this name, and none for an address.
+impl WebListener {
+    /// Browsers allow passkeys for this host name, but not for an IP address.
     const HOST: &str = "localhost";
 
     fn configure(cluster: &LocalCluster) -> Result<Self, Fail> {
@@ -91,11 +94,11 @@ impl Web {
     }
 }
 
-/// Lets the cluster outlive this process, and says how to reach and to stop it.
+/// Detaches the cluster from this process and prints how to reach and stop it.
 fn leave_running(
     cluster: LocalCluster,
-    place: Place,
-    web: &Web,
+    place: DemoDir,
+    web: &WebListener,
     args: &DemoArgs,
     report: &Report,
 ) -> Result<(), Fail> {
@@ -118,10 +121,10 @@ fn leave_running(
     Ok(())
 }
 
-/// The demonstration of coordinators that share a database.
-async fn several(
+/// Runs the demo with several coordinators that share a database.
+async fn run_with_coordinators(
     executable: &Path,
-    place: &Place,
+    place: &DemoDir,
     args: &DemoArgs,
     count: u16,
     mut report: Report,
@@ -144,15 +147,15 @@ async fn several(
         days: 7,
     };
     let mut cluster = LocalCluster::create_with(executable, &init, &coordinators, false)?;
-    let end = coordinators::tell(&mut cluster, &mut report).await;
+    let end = coordinators::run(&mut cluster, &mut report).await;
     let made = &cluster.made().cluster;
     let (nodes, threshold) = (made.nodes.len(), made.threshold);
     drop(cluster);
     Ok(report.finish(nodes, threshold, &end))
 }
 
-/// What a wallet backend needs to use the cluster: paths and names, no secrets.
-fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &Web) -> Result<String, Fail> {
+/// Renders the connection file for a wallet backend. It has paths and names, but no secrets.
+fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &WebListener) -> Result<String, Fail> {
     let dir = std::path::absolute(dir)
         .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
@@ -171,43 +174,44 @@ fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &Web) -> Result<Str
     ];
     lines.extend(story::chains::destinations());
     lines.extend(story::settlement::destinations());
-    let mut text = String::from("# A running demonstration, for the examples.\n");
+    let mut text =
+        String::from("# Connection details of a running demo cluster, read by the examples.\n");
     for (key, value) in lines {
         text.push_str(&format!("{key} = {}\n", toml::Value::from(value)));
     }
     Ok(text)
 }
 
-/// Where the demonstration's files are: a directory that was asked for, or one that goes away with it.
+/// The demo's directory: either given with `--dir`, or temporary and removed on drop.
 #[derive(Debug)]
-enum Place {
-    Asked(PathBuf),
+enum DemoDir {
+    Given(PathBuf),
     Temporary(tempfile::TempDir),
 }
 
-impl Place {
+impl DemoDir {
     fn new(args: &DemoArgs) -> Result<Self, Fail> {
         if let Some(dir) = &args.dir {
-            return Ok(Self::Asked(dir.clone()));
+            return Ok(Self::Given(dir.clone()));
         }
         tempfile::Builder::new()
             .prefix("quorate-demo-")
             .tempdir()
             .map(Self::Temporary)
-            .map_err(|e| Fail::failed(format_args!("no temporary directory: {e}")))
+            .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))
     }
 
     fn dir(&self) -> PathBuf {
         match self {
-            Self::Asked(dir) => dir.clone(),
+            Self::Given(dir) => dir.clone(),
             Self::Temporary(dir) => dir.path().join("cluster"),
         }
     }
 
-    /// Leaves the directory behind.
+    /// Keeps the directory after this process exits.
     fn keep(self) -> PathBuf {
         match self {
-            Self::Asked(dir) => dir,
+            Self::Given(dir) => dir,
             Self::Temporary(dir) => dir.keep().join("cluster"),
         }
     }

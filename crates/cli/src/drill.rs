@@ -1,6 +1,8 @@
-//! `quorate drill`: losses rehearsed with this binary on this machine, on a shadow key in a cluster of its own.
+//! `quorate drill`: rehearses disaster recovery with this binary on this machine, using a shadow
+//! key in a temporary cluster.
 //!
-//! Nothing of a real cluster is touched; the steps are those of the runbooks, and the times are what they take here.
+//! No real cluster is touched. The steps follow the runbooks, and the times are measured on this
+//! machine.
 
 use std::{
     collections::BTreeSet,
@@ -22,12 +24,12 @@ use crate::{
     transactions::solana::transfer,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The window of the shadow wallet's limit.
 const WINDOW: Duration = Duration::from_secs(10);
 const SHADOW: &str = "shadow";
 const PAYEE: [u8; 32] = [0xee; 32];
-/// The shadow key lives on these nodes; one more stands by.
+/// Nodes that hold the shadow key. A fourth node is the spare.
 const HOLDERS: [u16; 3] = [1, 2, 3];
 const SPARE: u16 = 4;
 
@@ -38,11 +40,11 @@ const SPARE: u16 = 4;
 pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> {
     let DrillCommand::Run(args) = command;
     let executable = std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot find this program's own file: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
     let dir = tempfile::Builder::new()
         .prefix("quorate-drill-")
         .tempdir()
-        .map_err(|e| Fail::failed(format_args!("no temporary directory: {e}")))?;
+        .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))?;
     let init = ClusterInitArgs {
         dir: dir.path().join("cluster"),
         nodes: 4,
@@ -70,7 +72,7 @@ pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> 
     Ok(drill.finish(args.loss, &end))
 }
 
-/// A wallet of the shadow key, with limits whose windows are over soon.
+/// Returns a wallet of the shadow key with a short limit window.
 fn wallet(key: &Key) -> SampleWallet {
     let amounts = (1_000_000_000, 1_000_000_000);
     let mut wallet = SampleWallet::solana(SHADOW, key.id, ("payee", PAYEE), amounts, "1s");
@@ -88,7 +90,7 @@ struct Drill {
 }
 
 impl Drill {
-    /// Ends a step and says how long it took.
+    /// Ends a step and prints its duration.
     fn done(&mut self, what: &'static str) {
         let took = self.step.elapsed();
         self.step = Instant::now();
@@ -109,16 +111,16 @@ impl Drill {
         sample.wallets.push(wallet(&key));
         self.key = Some(key);
         self.cluster.install(&sample).await?;
-        self.done("a shadow cluster with a shadow key (2 of 3) is up");
+        self.done("a shadow cluster with a 2-of-3 shadow key is running");
         self.sign().await?;
-        self.done("it signs");
+        self.done("signed a test payment");
         Ok(())
     }
 
-    /// One payment of the shadow wallet: again and again, until one is released. A node that came back from a backup
-    /// refuses until the window of the limits has passed.
+    /// Retries a payment from the shadow wallet until one is signed. A node restored from a backup
+    /// refuses until the limit window has passed.
     async fn sign(&mut self) -> Result<(), Fail> {
-        let until = Instant::now().checked_add(PATIENCE);
+        let until = Instant::now().checked_add(TIMEOUT);
         let initiator = people::read_key(&self.cluster.layout().initiator_key())?;
         loop {
             self.payments = self.payments.saturating_add(1);
@@ -147,7 +149,7 @@ impl Drill {
         let order = Order::new(SHADOW, raw.to_vec(), name, sample::INITIATOR);
         let prepared = client.prepare(&order, initiator).await?;
         client.submit(&prepared).await?;
-        client.wait(prepared.id(), PATIENCE).await?;
+        client.wait(prepared.id(), TIMEOUT).await?;
         Ok(())
     }
 
@@ -156,22 +158,19 @@ impl Drill {
         if ended.is_done() {
             Ok(())
         } else {
-            Err(Fail::new(
-                Exit::Ended,
-                format_args!("the order was not carried out: {}", ended.why()),
-            ))
+            Err(Fail::new(Exit::Ended, format_args!("key operation failed: {}", ended.why())))
         }
     }
 
     async fn node_loss(&mut self) -> Result<(), Fail> {
         self.cluster.crash_node(3)?;
         self.cluster.lose_store(3)?;
-        self.done("node 3 is killed and its disk is gone");
+        self.done("killed node 3 and deleted its store");
         self.sign().await?;
-        self.done("the other two sign");
+        self.done("signed with the other two nodes");
         self.cluster.start_node(SPARE)?;
         self.cluster.connected(3).await?;
-        self.done("node 4 has started");
+        self.done("started node 4");
         let change = Change {
             members: BTreeSet::from([1, 2, SPARE]),
             threshold: 0,
@@ -179,10 +178,10 @@ impl Drill {
             fresh_pairs: true,
         };
         self.reshare(&change, &["alice", "bob"]).await?;
-        self.done("two people ordered that it takes node 3's place, and it has");
+        self.done("replaced node 3 with node 4, authorised by two governors");
         self.cluster.crash_node(1)?;
         self.sign().await?;
-        self.done("it signs with node 2 while node 1 is away, too");
+        self.done("signed with nodes 2 and 4 while node 1 is down");
         Ok(())
     }
 
@@ -196,26 +195,26 @@ impl Drill {
             backups.push((node, self.cluster.back_up(node, recovery.public())?));
         }
         drop(recovery);
-        self.done("every node is backed up for a recovery key in three parts");
+        self.done("backed up every node to a 2-of-3 recovery key");
         for node in HOLDERS {
             self.cluster.crash_node(node)?;
             self.cluster.lose_store(node)?;
         }
-        self.done("all nodes are killed and their disks are gone");
+        self.done("killed all nodes and deleted their stores");
         let kept = parts.get(1..).unwrap_or_default();
         let recovery = quorate_core::backup::join(kept).map_err(Fail::failed)?;
         for (node, files) in &backups {
             self.cluster.restore(*node, files, &recovery)?;
         }
-        self.done("all stores are restored with two of the three parts");
+        self.done("restored all stores with two of the three recovery key shares");
         for node in HOLDERS {
             self.cluster.start_node(node)?;
         }
         self.cluster.connected(HOLDERS.len()).await?;
         self.cluster.caught_up().await?;
-        self.done("the nodes are up and have confirmed each other's epoch");
+        self.done("the nodes restarted and confirmed each other's epoch");
         self.reshare(&Change::default(), &["alice"]).await?;
-        self.done("a person ordered a refresh, so that the backups are worth nothing");
+        self.done("refreshed the shares, which invalidates the backups");
         self.sign().await?;
         self.done("the first signature after the loss");
         Ok(())
@@ -224,18 +223,19 @@ impl Drill {
     async fn coordinator_loss(&mut self) -> Result<(), Fail> {
         self.cluster.crash_coordinator()?;
         self.cluster.lose_coordinator_store()?;
-        self.done("the coordinator is killed and its database is gone");
+        self.done("killed the coordinator and deleted its database");
         self.cluster.start_coordinator()?;
         self.cluster.connected(HOLDERS.len()).await?;
-        self.done("a new one is up with the old configuration, and the nodes have come back");
+        self.done("started a new coordinator with the old configuration; the nodes reconnected");
         self.install_again().await?;
-        self.done("the policy is installed again from the signed documents that operators keep");
+        self.done("reinstalled the policy from the signed documents that operators keep");
         self.sign().await?;
         self.done("the first signature after the loss");
         Ok(())
     }
 
-    /// Hands the document in again; the statements are made anew here, where operators send those they kept.
+    /// Reinstalls the policy. The drill signs new statements, whereas operators would send saved
+    /// ones.
     async fn install_again(&self) -> Result<(), Fail> {
         let client = self.cluster.client("operator").await?;
         if client.policy(0).await.is_ok_and(|policy| policy.active) {
@@ -253,7 +253,7 @@ impl Drill {
             Loss::TotalLoss => "total-loss",
             Loss::CoordinatorLoss => "coordinator-loss",
         };
-        // From the loss on: without the set-up and the first signature.
+        // Recovery time excludes the setup and the first signature.
         let recovery: Duration = self.steps.iter().skip(2).map(|(_, took)| *took).sum();
         let steps: Vec<Value> = self
             .steps
@@ -266,10 +266,9 @@ impl Drill {
             "recovery_ms": recovery.as_secs_f64() * 1000.0,
         });
         match failure {
-            None => Reply::new(
-                format!("{word}: from the loss to the end {:.2} s", recovery.as_secs_f64()),
-                json,
-            ),
+            None => {
+                Reply::new(format!("{word}: recovered in {:.2} s", recovery.as_secs_f64()), json)
+            }
             Some(why) => Reply::new(format!("{word}: FAILED: {why}"), json).exit(Exit::CheckFailed),
         }
     }

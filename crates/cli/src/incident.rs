@@ -1,4 +1,4 @@
-//! The folder of an incident: who opened it and why, what is to be done by when, and bundles of evidence.
+//! The incident directory: who opened it and why, tasks with deadlines, and evidence bundles.
 
 pub(crate) mod bundle;
 pub(crate) mod entries;
@@ -14,63 +14,66 @@ use crate::{bounded, disk, fail::Fail};
 
 const FORMAT: &str = "quorate/incident/v1";
 const RECORD: &str = "incident.json";
-/// The list that people tick off and write in.
+/// The checklist that responders tick off and annotate.
 pub(crate) const TASKS: &str = "tasks.txt";
-/// The largest of these two files, in bytes.
+/// Maximum size of either file, in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY: u64 = 24;
 
-/// Within how many hours of the opening, and what. docs/runbooks/incident.md says how.
+/// Tasks, with their deadlines in hours after opening. See docs/runbooks/incident.md.
 const TO_DO: [(u64, &str); 16] = [
-    (1, "Name who leads and who stands in, and agree on a channel that the attacker cannot read."),
-    (1, "Decide on a freeze, and write down why or why not."),
-    (2, "Suspend every credential, and revoke every certificate, that may be in other hands."),
-    (4, "Secure memory and disks of the hosts in question before anybody restarts them."),
+    (1, "Name a lead and a deputy, and agree on a channel that the attacker cannot read."),
+    (1, "Decide whether to freeze, and record the reasons."),
+    (2, "Suspend every credential and revoke every certificate that may be compromised."),
+    (4, "Capture memory and disks of the affected hosts before anyone restarts them."),
     (
         4,
         "Make a signed bundle, and keep a copy where the cluster's administrators cannot change it.",
     ),
     (
         8,
-        "Compare what left each wallet on its chain with the receipts: a payment that no node has in its log was signed elsewhere.",
+        "Compare each wallet's outgoing transactions on chain with the receipts: a payment that is in no node's log was signed elsewhere.",
     ),
     (
         12,
-        "Count the shares of each key that may be known. At its threshold, move the funds to a new key.",
+        "Count the shares of each key that may be exposed. If they reach the threshold, move the funds to a new key.",
     ),
     (
         DAY,
-        "Ask counsel whom you must notify and by when: supervisors, police, insurer, customers. Some terms are shorter than this one.",
+        "Ask counsel whom you must notify and by when: regulators, police, insurer, customers. Some deadlines are earlier than this one.",
     ),
-    (DAY, "If funds have left, give the addresses to exchanges and to those who trace them."),
+    (DAY, "If funds were stolen, report the addresses to exchanges and tracing services."),
     (2 * DAY, "Replace the nodes that you do not trust, refresh all shares, and make new backups."),
     (
         3 * DAY,
         "Send the notices, make a second bundle, and have the quorum decide on lifting the freeze.",
     ),
-    (14 * DAY, "Hold the review: what happened, what was noticed when, what was slow."),
-    (30 * DAY, "Write the report with cause, loss and timeline, and send it where one is due."),
+    (
+        14 * DAY,
+        "Hold the post-incident review: what happened, when it was detected, what was slow.",
+    ),
+    (30 * DAY, "Write the report with cause, loss and timeline, and submit it where required."),
     (
         45 * DAY,
         "Change policy, alerts and runbooks as the review decided, and destroy the backups of replaced shares.",
     ),
-    (60 * DAY, "Have somebody from outside test that the cause is gone."),
+    (60 * DAY, "Have an independent party verify that the cause is fixed."),
     (
         90 * DAY,
-        "Rehearse the same incident, settle how long the evidence is kept, and close the file.",
+        "Rehearse the same incident, set a retention period for the evidence, and close the incident.",
     ),
 ];
 
-/// What was known when it was opened. Nobody has signed it until it is in a bundle.
+/// The facts recorded when an incident is opened. They are unsigned until included in a bundle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Incident {
     format: String,
     pub(crate) opened_ms: u64,
     pub(crate) by: String,
     pub(crate) reason: String,
-    /// From when on evidence is gathered.
+    /// Start of the period for which evidence is collected.
     pub(crate) since_ms: u64,
     pub(crate) contacts: Vec<String>,
     pub(crate) tasks: Vec<Task>,
@@ -104,7 +107,7 @@ impl Incident {
         }
     }
 
-    /// Makes the folder, for its owner alone.
+    /// Creates the directory, accessible only to its owner.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), Fail> {
         let made = std::fs::DirBuilder::new().mode(0o700).create(dir);
         made.map_err(|e| Fail::write(dir, &e))?;
@@ -115,7 +118,7 @@ impl Incident {
 
     pub(crate) fn read(dir: &Path) -> Result<Self, Fail> {
         let path = dir.join(RECORD);
-        let hint = "`quorate incident start` makes the folder of an incident";
+        let hint = "create an incident directory with `quorate incident start`";
         let bytes = bounded::read(&path, MAX_FILE).map_err(|fail| fail.hint(hint))?;
         let text = quorate_client::input::text(&bytes).unwrap_or_default();
         let wrong = |why: &dyn std::fmt::Display| {
@@ -131,7 +134,7 @@ impl Incident {
         let mut text = String::new();
         writeln!(text, "Opened   {} by {}", format_utc(self.opened_ms), self.by)?;
         writeln!(text, "Reason   {}", self.reason)?;
-        writeln!(text, "Evidence from {} on", format_utc(self.since_ms))?;
+        writeln!(text, "Evidence since {}", format_utc(self.since_ms))?;
         writeln!(text, "\nContacts")?;
         for contact in &self.contacts {
             writeln!(text, "  {contact}")?;
@@ -139,7 +142,7 @@ impl Incident {
         if self.contacts.is_empty() {
             writeln!(
                 text,
-                "  None were given. Write down: lead and deputy, each node's operator, counsel, supervisor, police, insurer."
+                "  None given. Add: lead and deputy, each node's operator, counsel, regulator, police, insurer."
             )?;
         }
         let soon_ms = self.opened_ms.saturating_add(HOUR_MS.saturating_mul(72));
@@ -154,7 +157,7 @@ impl Incident {
         }
         writeln!(
             text,
-            "\nNotes: who did what, and when. Each bundle takes this file as it is then."
+            "\nNotes: who did what, and when. Each bundle includes the current version of this file."
         )?;
         Ok(text)
     }

@@ -1,4 +1,4 @@
-//! A whole cluster on this machine: one process per service, over loopback, in one directory.
+//! A cluster on this machine: one process per service, connected over loopback, in one directory.
 
 mod coordinators;
 mod life;
@@ -35,10 +35,10 @@ use crate::{
     sample::{self, Sample},
 };
 
-/// How long services may take to find each other.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How often to look whether they have.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// Time allowed for the services to connect.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Polling interval while waiting for them.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The services of one cluster. Dropping it kills them.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Writes a cluster of three nodes, two of which must sign, under `dir`; starts nothing yet.
+    /// Creates the files of a 2-of-3 cluster under `dir`, without starting it.
     ///
     /// # Errors
     /// The directory is in use.
@@ -69,10 +69,10 @@ impl LocalCluster {
         Self::create_as(executable, &args, may_outlive)
     }
 
-    /// Writes the cluster that is asked for, with one coordinator; starts nothing yet.
+    /// Creates the files of a cluster with one coordinator, without starting it.
     ///
     /// # Errors
-    /// The directory is in use, or the numbers do not go together.
+    /// The directory is in use, or the node count and threshold are inconsistent.
     pub fn create_as(
         executable: &Path,
         args: &ClusterInitArgs,
@@ -81,10 +81,11 @@ impl LocalCluster {
         Self::create_with(executable, args, &CoordinatorsArgs::default(), may_outlive)
     }
 
-    /// Writes the cluster that is asked for; starts nothing yet. Several coordinators listen on ports in a row: see [`free_addresses`].
+    /// Creates the files of a cluster, without starting it. Several coordinators listen on
+    /// consecutive ports; see [`free_addresses`].
     ///
     /// # Errors
-    /// As [`Self::create_as`]; several coordinators without a database.
+    /// As for [`Self::create_as`], or several coordinators are requested without a database.
     pub fn create_with(
         executable: &Path,
         args: &ClusterInitArgs,
@@ -117,13 +118,13 @@ impl LocalCluster {
         nodes.try_for_each(|index| append(&self.layout().node_config(index), tables))
     }
 
-    /// What was written.
+    /// Returns the result of cluster initialisation.
     #[must_use]
     pub const fn made(&self) -> &Made {
         &self.made
     }
 
-    /// Where its files are.
+    /// Returns the cluster's file layout.
     #[must_use]
     pub const fn layout(&self) -> &Layout {
         &self.made.layout
@@ -135,7 +136,7 @@ impl LocalCluster {
         self.made.cluster.cluster_id.as_str()
     }
 
-    /// Starts every coordinator and every node, and waits until they have found each other.
+    /// Starts every coordinator and node, and waits until they are connected.
     ///
     /// # Errors
     /// A service does not start.
@@ -175,29 +176,29 @@ impl LocalCluster {
     /// Kills a node with SIGKILL.
     ///
     /// # Errors
-    /// It does not run.
+    /// The node is not running.
     pub fn crash_node(&mut self, index: u16) -> Result<(), Fail> {
         match self.nodes.remove(&index) {
             Some(process) => process.crash(),
-            None => Err(Fail::failed(format_args!("node {index} does not run"))),
+            None => Err(Fail::failed(format_args!("node {index} is not running"))),
         }
     }
 
-    /// Connects with the `client` or the `operator` identity to any coordinator.
+    /// Connects to any coordinator with the `client` or `operator` identity.
     ///
     /// # Errors
-    /// No coordinator is there.
+    /// No coordinator is reachable.
     pub async fn client(&self, identity: &str) -> Result<Client, Fail> {
         Ok(Client::connect(&Options::beside(&self.layout().cluster(), identity)).await?)
     }
 
-    /// Waits until exactly this many nodes are connected to each coordinator that runs.
+    /// Waits until exactly `count` nodes are connected to each running coordinator.
     ///
     /// # Errors
-    /// A service has stopped, or it takes too long.
+    /// A service has stopped, or the wait times out.
     pub async fn connected(&mut self, count: usize) -> Result<(), Fail> {
-        let mut last = "no coordinator runs".to_owned();
-        let until = deadline(PATIENCE)?;
+        let mut last = "no coordinator is running".to_owned();
+        let until = deadline(TIMEOUT)?;
         while Instant::now() < until {
             self.check()?;
             match self.seen().await {
@@ -211,22 +212,22 @@ impl LocalCluster {
                 }
                 Err(fail) => last = fail.message,
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(Fail::new(
             Exit::Unavailable,
-            format_args!("the cluster is not complete after {} s: {last}", PATIENCE.as_secs()),
+            format_args!("the cluster is not ready after {} s: {last}", TIMEOUT.as_secs()),
         )
         .hint(format_args!("read the logs under {}", self.layout().root().display())))
     }
 
-    /// Waits until no connected node is catching up any more after a restore.
+    /// Waits until all connected nodes have caught up after a restore.
     ///
     /// # Errors
-    /// A service has stopped, or it takes too long.
+    /// A service has stopped, or the wait times out.
     pub async fn caught_up(&mut self) -> Result<(), Fail> {
         let client = self.client("client").await?;
-        let until = deadline(PATIENCE)?;
+        let until = deadline(TIMEOUT)?;
         while Instant::now() < until {
             self.check()?;
             let info = client.cluster_info().await?;
@@ -237,18 +238,18 @@ impl LocalCluster {
             if !here.any(behind) {
                 return Ok(());
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(Fail::new(
             Exit::Unavailable,
-            format_args!("nodes are still catching up after {} s", PATIENCE.as_secs()),
+            format_args!("nodes are still catching up after {} s", TIMEOUT.as_secs()),
         ))
     }
 
-    /// Fails if a service that was started has stopped.
+    /// Checks that all started services are still running.
     ///
     /// # Errors
-    /// One has.
+    /// A service has stopped.
     pub fn check(&mut self) -> Result<(), Fail> {
         self.nodes.values_mut().try_for_each(Process::check)?;
         self.coordinators.values_mut().try_for_each(Process::check)
@@ -257,7 +258,7 @@ impl LocalCluster {
     /// Creates an Ed25519 key by a distributed key generation over all nodes.
     ///
     /// # Errors
-    /// It fails.
+    /// Key generation fails.
     pub async fn create_key(&self, name: &str) -> Result<Key, Fail> {
         self.create_key_of(name, "ed25519").await
     }
@@ -265,7 +266,7 @@ impl LocalCluster {
     /// Creates a key of a scheme by a distributed key generation over all nodes.
     ///
     /// # Errors
-    /// It fails.
+    /// Key generation fails.
     pub async fn create_key_of(&self, name: &str, scheme: &str) -> Result<Key, Fail> {
         let threshold = u32::from(self.made.cluster.threshold);
         self.create_key_on(&[], name, scheme, threshold).await
@@ -274,7 +275,7 @@ impl LocalCluster {
     /// Creates a key on some of the nodes.
     ///
     /// # Errors
-    /// It fails.
+    /// Key generation fails.
     pub async fn create_key_on(
         &self,
         nodes: &[u32],
@@ -294,7 +295,8 @@ impl LocalCluster {
         Key::new(name, &end)
     }
 
-    /// Signs a document as the first people that genesis asks for, installs it everywhere, and waits until it holds.
+    /// Signs the policy with the genesis quorum, installs it on all services and waits until it is
+    /// active.
     ///
     /// # Errors
     /// The coordinator or a node refuses it.
@@ -302,7 +304,7 @@ impl LocalCluster {
         self.install_text(sample, &sample.render()).await
     }
 
-    /// The same with a text that says more than the sample.
+    /// Like [`Self::install`], with policy text that extends the sample.
     pub(crate) async fn install_text(
         &self,
         sample: &Sample,
@@ -333,20 +335,20 @@ impl LocalCluster {
                 )));
             }
         }
-        let until = deadline(PATIENCE)?;
+        let until = deadline(TIMEOUT)?;
         while Instant::now() < until {
             if client.policy(0).await.is_ok_and(|p| p.hash[..] == hash.as_bytes()[..]) {
                 return Ok(hash);
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Err(Fail::new(Exit::Unavailable, "the policy was installed and does not come into force"))
+        Err(Fail::new(Exit::Unavailable, "the policy was installed but did not become active"))
     }
 
     /// Signs a statement with a sample person's key.
     ///
     /// # Errors
-    /// The key file is not there.
+    /// The key file cannot be read.
     pub fn sign(&self, person: &str, statement: &Statement) -> Result<SignedStatement, Fail> {
         let key = people::read_key(&self.layout().person_key(person))?;
         SignedStatement::sign(statement, &key).map_err(Fail::failed)
@@ -364,21 +366,21 @@ impl LocalCluster {
         self.nodes.values().chain(self.coordinators.values()).map(Process::id).collect()
     }
 
-    /// Lets every service run on after this process.
+    /// Detaches all services, so that they keep running after this process exits.
     pub fn release(self) {
         self.nodes.into_values().for_each(Process::release);
         self.coordinators.into_values().for_each(Process::release);
     }
 }
 
-/// A key that was generated.
+/// A generated key.
 #[derive(Clone, Debug)]
 pub struct Key {
-    /// Its name.
+    /// Key name.
     pub name: String,
-    /// Its id.
+    /// Key ID.
     pub id: [u8; 32],
-    /// Its public side.
+    /// Public key.
     pub public: PublicKey,
 }
 
@@ -388,7 +390,7 @@ impl Key {
         if public.id()[..] != end.key_id[..] || public.bytes() != end.public_key {
             return Err(Fail::new(
                 Exit::Security,
-                format_args!("the public key package of {name} is of another key"),
+                format_args!("the public key package of {name} belongs to another key"),
             ));
         }
         Ok(Self { name: name.to_owned(), id: public.id(), public })
@@ -397,7 +399,7 @@ impl Key {
     /// The Solana account of an Ed25519 key.
     ///
     /// # Errors
-    /// It is of another scheme.
+    /// The key is not an Ed25519 key.
     pub fn solana(&self) -> Result<[u8; 32], Fail> {
         <[u8; 32]>::try_from(self.public.bytes())
             .map_err(|_| Fail::failed(format_args!("key {} is not an ed25519 key", self.name)))
@@ -412,5 +414,5 @@ fn append(config: &Path, tables: &str) -> Result<(), Fail> {
 fn deadline(patience: Duration) -> Result<Instant, Fail> {
     Instant::now()
         .checked_add(patience)
-        .ok_or_else(|| Fail::failed("the clock of this machine is out of range"))
+        .ok_or_else(|| Fail::failed("the system clock is out of range"))
 }

@@ -1,7 +1,8 @@
-//! A receipt: one file with all that a signature rests on, which anybody checks without the cluster. `docs/guides/receipts.md` has the format.
+//! Signing receipts: one file with all the evidence for a signature, verifiable without the
+//! cluster. The format is in `docs/guides/receipts.md`.
 //!
-//! Every field is signed by somebody or follows from what is, so that nothing in the file has to be believed. Whose signatures count is
-//! the one thing that it cannot say itself: see [`Roster`].
+//! Every field is signed or derived from signed data, so nothing in the file has to be trusted. The
+//! file cannot establish which nodes are genuine; see [`Roster`].
 
 mod archive;
 mod attestation;
@@ -28,35 +29,37 @@ use crate::{
 
 const FORMAT: &str = "quorate/receipt/v1";
 
-/// The largest file, in bytes: two intents, a transaction and a policy at their largest, with room for statements and proofs.
+/// Maximum file size in bytes: two intents, a transaction and a policy of maximum size, plus
+/// statements and proofs.
 const MAX_FILE: u64 = 32 * 1024 * 1024;
 
-/// The file. Holding one says nothing: see [`Receipt::check`].
+/// A parsed receipt file. It proves nothing until [`Receipt::check`] succeeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Receipt {
     format: String,
     request: Hex<[u8; 32]>,
-    /// The request in words, as every node has read it.
+    /// The transaction summary that every attesting node produced.
     lines: Vec<String>,
     pub(crate) cluster: Roster,
     intent: Hex,
     /// The earlier request whose approvals count for this one.
     replaced: Option<Hex>,
-    /// Approvals, the risk gate's answer, and the blockhash that a Solana message left open.
+    /// Approvals, the risk gate's answer, and a Solana late blockhash.
     statements: Vec<Hex>,
     policy: String,
     key: Key,
-    /// Proofs of the entries that nodes wrote before they gave their shares, one for each node.
+    /// For each node, the inclusion proof of the entry that it logged before releasing its
+    /// signature share.
     attestations: Vec<String>,
-    /// The proof of the coordinator's entry about the signature.
+    /// Inclusion proof of the coordinator's log entry for the signature.
     release: Option<String>,
     signatures: Vec<Hex>,
     signed_tx: Hex,
 }
 
 impl Receipt {
-    /// Reads a file as editors and mail programs may have saved it.
+    /// Reads a receipt, accepting the encodings in which editors and mail clients save files.
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
         #[derive(Deserialize)]
         struct Head {
@@ -64,17 +67,17 @@ impl Receipt {
         }
         let wrong = |why: &dyn fmt::Display| {
             let why = as_text(&why.to_string());
-            Fail::invalid(format_args!("{} is no receipt: {why}", path.display()))
+            Fail::invalid(format_args!("{} is not a receipt: {why}", path.display()))
                 .hint("`quorate receipt get` writes one")
         };
         let text = quorate_client::input::text(&bounded::read(path, MAX_FILE)?);
-        let text = text.ok_or_else(|| wrong(&"it is no text in UTF-8 or UTF-16"))?;
+        let text = text.ok_or_else(|| wrong(&"it is not UTF-8 or UTF-16 text"))?;
         let head: Head = serde_json::from_str(&text).map_err(|e| wrong(&e))?;
         if head.format == FORMAT {
             serde_json::from_str(&text).map_err(|e| wrong(&e))
         } else if head.format.starts_with("quorate/receipt/") {
             Err(Fail::invalid(format_args!(
-                "{} is a receipt of another format than {FORMAT}",
+                "{} has an unsupported receipt format; expected {FORMAT}",
                 path.display()
             ))
             .hint("check it with the build that wrote it, or a later one"))
@@ -90,16 +93,16 @@ impl Receipt {
     }
 }
 
-/// Why a receipt does not hold.
+/// The reason that a receipt fails verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{part}: {why}")]
-pub(crate) struct Flaw {
-    /// The field of the file.
+pub(crate) struct VerifyError {
+    /// The receipt field that failed.
     part: &'static str,
     why: String,
 }
 
-impl Flaw {
+impl VerifyError {
     fn new(part: &'static str, why: impl fmt::Display) -> Self {
         Self { part, why: as_text(&why.to_string()) }
     }
@@ -108,15 +111,15 @@ impl Flaw {
         if holds { Ok(()) } else { Err(Self::new(part, why)) }
     }
 
-    /// As the failure of a verb that has read this file.
+    /// Converts this error into a CLI failure for the file at `path`.
     pub(crate) fn in_file(&self, path: &Path) -> Fail {
         Fail::new(Exit::Security, format_args!("{} does not verify: {self}", path.display())).hint(
-            "believe nothing that it says; have the receipt written again, and keep this file",
+            "do not trust its contents; request a new receipt, and keep this file as evidence",
         )
     }
 }
 
-/// On one line, and with nothing that hides or reorders text: an attacker may have written it.
+/// Escapes untrusted text, so that it stays on one line and cannot hide or reorder characters.
 pub(crate) fn as_text(text: &str) -> String {
     if check_line(text).is_ok() {
         return text.to_owned();
@@ -128,7 +131,7 @@ pub(crate) fn as_text(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Bytes in lower-case hexadecimal, their one spelling.
+/// Bytes serialised as lower-case hexadecimal, the only accepted form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Hex<T = Vec<u8>>(T);
 

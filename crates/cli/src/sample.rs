@@ -1,20 +1,20 @@
-//! Policy documents that this program writes: the first one of a new cluster, and the demo's.
+//! Generated policy documents: the first policy of a new cluster, and the demo's.
 
 use std::fmt::Write as _;
 
 use quorate_policy::{credential::CredentialKey, time};
 
-/// The group that the sample people form.
+/// The group that all sample approvers belong to.
 pub const GROUP: &str = "treasury";
-/// The credential that a sample person signs with.
+/// ID of each sample approver's credential.
 pub const CREDENTIAL: &str = "key";
-/// The machine that asks for payments.
+/// ID of the machine that initiates payments.
 pub const INITIATOR: &str = "backend";
 
-/// Nonce, stake and token accounts that a wallet alone controls.
+/// Transaction kind for nonce, stake and token accounts that only the wallet controls.
 const OWN_ACCOUNT: &str = "own_account";
 
-/// A person of a sample policy.
+/// An approver in a sample policy.
 #[derive(Clone, Debug)]
 pub struct SamplePerson {
     /// The person's id.
@@ -23,45 +23,46 @@ pub struct SamplePerson {
     pub credentials: Vec<(String, CredentialKey)>,
 }
 
-/// A wallet of a sample policy and what may be done with it.
+/// A wallet in a sample policy, with its rules.
 #[derive(Clone, Debug)]
 pub struct SampleWallet {
-    /// Its id.
+    /// Wallet ID.
     pub id: String,
-    /// Its key.
+    /// ID of the wallet's key.
     pub key_id: [u8; 32],
-    /// Which child of that key, such as `m/0/0`.
+    /// Derivation path, such as `m/0/0`.
     pub path: String,
-    /// Its chain.
+    /// Chain name.
     pub chain: String,
-    /// What it may do. `own_account` gets a rule of its own, because what stays in the wallet's hands is on no allow-list.
+    /// Allowed transaction kinds. `own_account` gets its own rule, because the wallet's own
+    /// accounts are not on the allow-list.
     pub kinds: Vec<&'static str>,
-    /// The highest fee of one transaction.
+    /// Maximum fee per transaction.
     pub max_fee: u64,
-    /// Where it may pay to, with a label each.
+    /// Allow-listed destinations, as label and address.
     pub addresses: Vec<(String, String)>,
-    /// What it holds.
+    /// Assets and their limits.
     pub assets: Vec<SampleAsset>,
-    /// How long a large payment waits, for example `3s`.
+    /// Delay for large payments, for example `3s`.
     pub lock: String,
-    /// The window of its limits, for example `24h`.
+    /// Window of the rolling limits, for example `24h`.
     pub window: String,
 }
 
 /// An asset of a sample wallet, in base units.
 #[derive(Clone, Debug)]
 pub struct SampleAsset {
-    /// Its name in the policy.
+    /// Asset name in the policy.
     pub name: String,
-    /// What may leave in one window of the wallet, fees included.
+    /// Limit per window, including fees.
     pub daily: u64,
-    /// Above this amount two people must approve and the wallet's lock must pass.
+    /// Payments above this amount need two approvals and the wallet's delay.
     pub large: u64,
 }
 
 impl SampleWallet {
-    /// A wallet on a local Solana cluster that may spend `daily` lamports in 24 hours and up to `large` at a time without
-    /// anybody.
+    /// Returns a wallet on a local Solana cluster that may spend `daily` lamports in 24 hours, and
+    /// up to `large` per payment without approval.
     #[must_use]
     pub fn solana(
         id: &str,
@@ -85,33 +86,33 @@ impl SampleWallet {
     }
 }
 
-/// What goes into a sample policy.
+/// Parameters of a sample policy.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// The cluster.
+    /// Cluster ID.
     pub cluster: String,
-    /// From when on it holds, in Unix milliseconds.
+    /// Time from which the policy is valid, in Unix milliseconds.
     pub not_before_ms: u64,
-    /// The delay of loosening the policy, for example `24h`.
+    /// Delay for loosening the policy, for example `24h`.
     pub loosen_delay: String,
-    /// The delay of lifting a freeze.
+    /// Delay for lifting a freeze.
     pub unfreeze_delay: String,
-    /// How many people loosen the policy or lift a freeze.
+    /// Number of governors needed to loosen the policy or lift a freeze.
     pub quorum: u16,
-    /// How many people may have a key handed out; 0 for nobody.
+    /// Number of governors needed to export a key; 0 disables export.
     pub exports: u16,
-    /// The nodes that keep the limits over a window.
+    /// Quota holders: the nodes that enforce rolling limits.
     pub keepers: Vec<u16>,
-    /// The people.
+    /// Approvers and governors.
     pub people: Vec<SamplePerson>,
     /// The initiator's public key.
     pub initiator: [u8; 32],
-    /// Wallets; none yet in a new cluster.
+    /// Wallets; empty in a new cluster.
     pub wallets: Vec<SampleWallet>,
 }
 
 impl Sample {
-    /// The document's text.
+    /// Renders the policy as TOML.
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
@@ -180,7 +181,7 @@ impl SampleWallet {
             self.path
         )?;
         writeln!(to, "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"", self.max_fee)?;
-        // On Solana nothing can be replaced.
+        // Solana has no transaction replacement.
         if !chain.starts_with("solana:") {
             writeln!(to, "max_replacement_fee = \"{}\"", self.max_fee)?;
         }
@@ -232,7 +233,7 @@ impl SampleWallet {
     }
 }
 
-/// What a new cluster's document still lacks, ready to be filled in.
+/// Commented-out wallet, address and rules for a new cluster's policy, to be filled in.
 const TEMPLATE: &str = r#"
 # After `quorate key create hot`, name the key in a wallet, list where it may pay to, and allow it:
 #
@@ -307,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_parses() {
+    fn generated_policies_parse() {
         Document::parse(sample(vec![]).render().as_bytes()).expect("the document of a new cluster");
         let mut wallet = SampleWallet::solana("hot", [7; 32], ("exchange", [9; 32]), (10, 5), "3s");
         let text = sample(vec![wallet.clone()]).render();
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_template_is_what_it_says() {
+    fn the_filled_in_template_parses_without_warnings() {
         let commented: String = TEMPLATE
             .lines()
             .filter_map(|line| line.strip_prefix("# "))
@@ -345,7 +346,11 @@ mod tests {
         let document = Document::parse(text.as_bytes()).expect("the template, filled in");
         let nodes = Nodes { threshold: 2, parties: 3 };
         let found = lint(&document, Some(nodes));
-        assert_eq!(found.len(), 1, "what the limit comes to, and no warning: {found:?}");
+        assert_eq!(
+            found.len(),
+            1,
+            "expected one note about the effective limit and no warning: {found:?}"
+        );
         assert_eq!(found[0].lint.level(), Level::Note);
     }
 }

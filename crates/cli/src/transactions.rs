@@ -1,4 +1,4 @@
-//! Unsigned transactions for the demonstration and the measurement: what a wallet backend would build.
+//! Unsigned transactions for the demo and the benchmark, as a wallet backend would build them.
 
 pub mod solana;
 
@@ -18,11 +18,11 @@ use crate::fail::Fail;
 
 /// One gwei in wei.
 const GWEI: u128 = 1_000_000_000;
-/// The highest price of gas, in gwei, unless something hangs.
+/// Default maximum gas price, in gwei.
 const PRICE: u64 = 20;
-/// What a plain transfer takes.
+/// Gas used by a plain transfer.
 pub const TRANSFER_GAS: u64 = 21_000;
-/// What a transfer of a token takes at most.
+/// Gas limit for a token transfer.
 pub const TOKEN_GAS: u64 = 90_000;
 
 /// The signing payload of an EIP-1559 transaction.
@@ -38,7 +38,8 @@ pub fn ethereum(
     ethereum_at(PRICE, chain_id, nonce, gas_limit, to, value, data)
 }
 
-/// The same at another price of gas, in gwei. Nodes take it in the place of one that they have if every price is a tenth higher.
+/// Like [`ethereum`], with the gas price given in gwei. Ethereum nodes accept it as a replacement
+/// if both fee fields are at least 10% higher.
 #[must_use]
 pub fn ethereum_at(
     gwei: u64,
@@ -64,13 +65,13 @@ pub fn ethereum_at(
     .encoded_for_signing()
 }
 
-/// The data of an ERC-20 `transfer`.
+/// Returns the calldata of an ERC-20 `transfer`.
 #[must_use]
 pub fn erc20_transfer(to: [u8; 20], amount: u64) -> Vec<u8> {
     two_words([0xa9, 0x05, 0x9c, 0xbb], to, U256::from(amount))
 }
 
-/// The data of an ERC-20 `approve` of everything.
+/// Returns the calldata of an unlimited ERC-20 `approve`.
 #[must_use]
 pub fn erc20_approve_all(spender: [u8; 20]) -> Vec<u8> {
     two_words([0x09, 0x5e, 0xa7, 0xb3], spender, U256::MAX)
@@ -84,30 +85,30 @@ fn two_words(selector: [u8; 4], account: [u8; 20], amount: U256) -> Vec<u8> {
     data
 }
 
-/// Coins of a taproot wallet, and what becomes of them.
+/// A withdrawal that spends UTXOs of a Taproot wallet.
 #[derive(Clone, Debug)]
 pub struct Withdrawal<'w> {
     /// The wallet's key.
     pub key: &'w quorate_client::PublicKey,
-    /// Where the wallet is below it.
+    /// The wallet's derivation path.
     pub path: String,
-    /// What is spent: satoshi, and the step below the wallet's path that they came to, if not to the wallet itself.
+    /// Inputs: the amount in satoshi, and the path below the wallet's if a child key received it.
     pub coins: Vec<(u64, Option<&'static str>)>,
-    /// Who is paid.
+    /// Recipient.
     pub to: BitcoinAddress,
-    /// How much, in satoshi.
+    /// Amount in satoshi.
     pub amount: u64,
-    /// What the miner gets, in satoshi; the rest is change.
+    /// Fee in satoshi; the remainder is change.
     pub fee: u64,
-    /// Sets the coins of one withdrawal apart from those of another.
+    /// Distinguishes this withdrawal's UTXOs from those of others.
     pub number: u8,
 }
 
 impl Withdrawal<'_> {
-    /// The unsigned PSBT.
+    /// Builds the unsigned PSBT.
     ///
     /// # Errors
-    /// The coins do not suffice, or a path is none.
+    /// The inputs do not cover the amount and fee, or a path is invalid.
     pub fn psbt(&self) -> Result<Vec<u8>, Fail> {
         let own = |below: Option<&str>| -> Result<Own, Fail> {
             let path = match below {
@@ -134,7 +135,7 @@ impl Withdrawal<'_> {
         let rest = all
             .checked_sub(self.amount)
             .and_then(|rest| rest.checked_sub(self.fee))
-            .ok_or_else(|| Fail::invalid("the coins do not suffice"))?;
+            .ok_or_else(|| Fail::invalid("the inputs do not cover the amount and fee"))?;
         let change = own(Some("1/0"))?;
         let tx = Transaction {
             version: Version::TWO,
@@ -177,7 +178,7 @@ impl Own {
     fn new(child: &Child) -> Result<Self, Fail> {
         let wrong = |_| {
             Error::from(quorate_client::Fix::Malformed {
-                message: "a key that is no point".to_owned(),
+                message: "the public key is not a valid curve point".to_owned(),
             })
         };
         let address = Address::parse(&child.address("bitcoin:mainnet")?).map_err(Fail::failed)?;

@@ -1,4 +1,5 @@
-//! `quorate bench --http`: the same payments over the HTTP API, with TLS and one connection for each in flight.
+//! `quorate bench --http`: sends the payments over the HTTP API, with TLS and one connection per
+//! concurrent request.
 
 use std::{
     collections::HashMap,
@@ -35,20 +36,20 @@ use serde_json::json;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use super::PATIENCE;
+use super::REQUEST_TIMEOUT;
 use crate::{
     clock::now_ms,
     fail::Fail,
     local::{LocalCluster, free_address},
 };
 
-/// The HTTP listener of a throw-away cluster.
+/// Client for the HTTP listener of a temporary cluster.
 #[derive(Debug)]
 pub(super) struct Http {
     address: SocketAddr,
     host: String,
     tls: Arc<ClientConfig>,
-    /// Calls carry tokens, and no certificate is asked for.
+    /// Whether calls authenticate with tokens instead of a client certificate.
     tokens: bool,
     idle: Mutex<Vec<SendRequest<String>>>,
 }
@@ -58,7 +59,8 @@ fn failed(error: impl Display) -> Fail {
 }
 
 impl Http {
-    /// Gives a cluster that has not started a listener, with the coordinator's own certificate.
+    /// Adds an HTTP listener, using the coordinator's certificate, to a cluster that has not
+    /// started.
     pub(super) fn configure(cluster: &LocalCluster, tokens: bool) -> Result<Self, Fail> {
         let file = &cluster.made().cluster;
         let (address, host) = (free_address()?, file.coordinator.server_name.clone());
@@ -77,12 +79,12 @@ impl Http {
         Ok(Self { address, host, tls, tokens, idle: Mutex::default() })
     }
 
-    /// For the report.
+    /// Returns the transport name for the report.
     pub(super) const fn name(&self) -> &'static str {
         if self.tokens { "http-tokens" } else { "http" }
     }
 
-    /// Connects before the clock runs, as gRPC does.
+    /// Opens connections before the measurement starts, as the gRPC client does.
     pub(super) async fn open(&self, connections: u32) -> Result<(), Fail> {
         for _ in 0..connections {
             let connection = self.connect().await?;
@@ -106,7 +108,7 @@ impl Http {
         Ok(sender)
     }
 
-    /// Submits, and waits for the release. Nothing of it is verified yet but its id.
+    /// Submits a request and waits for its release. Only the ID of the result is verified here.
     pub(super) async fn pay(&self, prepared: &Prepared, key: &SigningKey) -> Result<Status, Fail> {
         let signed = SignedIntent::decode(prepared.as_bytes()).map_err(failed)?;
         let (intent, id) = (signed.intent(), prepared.id());
@@ -152,7 +154,8 @@ impl Http {
             let answer = connection.send_request(request).await?;
             hyper::Result::Ok((answer.status(), answer.collect().await?.to_bytes()))
         };
-        let (status, bytes) = timeout(PATIENCE, exchange).await.map_err(failed)?.map_err(failed)?;
+        let (status, bytes) =
+            timeout(REQUEST_TIMEOUT, exchange).await.map_err(failed)?.map_err(failed)?;
         self.idle().push(connection);
         if !status.is_success() {
             return Err(failed(String::from_utf8_lossy(&bytes)));
@@ -174,7 +177,7 @@ fn submission(signed: &SignedIntent) -> String {
     body.to_string()
 }
 
-/// What is verified or measured of a request.
+/// The response fields that are verified or measured.
 #[derive(Deserialize)]
 struct Answer {
     id: String,
@@ -187,7 +190,7 @@ struct Answer {
 }
 
 impl Answer {
-    /// As gRPC has it, so that the same code verifies it.
+    /// Converts the response to its gRPC form, so that the same code verifies it.
     fn released(self) -> Result<v1::RequestStatus, Fail> {
         let ("released", Some(signed_tx)) = (self.state.as_str(), &self.signed_tx) else {
             return Err(failed(format_args!("the request is {}", self.state)));

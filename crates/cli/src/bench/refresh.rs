@@ -1,4 +1,5 @@
-//! How fast the shares of many keys are replaced at one set of nodes: pair setups once, then key after key in orders of many.
+//! Measures refresh throughput for many keys on one committee: pair setups once, then the keys in
+//! batched key operations.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,27 +23,27 @@ use crate::{
     people, sample,
 };
 
-/// Key generations at a time; a node takes part in so many by default.
-const MADE_AT_ONCE: usize = 4;
+/// Number of concurrent key generations; this is a node's default limit.
+const CONCURRENT_KEYGENS: usize = 4;
 
-/// What a process has used.
+/// Resource usage of a process.
 #[derive(Clone, Copy, Debug, Default)]
-struct Used {
-    /// The most memory it ever had, bytes.
+struct Usage {
+    /// Peak resident memory, in bytes.
     memory: u64,
-    /// Bytes that it had written to the disk.
+    /// Bytes written to disk.
     written: u64,
 }
 
-/// What node 1 and the coordinator used.
+/// Resource usage of node 1 and the coordinator.
 struct Cost {
-    node: Used,
+    node: Usage,
     written: u64,
     stored: u64,
-    coordinator: Used,
+    coordinator: Usage,
 }
 
-/// The number behind a word of one of the kernel's files about a process; 0 if it is not there.
+/// Reads the number after `word` in a `/proc` file of the process. Returns 0 if it is missing.
 fn number(process: u32, file: &str, word: &str) -> u64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix(word));
@@ -50,8 +51,8 @@ fn number(process: u32, file: &str, word: &str) -> u64 {
     digits.and_then(|digits| digits.parse().ok()).unwrap_or_default()
 }
 
-fn used(process: Option<u32>) -> Used {
-    process.map_or_else(Used::default, |process| Used {
+fn used(process: Option<u32>) -> Usage {
+    process.map_or_else(Usage::default, |process| Usage {
         memory: number(process, "status", "VmHWM:").saturating_mul(1024),
         written: number(process, "io", "write_bytes:"),
     })
@@ -61,10 +62,11 @@ fn size(path: &Path) -> u64 {
     std::fs::metadata(path).map_or(0, |metadata| metadata.len())
 }
 
-/// Makes the keys and replaces all their shares, twice: with the pairs' setups made new, and with the setups kept.
+/// Generates the keys and refreshes all of them twice: with new pair setups, then with existing
+/// ones.
 ///
 /// # Errors
-/// The cluster does not come up, or a key is not made or not refreshed.
+/// The cluster does not start, or a key generation or refresh fails.
 pub(super) async fn measure(
     context: &Context,
     cluster: &mut LocalCluster,
@@ -102,15 +104,15 @@ pub(super) async fn measure(
         stored: size_after.saturating_sub(size_before),
         coordinator: used(cluster.coordinator_process()),
     };
-    Ok(told(args, made, &rounds, &cost))
+    Ok(summarize(args, made, &rounds, &cost))
 }
 
-/// Makes the keys, a few at a time.
+/// Generates the keys, a few at a time.
 async fn make(context: &Context, operator: &Client, args: &BenchArgs) -> Result<(), Fail> {
     let threshold = operator.cluster_info().await?.threshold;
     let bar = Arc::new(context.output.bar(u64::from(args.keys), "making keys"));
     let next = Arc::new(AtomicU32::new(0));
-    let workers: Vec<_> = (0..MADE_AT_ONCE)
+    let workers: Vec<_> = (0..CONCURRENT_KEYGENS)
         .map(|_| {
             let (operator, bar, next) = (operator.clone(), Arc::clone(&bar), Arc::clone(&next));
             let (scheme, count) = (args.scheme.clone(), args.keys);
@@ -133,7 +135,7 @@ async fn make(context: &Context, operator: &Client, args: &BenchArgs) -> Result<
     Ok(())
 }
 
-/// One order about some keys, carried to its end.
+/// Submits one key operation for `keys` and waits for it to finish.
 async fn order(
     cluster: &LocalCluster,
     operator: &Client,
@@ -142,7 +144,8 @@ async fn order(
 ) -> Result<(), Fail> {
     let matter = Matter::Reshare(ceremony::draft(&cluster.read()?, keys, change)?);
     let people = &cluster.made().sample.people;
-    let person = people.first().ok_or_else(|| Fail::failed("the sample policy has nobody"))?;
+    let person =
+        people.first().ok_or_else(|| Fail::failed("the sample policy has no governors"))?;
     let common = people::common(cluster.id(), &person.id, sample::CREDENTIAL)?;
     let statement = cluster.sign(&person.id, &matter.clone().statement(common))?;
     let mut status = operator.submit_order(&[statement], false).await?;
@@ -156,7 +159,7 @@ async fn order(
     Err(Fail::new(Exit::Ended, why))
 }
 
-fn told(args: &BenchArgs, made: Duration, rounds: &[Duration], cost: &Cost) -> Reply {
+fn summarize(args: &BenchArgs, made: Duration, rounds: &[Duration], cost: &Cost) -> Reply {
     let count = usize::try_from(args.keys).unwrap_or(usize::MAX);
     let speed = |elapsed: &Duration| rate(count, *elapsed);
     let refreshed = u64::from(args.keys).saturating_mul(2).max(1);
@@ -164,9 +167,9 @@ fn told(args: &BenchArgs, made: Duration, rounds: &[Duration], cost: &Cost) -> R
     let fresh = rounds.first().map_or(0.0, speed);
     let kept = rounds.last().map_or(0.0, speed);
     let human = format!(
-        "keys         {} of {}, made at {:.1} keys/s\n\
-         refresh      {fresh:.1} keys/s with new pair setups, {kept:.1} keys/s with kept ones\n\
-         memory       node {} MiB, coordinator {} MiB at the most\n\
+        "keys         {} of {}, generated at {:.1} keys/s\n\
+         refresh      {fresh:.1} keys/s with new pair setups, {kept:.1} keys/s with existing ones\n\
+         memory       node {} MiB, coordinator {} MiB at peak\n\
          disk         a node writes {} bytes for each key and refresh; its store grows by {}\n",
         args.keys,
         args.scheme,

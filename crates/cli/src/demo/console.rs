@@ -1,4 +1,4 @@
-//! `quorate demo --console`: a cluster with some payments, in which whoever opens the address plays carol.
+//! `quorate demo --console`: a cluster with sample payments, in which the user acts as carol.
 
 mod colleague;
 mod payments;
@@ -9,8 +9,8 @@ use quorate_client::RequestId;
 use quorate_policy::credential::CredentialKey;
 use serde_json::json;
 
-use self::colleague::Colleague;
-use super::{Place, Web, executable, leave_running, report::Report, story};
+use self::colleague::SimulatedApprover;
+use super::{DemoDir, WebListener, executable, leave_running, report::Report, story};
 use crate::{
     args::DemoArgs,
     fail::Fail,
@@ -19,17 +19,17 @@ use crate::{
     sample,
 };
 
-const NEWCOMER: &str = "carol";
-/// How often her colleagues look at the console.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const USER: &str = "carol";
+/// Interval at which the simulated approvers poll the console.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs until it is interrupted; with `--keep-running`, until the cluster is ready.
+/// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
 pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
-    let place = Place::new(args)?;
+    let place = DemoDir::new(args)?;
     let mut report = Report::new(output);
     report.title("Three nodes and a coordinator with its console");
     let mut cluster = LocalCluster::create(&executable()?, &place.dir(), args.keep_running)?;
-    let web = Web::configure(&cluster)?;
+    let web = WebListener::configure(&cluster)?;
     cluster.start().await?;
     let keys = [
         cluster.create_key(story::WALLET).await?,
@@ -37,13 +37,14 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
         cluster.create_key_of("taproot", "bip340").await?,
     ];
     report.check("dkg", true, "keys for Solana, Ethereum and Bitcoin");
-    let mut colleagues = [Colleague::new("alice", &web)?, Colleague::new("bob", &web)?];
+    let mut colleagues =
+        [SimulatedApprover::new("alice", &web)?, SimulatedApprover::new("bob", &web)?];
     install(&cluster, &keys, if args.keep_running { &[] } else { &colleagues }).await?;
     let waiting = payments::make(&cluster, &keys).await?;
     report.check(
         "payments",
         true,
-        "some payments are made; 25,000 USDC and 5 SOL wait for two people",
+        "sample payments submitted; 25,000 USDC and 5 SOL are waiting for two approvals",
     );
 
     let (origin, layout) = (web.origin(), cluster.layout());
@@ -56,28 +57,28 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     };
     if args.keep_running {
         let human = format!(
-            "\nThe console is at {origin}\nNobody has a passkey yet: make one there and sign it in with `quorate policy edit`.\n\
-             Without --keep-running the demonstration does that for you."
+            "\nThe console is at {origin}\nNo passkey is registered yet: create one there and add it with `quorate policy edit`.\n\
+             Without --keep-running, the demo does this for you."
         );
         let reply = Reply::new(human, told(&origin));
         leave_running(cluster, place, &web, args, &report)?;
         return Ok(reply);
     }
     let [alice, _] = &mut colleagues;
-    let link = alice.invite(NEWCOMER).await?;
+    let link = alice.invite(USER).await?;
     let human = format!(
-        "\nYou are {NEWCOMER}. Open this address, create a passkey, and approve a payment:\n\n  {link}\n\n\
-         This program plays alice and bob. They sign your passkey into the policy, and second what you sign. Ctrl-C ends it."
+        "\nYou are {USER}. Open this address, create a passkey, and approve a payment:\n\n  {link}\n\n\
+         The demo simulates alice and bob. They add your passkey to the policy and co-sign what you sign. Press Ctrl-C to stop."
     );
     let _exit = output.finish(Ok(Reply::new(human, told(&link))));
     play(&mut cluster, &mut colleagues, &waiting, output).await
 }
 
-/// The policy of the other demonstration, with passkeys for those who are played.
+/// Installs the main demo's policy, with passkeys added for the simulated approvers.
 async fn install(
     cluster: &LocalCluster,
     keys: &[Key; 3],
-    colleagues: &[Colleague],
+    colleagues: &[SimulatedApprover],
 ) -> Result<(), Fail> {
     let mut sample = story::policy(cluster, keys.each_ref(), None);
     for colleague in colleagues {
@@ -95,12 +96,12 @@ async fn install(
 
 async fn play(
     cluster: &mut LocalCluster,
-    colleagues: &mut [Colleague; 2],
+    colleagues: &mut [SimulatedApprover; 2],
     waiting: &[RequestId],
     output: Output,
 ) -> Result<Reply, Fail> {
     let client = cluster.client("client").await?;
-    let (mut last_trouble, mut version) = (None, 1);
+    let (mut last_error, mut version) = (None, 1);
     loop {
         let round = async {
             for colleague in &mut *colleagues {
@@ -112,11 +113,12 @@ async fn play(
             let now = client.policy(0).await?.version;
             if std::mem::replace(&mut version, now) != now {
                 output.say(&format!(
-                    "a link works once; for another passkey: {}",
-                    alice.invite(NEWCOMER).await?
+                    "each link works only once; to add another passkey, open: {}",
+                    alice.invite(USER).await?
                 ));
             }
-            // An approval names its policy, so she is asked again after every change.
+            // An approval is bound to one policy version, so alice approves again after every
+            // change.
             for id in waiting {
                 if payments::lacks(&client, *id, alice.name).await? {
                     alice.sign("approve", &id.to_string()).await?;
@@ -124,12 +126,12 @@ async fn play(
             }
             Ok::<_, Fail>(())
         };
-        // Whoever tries things out may stop a node or take somebody out of the policy.
+        // The user may stop a node or remove someone from the policy; report errors and continue.
         let trouble = round.await.and_then(|()| cluster.check()).err().map(|fail| fail.message);
-        if let Some(new) = trouble.as_ref().filter(|_| trouble != last_trouble) {
+        if let Some(new) = trouble.as_ref().filter(|_| trouble != last_error) {
             output.note(new);
         }
-        last_trouble = trouble;
-        tokio::time::sleep(LOOK_AGAIN).await;
+        last_error = trouble;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

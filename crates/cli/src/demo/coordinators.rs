@@ -1,4 +1,4 @@
-//! Several coordinators that share a database, killed in turn while a thousand payments are made.
+//! Failover demo: coordinators that share a database are killed in turn during 1,000 payments.
 
 use std::{
     collections::BTreeMap,
@@ -24,16 +24,16 @@ use crate::{
 const WALLET: &str = "hot";
 const PAYMENTS: u64 = 1_000;
 const WORKERS: u64 = 8;
-/// Where everything goes.
+/// Destination of all payments.
 const SINK: [u8; 32] = [0xee; 32];
-/// How long one payment may take, with a coordinator that dies in the midst of it.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two tries.
+/// Timeout of one payment, allowing for a coordinator that is killed meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
-/// So many names are tried for a second transaction.
+/// Number of payments whose idempotency key is reused for a second transaction.
 const SAMPLES: usize = 20;
 
-/// What every worker needs.
+/// State of one payment worker.
 struct Payer {
     client: Client,
     initiator: SigningKey,
@@ -46,7 +46,7 @@ fn name(number: u64) -> String {
     format!("payment-{number}")
 }
 
-/// The payment with this number: the amount and the blockhash make it unlike all others.
+/// Builds payment `number`. Its amount and blockhash make it unique.
 fn payment(from: [u8; 32], number: u64, lamports: u64) -> Result<Vec<u8>, Fail> {
     let mut blockhash = [7; 32];
     for (place, byte) in blockhash.iter_mut().zip(number.to_be_bytes()) {
@@ -56,7 +56,7 @@ fn payment(from: [u8; 32], number: u64, lamports: u64) -> Result<Vec<u8>, Fail> 
 }
 
 impl Payer {
-    /// Pays one after the other until there are no more; each by its number.
+    /// Makes payments one at a time until none are left. Returns each with its number.
     async fn work(self) -> Result<Vec<(u64, Released)>, Fail> {
         let mut paid = Vec::new();
         loop {
@@ -72,23 +72,22 @@ impl Payer {
     }
 
     async fn pay(&self, order: &Order) -> Result<Released, Error> {
-        let prepared = persist(|| self.client.prepare(order, &self.initiator)).await?;
-        persist(|| async {
+        let prepared = retry(|| self.client.prepare(order, &self.initiator)).await?;
+        retry(|| async {
             self.client.submit(&prepared).await?;
-            self.client.wait(prepared.id(), PATIENCE).await
+            self.client.wait(prepared.id(), TIMEOUT).await
         })
         .await
     }
 }
 
-/// As a backend does it: the same again after whatever may pass, be it a dead coordinator or too many calls in a second.
-async fn persist<T, F: Future<Output = Result<T, Error>>>(
-    call: impl Fn() -> F,
-) -> Result<T, Error> {
+/// Retries a call after transient errors such as a dead coordinator or rate limiting, as a backend
+/// would.
+async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) -> Result<T, Error> {
     let begun = Instant::now();
     loop {
         match call().await {
-            Err(Error::Retry(_)) if begun.elapsed() < PATIENCE => {}
+            Err(Error::Retry(_)) if begun.elapsed() < TIMEOUT => {}
             end => return end,
         }
         tokio::time::sleep(PAUSE).await;
@@ -96,13 +95,15 @@ async fn persist<T, F: Future<Output = Result<T, Error>>>(
 }
 
 /// Runs every step.
-pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
     let coordinators = cluster.coordinators();
     cluster.start().await?;
     report.check(
         "cluster-up",
         true,
-        format!("{coordinators} coordinators share a database, and every node has a link to each"),
+        format!(
+            "{coordinators} coordinators share a database, and every node is connected to each"
+        ),
     );
     let key = cluster.create_key(WALLET).await?;
     let mut sample = cluster.made().sample.clone();
@@ -111,14 +112,18 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     sample.wallets.push(wallet);
     cluster.install(&sample).await?;
     report.wallet(&cluster.client("client").await?.wallet(WALLET).await?);
-    report.check("policy-installed", true, "told to one, known to all");
+    report.check(
+        "policy-installed",
+        true,
+        "policy installed through one coordinator and active on all",
+    );
 
-    report.title("A thousand payments, and coordinators that are killed meanwhile");
+    report.title("1,000 payments while coordinators are killed and restarted");
     let paid = pay_all(cluster, report, &key).await?;
     report.check(
         "all-paid",
         paid.len() == usize::try_from(PAYMENTS).unwrap_or(usize::MAX),
-        format!("{} of {PAYMENTS} payments have a signature", paid.len()),
+        format!("{} of {PAYMENTS} payments were signed", paid.len()),
     );
     for (number, released) in paid.iter().take(SAMPLES) {
         let raw = payment(from(&key)?, *number, 1)?;
@@ -130,7 +135,7 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
 
 fn from(key: &Key) -> Result<[u8; 32], Fail> {
     let bytes = key.public.bytes().try_into();
-    bytes.map_err(|_| Fail::failed("the key is no Ed25519 key"))
+    bytes.map_err(|_| Fail::failed("the key is not an Ed25519 key"))
 }
 
 async fn pay_all(
@@ -163,7 +168,7 @@ async fn pay_all(
     let nodes = cluster.made().cluster.nodes.len();
     for number in 1..=cluster.coordinators() {
         let count = part.saturating_mul(number.into());
-        if tokio::time::timeout(PATIENCE.saturating_mul(5), reached(count)).await.is_err() {
+        if tokio::time::timeout(TIMEOUT.saturating_mul(5), reached(count)).await.is_err() {
             break;
         }
         cluster.crash_coordinator_at(number)?;
@@ -173,7 +178,7 @@ async fn pay_all(
         report.check(
             format!("coordinator-{number}-killed"),
             true,
-            format!("coordinator {number} was killed after {count} payments and is back"),
+            format!("coordinator {number} was killed after {count} payments and restarted"),
         );
     }
     let mut paid = BTreeMap::new();
@@ -184,7 +189,7 @@ async fn pay_all(
     Ok(paid)
 }
 
-/// Every coordinator says the same of every payment.
+/// Checks that every coordinator returns the same signed transaction for each payment.
 async fn compare(
     cluster: &LocalCluster,
     report: &mut Report,
@@ -194,7 +199,7 @@ async fn compare(
     for number in 1..=cluster.coordinators() {
         let client = cluster.client_at(number, "client").await?;
         for released in paid.values() {
-            let there = persist(|| client.fetch(released.status().id)).await?;
+            let there = retry(|| client.fetch(released.status().id)).await?;
             same &= there.signed_tx() == released.signed_tx();
         }
     }
@@ -202,7 +207,7 @@ async fn compare(
     Ok(())
 }
 
-/// No name gets a second transaction, whoever is asked.
+/// Checks that every coordinator refuses a second transaction under a used idempotency key.
 async fn refuse_second(cluster: &LocalCluster, report: &mut Report, key: &Key) -> Result<(), Fail> {
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
     let mut refused = 0_usize;
@@ -211,8 +216,8 @@ async fn refuse_second(cluster: &LocalCluster, report: &mut Report, key: &Key) -
         for payment_number in (0..PAYMENTS).take(SAMPLES) {
             let raw = payment(from(key)?, payment_number, 2)?;
             let order = Order::new(WALLET, raw, name(payment_number), sample::INITIATOR);
-            let prepared = persist(|| client.prepare(&order, &initiator)).await?;
-            let answer = persist(|| client.submit(&prepared)).await;
+            let prepared = retry(|| client.prepare(&order, &initiator)).await?;
+            let answer = retry(|| client.submit(&prepared)).await;
             let is_refused = matches!(answer, Err(Error::Fix(Fix::Conflict { .. })));
             refused = refused.saturating_add(usize::from(is_refused));
         }

@@ -1,4 +1,5 @@
-//! `quorate demo --lifecycle`: shares are replaced, moved, lost, stolen and brought back; keys and addresses stay.
+//! `quorate demo --lifecycle`: shares are refreshed, moved, lost, stolen and restored, while keys
+//! and addresses stay the same.
 
 #[cfg(debug_assertions)]
 mod months;
@@ -16,7 +17,7 @@ use quorate_core::{id::Params, identity::ExchangeKey};
 use rand_core::UnwrapErr;
 use serde_json::json;
 
-use self::shares::Sight;
+use self::shares::ShareCopy;
 use super::{
     report::Report,
     story::{
@@ -35,16 +36,16 @@ use crate::{
     transactions::solana::transfer,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const SOL: u64 = 1_000_000_000;
-/// The window of all limits: after a total loss nobody knows what was spent in it.
+/// Window of all rolling limits. After a total loss, the amount spent in it is unknown.
 const WINDOW: Duration = Duration::from_secs(20);
-/// Names of the keys, in the order in which an order names them.
+/// Key names, sorted as a key operation lists them.
 const KEYS: [&str; 3] = ["ecdsa", WALLET, "taproot"];
-/// The nodes that are up from the beginning.
+/// Nodes that run from the start.
 const FIRST: [u16; 6] = [1, 2, 3, 4, 5, 6];
 
-/// A cluster file with seven nodes, of which each key uses some.
+/// Describes a cluster of seven nodes; each key uses a subset.
 pub(super) fn cluster(dir: PathBuf) -> Result<ClusterInitArgs, Fail> {
     #[cfg(debug_assertions)]
     months::wait();
@@ -60,8 +61,8 @@ pub(super) fn cluster(dir: PathBuf) -> Result<ClusterInitArgs, Fail> {
     })
 }
 
-/// What the steps share.
-struct Life<'a> {
+/// State shared by the steps.
+struct Lifecycle<'a> {
     cluster: &'a mut LocalCluster,
     report: &'a mut Report,
     client: Client,
@@ -72,15 +73,19 @@ struct Life<'a> {
 }
 
 /// Runs every step.
-pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
     cluster.start_coordinator()?;
     for index in FIRST {
         cluster.start_node(index)?;
     }
     cluster.connected(FIRST.len()).await?;
-    report.check("cluster-up", true, "6 of 7 nodes are up; the keys will live on nodes 1, 2 and 3");
+    report.check(
+        "cluster-up",
+        true,
+        "6 of 7 nodes are running; nodes 1, 2 and 3 will hold the keys",
+    );
 
-    report.title("Three keys of nodes 1, 2 and 3, of which any two sign");
+    report.title("Generating three 2-of-3 keys on nodes 1, 2 and 3");
     let mut keys = Vec::new();
     for (name, scheme) in [("ecdsa", "ecdsa"), (WALLET, "ed25519"), ("taproot", "bip340")] {
         keys.push(cluster.create_key_on(&[1, 2, 3], name, scheme, 2).await?);
@@ -88,7 +93,8 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     report.check("dkg", true, "ECDSA, Ed25519 and BIP 340");
     let mut sample = cluster.made().sample.clone();
     sample.loosen_delay = "0s".to_owned();
-    // Whoever comes out of a backup asks all of these for the names of earlier requests, and node 4 will be gone for good by then.
+    // A restored node asks all quota holders for earlier idempotency keys, and node 4 is
+    // permanently lost by then.
     sample.keepers = vec![1, 2, 3, 5, 6];
     if let [ecdsa, hot, taproot] = keys.as_slice() {
         sample.wallets.push(SampleWallet::solana(
@@ -113,17 +119,18 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     }
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
     let operator = cluster.client("operator").await?;
-    let mut life = Life { cluster, report, client, operator, initiator, keys, payments: 0 };
-    life.works("begin", 0, 2, &[1, 2, 3]).await?;
+    let mut life = Lifecycle { cluster, report, client, operator, initiator, keys, payments: 0 };
+    life.check_keys("begin", 0, 2, &[1, 2, 3]).await?;
     life.refresh().await?;
     life.reshare().await?;
     life.disk_lost().await?;
     life.total_loss().await
 }
 
-impl Life<'_> {
-    /// Everybody's addresses are as they were, the sharing is the expected one, and every key signs.
-    async fn works(
+impl Lifecycle<'_> {
+    /// Checks that the public keys are unchanged, the sharing is the expected one, and every key
+    /// signs.
+    async fn check_keys(
         &mut self,
         step: &str,
         epoch: u32,
@@ -158,18 +165,18 @@ impl Life<'_> {
             format!("{step}-same-keys"),
             same,
             format!(
-                "public keys and addresses as at the beginning; epoch {epoch}, {threshold} of nodes {nodes:?}"
+                "public keys and addresses unchanged; epoch {epoch}, {threshold} of nodes {nodes:?}"
             ),
         );
         self.sign(step).await
     }
 
-    /// One payment per chain, which nobody has to approve.
+    /// Signs one payment per chain, each below the approval threshold.
     async fn sign(&mut self, step: &str) -> Result<(), Fail> {
         self.payments = self.payments.saturating_add(1);
         let number = self.payments;
         let [_, hot, taproot] = self.keys.as_slice() else {
-            return Err(Fail::failed("three keys were made"));
+            return Err(Fail::failed("expected three keys"));
         };
         let payments = [
             ("solana", WALLET, transfer(hot.solana()?, EXCHANGE, SOL / 100, [number; 32])?),
@@ -182,14 +189,14 @@ impl Life<'_> {
             let order = Order::new(wallet, raw.clone(), &name, sample::INITIATOR);
             let prepared = self.client.prepare(&order, &self.initiator).await?;
             self.client.submit(&prepared).await?;
-            let end = self.client.wait(prepared.id(), PATIENCE).await?;
+            let end = self.client.wait(prepared.id(), TIMEOUT).await?;
             let on = self.client.wallet(wallet).await?.chain;
             self.report.released(&name, &on, &raw, &end, started);
             self.report.check(
                 name,
                 true,
                 format!(
-                    "signed by nodes {:?}, verified here under the same key",
+                    "signed by nodes {:?}, verified locally against the same key",
                     end.status().signers
                 ),
             );
@@ -197,7 +204,7 @@ impl Life<'_> {
         Ok(())
     }
 
-    /// Has people order a change of the shares of all three keys, and follows it to its end.
+    /// Has `who` authorise a change to the shares of all three keys, and waits for it to finish.
     async fn order(&mut self, step: &str, change: &Change, who: &[&str]) -> Result<(), Fail> {
         let started = Instant::now();
         let ended = self.cluster.reshare(&KEYS, change, who).await?;
@@ -208,7 +215,7 @@ impl Life<'_> {
             format!("{step}-ordered"),
             ended.is_done(),
             format!(
-                "{} of {} keys in {:.2} s, ordered by {}: {}",
+                "{} of {} keys in {:.2} s, authorised by {}: {}",
                 ended.status.finished,
                 ended.status.total,
                 started.elapsed().as_secs_f64(),
@@ -221,35 +228,35 @@ impl Life<'_> {
         } else {
             Err(Fail::new(
                 Exit::Ended,
-                format_args!("the order of {step} was not carried out: {}", ended.why()),
+                format_args!("key operation {step} failed: {}", ended.why()),
             ))
         }
     }
 
     async fn refresh(&mut self) -> Result<(), Fail> {
-        self.report.title("Refresh: new shares at the same nodes; one person may order that");
-        let stolen = Sight::of(self.cluster, 1)?;
-        let other = Sight::of(self.cluster, 2)?;
+        self.report.title("Refresh: new shares on the same nodes, authorised by one governor");
+        let stolen = ShareCopy::of(self.cluster, 1)?;
+        let other = ShareCopy::of(self.cluster, 2)?;
         self.report.check(
             "control-two-shares-are-the-key",
             stolen.with(&[&other], &self.keys)? == self.keys.len(),
-            "a thief who copies the stores of nodes 1 and 2 in one epoch has every key",
+            "an attacker who copies the stores of nodes 1 and 2 in one epoch can recover every key",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
         self.order("refresh", &change, &["alice"]).await?;
-        self.works("refresh", 1, 2, &[1, 2, 3]).await?;
-        let other = Sight::of(self.cluster, 2)?;
+        self.check_keys("refresh", 1, 2, &[1, 2, 3]).await?;
+        let other = ShareCopy::of(self.cluster, 2)?;
         self.report.check(
             "old-share-useless",
             stolen.with(&[&other], &self.keys)? == 0,
-            "the copy of node 1 from before and one of node 2 from after are no key at all",
+            "node 1's share from before the refresh and node 2's from after it recover no key",
         );
         Ok(())
     }
 
     async fn reshare(&mut self) -> Result<(), Fail> {
-        self.report.title("Reshare from 2 of 3 to 3 of 5, while node 1 is gone for good");
-        let removed = Sight::of(self.cluster, 1)?;
+        self.report.title("Reshare from 2-of-3 to 3-of-5 while node 1 is down");
+        let removed = ShareCopy::of(self.cluster, 1)?;
         self.cluster.crash_node(1)?;
         let change = Change {
             members: BTreeSet::from([2, 3, 4, 5, 6]),
@@ -258,15 +265,15 @@ impl Life<'_> {
             fresh_pairs: true,
         };
         self.order("reshare", &change, &["alice", "bob"]).await?;
-        self.works("reshare", 2, 3, &[2, 3, 4, 5, 6]).await?;
-        let others = [Sight::of(self.cluster, 2)?, Sight::of(self.cluster, 3)?];
-        let control = Sight::of(self.cluster, 4)?;
+        self.check_keys("reshare", 2, 3, &[2, 3, 4, 5, 6]).await?;
+        let others = [ShareCopy::of(self.cluster, 2)?, ShareCopy::of(self.cluster, 3)?];
+        let control = ShareCopy::of(self.cluster, 4)?;
         let [two, three] = &others;
         self.report.check(
             "removed-share-useless",
             removed.with(&[two, three], &self.keys)? == 0
                 && control.with(&[two, three], &self.keys)? == self.keys.len(),
-            "node 1's share with those of nodes 2 and 3 is no key; node 4's with them is (control)",
+            "the shares of nodes 1, 2 and 3 recover no key; those of nodes 2, 3 and 4 do (control)",
         );
         self.cluster.start_node(1)?;
         self.cluster.connected(6).await?;
@@ -274,18 +281,18 @@ impl Life<'_> {
         self.report.check(
             "removed-share-erased",
             erased,
-            "node 1 came back, was shown the certificate and erased its shares",
+            "node 1 restarted, received the activation certificate and erased its shares",
         );
         Ok(())
     }
 
-    /// Whether a node has no share left, soon.
+    /// Returns whether the node erases all its shares before the timeout.
     async fn erased(&self, node: u16) -> Result<bool, Fail> {
         let until = Instant::now()
-            .checked_add(PATIENCE)
-            .ok_or_else(|| Fail::failed("the clock of this machine is out of range"))?;
+            .checked_add(TIMEOUT)
+            .ok_or_else(|| Fail::failed("the system clock is out of range"))?;
         while Instant::now() < until {
-            if Sight::of(self.cluster, node)?.is_empty() {
+            if ShareCopy::of(self.cluster, node)?.is_empty() {
                 return Ok(true);
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -294,7 +301,7 @@ impl Life<'_> {
     }
 
     async fn disk_lost(&mut self) -> Result<(), Fail> {
-        self.report.title("Node 4's disk is lost; node 7, a new machine, takes its place");
+        self.report.title("Node 4 loses its disk and is replaced by node 7, a new machine");
         self.cluster.crash_node(4)?;
         self.cluster.lose_store(4)?;
         self.cluster.start_node(7)?;
@@ -307,22 +314,23 @@ impl Life<'_> {
             fresh_pairs: true,
         };
         self.order("replace", &change, &["alice", "bob"]).await?;
-        self.works("replace", 3, 3, &[2, 3, 5, 6, 7]).await
+        self.check_keys("replace", 3, 3, &[2, 3, 5, 6, 7]).await
     }
 
-    /// No node knows what was spent before the loss: none lets anything through until every limit's window has passed since `restored`.
-    async fn limits_are_blind(&mut self, restored: Instant) -> Result<(), Fail> {
+    /// Checks that nothing is signed until every limit's window has passed since `restored`,
+    /// because no node knows what was spent before the loss.
+    async fn check_limit_window_after_restore(&mut self, restored: Instant) -> Result<(), Fail> {
         let started = Instant::now();
-        let hot = self.keys.get(1).ok_or_else(|| Fail::failed("three keys were made"))?;
+        let hot = self.keys.get(1).ok_or_else(|| Fail::failed("expected three keys"))?;
         let (mut refused, mut signed) = (0_u8, false);
-        while started.elapsed() < PATIENCE {
+        while started.elapsed() < TIMEOUT {
             let blockhash = [200_u8.saturating_add(refused); 32];
             let raw = transfer(hot.solana()?, EXCHANGE, SOL / 100, blockhash)?;
             let name = format!("blind-{refused}");
             let order = Order::new(WALLET, raw, &name, sample::INITIATOR);
             let prepared = self.client.prepare(&order, &self.initiator).await?;
             let end = match self.client.submit(&prepared).await {
-                Ok(_) => self.client.wait(prepared.id(), PATIENCE).await.map(|_| ()),
+                Ok(_) => self.client.wait(prepared.id(), TIMEOUT).await.map(|_| ()),
                 Err(error) => Err(error),
             };
             if end.is_ok() {
@@ -336,7 +344,7 @@ impl Life<'_> {
             "limits-blind",
             signed && restored.elapsed() >= WINDOW,
             format!(
-                "nodes that lost their ledgers let nothing through for {:.0} s: until the window of the limits ({} s here) had passed",
+                "nodes that lost their ledgers refused to sign for {:.0} s, until the limit window ({} s here) had passed",
                 restored.elapsed().as_secs_f64(),
                 WINDOW.as_secs()
             ),
@@ -346,7 +354,7 @@ impl Life<'_> {
 
     async fn total_loss(&mut self) -> Result<(), Fail> {
         const NODES: [u16; 5] = [2, 3, 5, 6, 7];
-        self.report.title("Backups, then every node is lost");
+        self.report.title("Backing up all shares, then losing every node");
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
         let params = Params::new(2, 3).map_err(Fail::failed)?;
@@ -374,7 +382,7 @@ impl Life<'_> {
             "backups-verified",
             good == due && files.len() == due,
             format!(
-                "{} backups, each checked without opening it against the public key",
+                "{} backups, each verified against the public key without decrypting it",
                 files.len()
             ),
         );
@@ -385,7 +393,7 @@ impl Life<'_> {
             self.cluster.lose_store(node)?;
         }
         self.cluster.connected(1).await?;
-        // The printed words of two of the three parts, typed again.
+        // Simulate typing in the printed words of two of the three recovery key shares.
         let typed = parts
             .iter()
             .skip(1)
@@ -406,17 +414,17 @@ impl Life<'_> {
             "restored",
             true,
             format!(
-                "all five nodes back from backups and two of three printed parts in {:.2} s",
+                "all five nodes restored from backups with two of three recovery key shares in {:.2} s",
                 started.elapsed().as_secs_f64()
             ),
         );
         self.report.title(
-            "After a restore: no pair set-ups, no nonces, and copies of the shares are about; refresh",
+            "Refresh after the restore: pair setups and nonces are lost, and copies of the shares exist",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
         self.order("restore", &change, &["alice"]).await?;
-        self.limits_are_blind(started).await?;
-        self.works("restore", 4, 3, &NODES).await?;
+        self.check_limit_window_after_restore(started).await?;
+        self.check_keys("restore", 4, 3, &NODES).await?;
         let stale = files
             .first()
             .map(|(_, text)| BackupFile::parse(text.as_bytes()))
@@ -435,7 +443,7 @@ impl Life<'_> {
         self.report.check(
             "old-backup-refused",
             outdated,
-            "the backups from before the refresh are refused as stale",
+            "backups from before the refresh are rejected as stale",
         );
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What the demonstration tells: lines while it runs, one object at its end.
+//! Demo output: progress lines while it runs, and one JSON object at the end.
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -11,10 +11,10 @@ use crate::{
     output::{Output, Reply},
 };
 
-/// The chain of the demonstration's first wallet.
+/// Chain of the demo's first wallet.
 pub const CHAIN: &str = "solana:localnet";
 
-/// Everything that happened.
+/// The checks, requests and wallets of one demo run.
 #[derive(Debug)]
 pub struct Report {
     output: Output,
@@ -30,7 +30,7 @@ pub struct Report {
 struct Request {
     name: String,
     chain: String,
-    /// Of which other one the chain takes this one in the place.
+    /// Name of the earlier request that this one replaces on chain.
     replaces: Option<&'static str>,
     unsigned_tx: String,
     digest: String,
@@ -50,7 +50,7 @@ struct Check {
 }
 
 impl Report {
-    /// Starts the clock.
+    /// Creates an empty report and starts its timer.
     #[must_use]
     pub fn new(output: Output) -> Self {
         let now = Instant::now();
@@ -65,17 +65,17 @@ impl Report {
         }
     }
 
-    /// A headline.
+    /// Prints a heading.
     pub fn title(&self, text: &str) {
         self.output.say(&format!("\n{text}"));
     }
 
-    /// A remark within a step.
+    /// Prints an indented line within a step.
     pub fn say(&self, text: &str) {
         self.output.say(&format!("            {text}"));
     }
 
-    /// Something that must be so, with the time since the last one.
+    /// Records a check and prints it with the time since the previous one.
     pub fn check(&mut self, name: impl Into<String>, ok: bool, detail: impl Into<String>) {
         let detail = detail.into();
         let word = if ok { "ok    " } else { "FAILED" };
@@ -85,7 +85,7 @@ impl Report {
         self.checks.push(Check { name: name.into(), ok, detail });
     }
 
-    /// A wallet that requests are signed with.
+    /// Records a wallet.
     pub fn wallet(&mut self, wallet: &Wallet) {
         let root = wallet.key.as_ref();
         self.wallets.push(json!({
@@ -96,12 +96,12 @@ impl Report {
         }));
     }
 
-    /// What the keys are after a step of their life.
+    /// Records the state of the keys after a lifecycle step.
     pub fn step(&mut self, name: &str, keys: &[Value]) {
         self.steps.push(json!({"step": name, "keys": keys}));
     }
 
-    /// A request that was signed.
+    /// Records a signed request.
     pub fn released(
         &mut self,
         name: &str,
@@ -132,14 +132,14 @@ impl Report {
         });
     }
 
-    /// The last request has the same transaction as an earlier one, with a higher fee.
+    /// Marks the last request as a fee bump of the request named `earlier`.
     pub fn replaces(&mut self, earlier: &'static str) {
         if let Some(request) = self.requests.last_mut() {
             request.replaces = Some(earlier);
         }
     }
 
-    /// A request that was not signed, and why.
+    /// Records a refused request and the reason.
     pub fn refused(
         &mut self,
         name: &str,
@@ -166,11 +166,11 @@ impl Report {
         });
     }
 
-    /// The object and the exit code; a demonstration that stopped half-way is one failed check more.
+    /// Returns the result and exit code. A demo that stopped early counts as one more failed check.
     #[must_use]
     pub fn finish(mut self, nodes: usize, threshold: u16, end: &Result<(), Fail>) -> Reply {
         let detail = match end {
-            Ok(()) => "every step was reached".to_owned(),
+            Ok(()) => "all steps completed".to_owned(),
             Err(fail) => fail.message.clone(),
         };
         self.check("completed", end.is_ok(), detail);
@@ -180,7 +180,7 @@ impl Report {
             "wallets": self.wallets, "requests": self.requests, "checks": self.checks,
         });
         let human = format!(
-            "\n{} of {} checks hold, {:.1} s in all",
+            "\n{} of {} checks passed in {:.1} s",
             self.checks.len().saturating_sub(failed),
             self.checks.len(),
             self.started.elapsed().as_secs_f64(),
@@ -190,16 +190,16 @@ impl Report {
     }
 }
 
-/// Microseconds as milliseconds, for people; exact up to 2^53.
+/// Converts microseconds to milliseconds for display; exact up to 2^53.
 #[expect(
     clippy::cast_precision_loss,
-    reason = "a duration of 285 years is not shown to the microsecond"
+    reason = "precision is lost only for durations over 285 years"
 )]
 fn milliseconds(us: u64) -> f64 {
     us as f64 / 1000.0
 }
 
-/// The reasons of a denial, if the error is one.
+/// Returns the reasons if the error is a denial.
 #[must_use]
 pub fn denial(error: &Error) -> Option<String> {
     match error {

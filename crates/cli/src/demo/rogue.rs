@@ -1,7 +1,8 @@
-//! A hostile coordinator: it holds the real one's address, certificate and key, and asks nodes for whatever it likes.
+//! A compromised coordinator: it uses the real one's address, certificate and key to send nodes
+//! arbitrary requests.
 //!
-//! Everything a thief of the coordinator's host has is used here. The nodes cannot tell it from the real one, and need
-//! not: what they sign is decided by what they check themselves.
+//! It has everything that an attacker on the coordinator's host would have. Nodes cannot tell it
+//! from the real coordinator and do not need to: they sign only what they have verified themselves.
 
 use std::{
     collections::BTreeMap,
@@ -37,12 +38,12 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::{fail::Fail, layout::Layout};
 
 const FRAME_VERSION: u32 = 1;
-/// How long one node may take to answer.
-const ANSWER: Duration = Duration::from_secs(10);
-/// How long the port of a killed coordinator may stay taken.
-const PORT: Duration = Duration::from_secs(5);
+/// Timeout for a node's response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time to wait for a killed coordinator's port to become free.
+const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The hostile coordinator. Dropping it frees the port.
+/// The compromised coordinator. Dropping it frees the port.
 #[derive(Debug)]
 pub struct Rogue {
     links: Links,
@@ -59,27 +60,27 @@ struct Link {
     waiting: Arc<Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>>,
 }
 
-/// What a node did with a request for its share.
+/// A node's response to a request for its signature share.
 #[derive(Clone, Debug)]
 pub enum Reaction {
-    /// It gave the share.
+    /// The node returned its signature share.
     Share,
-    /// It refused, and said why.
+    /// The node refused, with this reason.
     Refused(Failure),
 }
 
 impl Reaction {
-    /// Whether the node refused.
+    /// Returns whether the node refused.
     #[must_use]
     pub const fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused(_))
     }
 
-    /// What the node said.
+    /// Describes the response.
     #[must_use]
     pub fn why(&self) -> String {
         match self {
-            Self::Share => "gave its share".to_owned(),
+            Self::Share => "returned its signature share".to_owned(),
             Self::Refused(failure) if failure.reasons.is_empty() => failure.message.clone(),
             Self::Refused(failure) => failure.reasons.join("; "),
         }
@@ -87,16 +88,16 @@ impl Reaction {
 }
 
 impl Rogue {
-    /// Takes the place of a coordinator that has stopped.
+    /// Starts listening in place of a stopped coordinator.
     ///
     /// # Errors
-    /// The port is taken or the coordinator's files cannot be used.
+    /// The port is in use or the coordinator's TLS files cannot be loaded.
     pub async fn start(
         layout: &Layout,
         cluster: &ClusterId,
         address: SocketAddr,
     ) -> Result<Self, Fail> {
-        let until = Instant::now().checked_add(PORT);
+        let until = Instant::now().checked_add(BIND_TIMEOUT);
         let listener = loop {
             match TcpListener::bind(address).await {
                 Ok(listener) => break listener,
@@ -122,13 +123,13 @@ impl Rogue {
         let (stop, stopped) = oneshot::channel::<()>();
         let server = tokio::spawn(async move {
             let stopped = async {
-                // A dropped sender stops it just as well.
+                // Dropping the sender also stops the server.
                 let _dropped = stopped.await;
             };
             let served = acceptor::server()
                 .add_service(NodeLinkServer::new(service))
                 .serve_with_incoming_shutdown(incoming, stopped);
-            // A transport error ends the server; the calls that wait on it then time out and say so.
+            // A transport error ends the server; pending calls then time out and report that.
             let _ended = served.await;
         });
         Ok(Self { links, call: AtomicU64::new(1), stop: Some(stop), server })
@@ -137,7 +138,7 @@ impl Rogue {
     /// Waits until these nodes have connected.
     ///
     /// # Errors
-    /// They do not.
+    /// They do not connect within `patience`.
     pub async fn connected(&self, nodes: &[u32], patience: Duration) -> Result<(), Fail> {
         let until = Instant::now().checked_add(patience);
         while until.is_some_and(|until| Instant::now() < until) {
@@ -148,7 +149,7 @@ impl Rogue {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Err(Fail::failed(format_args!(
-            "nodes {nodes:?} did not connect to the hostile coordinator"
+            "nodes {nodes:?} did not connect to the compromised coordinator"
         )))
     }
 
@@ -171,14 +172,14 @@ impl Rogue {
         }
         let frame = CoordinatorFrame { version: FRAME_VERSION, call_id, body: Some(body) };
         link.frames.send(Ok(frame)).await.map_err(|_| gone("the link is closed"))?;
-        match tokio::time::timeout(ANSWER, answered).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, answered).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(_)) => Err(gone("the link was closed before an answer")),
             Err(_) => Err(gone("no answer")),
         }
     }
 
-    /// Shows an intent to nodes; gives their first-seen receipts, and the refusals of those that gave none.
+    /// Announces an intent to nodes. Returns their first-seen acknowledgements and any refusals.
     ///
     /// # Errors
     /// A node does not answer.
@@ -203,10 +204,10 @@ impl Rogue {
         Ok((receipts, refusals))
     }
 
-    /// Asks nodes for their shares of one signature, with fresh and honest commitments of theirs.
+    /// Asks nodes for their shares of one signature, using fresh, unmodified commitments from them.
     ///
     /// # Errors
-    /// A node does not answer, or answers something else than a share or a refusal.
+    /// A node does not respond, or responds with neither a share nor a refusal.
     pub async fn sign(
         &self,
         nodes: &[u32],
@@ -224,7 +225,7 @@ impl Rogue {
                 Answer::Commitments(found) => {
                     let first = found.envelopes.into_iter().next();
                     commitments.push(first.ok_or_else(|| {
-                        Fail::failed(format_args!("node {node} gave no commitment"))
+                        Fail::failed(format_args!("node {node} returned no commitment"))
                     })?);
                 }
                 other => return Err(unexpected(*node, &other)),
@@ -255,7 +256,7 @@ impl Rogue {
         Ok(reactions)
     }
 
-    /// Leaves the coordinator's place.
+    /// Stops the server and frees the port.
     pub async fn stop(mut self) {
         drop(self.stop.take());
         if let Ok(mut links) = self.links.lock() {
@@ -276,7 +277,7 @@ impl Drop for Rogue {
 fn unexpected(node: u32, answer: &Answer) -> Fail {
     match answer {
         Answer::Failure(failure) => Fail::failed(format_args!("node {node}: {}", failure.message)),
-        _ => Fail::failed(format_args!("node {node} answered something else than it was asked")),
+        _ => Fail::failed(format_args!("node {node} sent an unexpected response")),
     }
 }
 
@@ -299,14 +300,14 @@ impl NodeLink for Service {
         let links = self.links.clone();
         let (frames, to_node) = mpsc::channel(64);
         tokio::spawn(async move {
-            // Whatever goes wrong ends this link; the node dials again.
+            // Any error ends this link; the node reconnects.
             let _ended = serve(&mut from_node, frames, &links).await;
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(to_node))))
     }
 }
 
-/// The handshake of a link, then its answers until it ends.
+/// Performs the link handshake, then dispatches responses until the link closes.
 async fn serve(
     from_node: &mut Streaming<NodeFrame>,
     frames: mpsc::Sender<Result<CoordinatorFrame, Status>>,
@@ -332,7 +333,7 @@ async fn serve(
     while let Some(frame) = from_node.message().await? {
         let asker = waiting.lock().ok().and_then(|mut w| w.remove(&frame.call_id));
         if let (Some(asker), Some(body)) = (asker, frame.body) {
-            // Whoever asked may have given up.
+            // The caller may have timed out.
             let _late = asker.send(body);
         }
     }

@@ -1,4 +1,4 @@
-//! An approver who signs with `ssh-keygen`, as somebody with a hardware key would.
+//! An approver who signs with `ssh-keygen`, as the owner of a hardware key would.
 
 use std::{
     path::{Path, PathBuf},
@@ -16,12 +16,12 @@ use crate::{disk, fail::Fail};
 #[derive(Clone, Debug)]
 pub(super) struct SshKey {
     path: PathBuf,
-    /// The public half.
+    /// The public key.
     pub(super) public: CredentialKey,
 }
 
 impl SshKey {
-    /// Makes a key pair, or tells that this machine has no `ssh-keygen`.
+    /// Generates a key pair. Returns `None` if `ssh-keygen` is unavailable or fails.
     pub(super) fn generate(path: &Path) -> Result<Option<Self>, Fail> {
         let made = Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-C", "demo", "-f"])
@@ -36,7 +36,7 @@ impl SshKey {
         }
         let public = path.with_extension("pub");
         let line = std::fs::read_to_string(&public).map_err(|e| Fail::read(&public, &e))?;
-        // The comment at the end of the line is no part of the key.
+        // The trailing comment is not part of the key.
         let line = line.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
         let public = CredentialKey::parse("ssh", &line).map_err(Fail::failed)?;
         Ok(Some(Self { path: path.to_owned(), public }))
@@ -54,7 +54,7 @@ impl SshKey {
             .map_err(|e| Fail::failed(format_args!("ssh-keygen: {e}")))?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
-            return Err(Fail::failed(format_args!("ssh-keygen did not sign: {said}")));
+            return Err(Fail::failed(format_args!("ssh-keygen failed to sign: {said}")));
         }
         let mut signature = body.as_os_str().to_owned();
         signature.push(".sig");

@@ -1,4 +1,4 @@
-//! The steps of the demonstration, in an order in which each leaves what the next needs.
+//! The steps of the main demo. Their order matters: each relies on the state left by earlier ones.
 
 mod bumps;
 pub(in crate::demo) mod chains;
@@ -33,14 +33,14 @@ pub(super) const SOL: u64 = 1_000_000_000;
 pub(in crate::demo) const WALLET: &str = "hot";
 const DAILY: u64 = 12 * SOL;
 const LARGE: u64 = SOL;
-const LOCK: Duration = Duration::from_secs(3);
-const PATIENCE: Duration = Duration::from_secs(60);
+const APPROVAL_DELAY: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// On the allow-list.
 pub(in crate::demo) const EXCHANGE: [u8; 32] = [0xee; 32];
 /// Not on the allow-list.
-pub(super) const STRANGER: [u8; 32] = [0x66; 32];
+pub(super) const UNLISTED: [u8; 32] = [0x66; 32];
 
-/// What the steps share.
+/// State shared by the steps.
 struct Story<'a> {
     cluster: &'a mut LocalCluster,
     report: &'a mut Report,
@@ -53,47 +53,47 @@ struct Story<'a> {
 }
 
 /// Runs every step.
-pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
     cluster.start().await?;
-    report.check(
-        "cluster-up",
-        true,
-        "3 nodes have dialled the coordinator and proved who they are",
-    );
+    report.check("cluster-up", true, "3 nodes connected to the coordinator and authenticated");
 
-    report.title("A key that nobody holds");
+    report.title("Generating keys; no node ever holds a whole private key");
     let key = cluster.create_key(WALLET).await?;
     report.check(
         "dkg",
         true,
-        format!("distributed key generation by all 3 nodes, 2 of 3 sign: {:?}", key.public),
+        format!("2-of-3 key for Solana, by distributed key generation: {:?}", key.public),
     );
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await?;
-    report.check("dkg-ecdsa", true, format!("for Ethereum, with pair set-ups: {:?}", ecdsa.public));
+    report.check(
+        "dkg-ecdsa",
+        true,
+        format!("key for Ethereum, with ECDSA pair setups: {:?}", ecdsa.public),
+    );
     let taproot = cluster.create_key_of("taproot", "bip340").await?;
-    report.check("dkg-taproot", true, format!("for Bitcoin: {:?}", taproot.public));
+    report.check("dkg-taproot", true, format!("key for Bitcoin: {:?}", taproot.public));
 
-    report.title("A policy that two people signed");
+    report.title("Installing a policy signed by two governors");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
     let hash = install(cluster, &policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref())).await?;
     report.check(
         "policy-installed",
         true,
-        format!("in force on the coordinator and every node: {hash}"),
+        format!("active on the coordinator and every node: {hash}"),
     );
 
     let client = cluster.client("client").await?;
     for wallet in [WALLET, chains::ETHEREUM, chains::BITCOIN, limits::VAULT, settlement::WALLET] {
         let wallet = client.wallet(wallet).await?;
         report.say(&format!(
-            "wallet {} at {} of its key: {} on {}",
+            "wallet {} (path {}): {} on {}",
             wallet.id, wallet.path, wallet.address, wallet.chain
         ));
         report.wallet(&wallet);
     }
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
     let mut story = Story { cluster, report, client, initiator, key, taproot, ssh, payments: 0 };
-    story.small("small", "0.4 SOL to the exchange needs nobody", SOL * 4 / 10).await?;
+    story.small("small", "0.4 SOL to the exchange needs no approval", SOL * 4 / 10).await?;
     story.large().await?;
     story.over_limit().await?;
     story.nearly_all().await?;
@@ -113,7 +113,7 @@ pub(super) fn policy(
     ssh: Option<&SshKey>,
 ) -> sample::Sample {
     let mut sample = cluster.made().sample.clone();
-    // One request is dated back, and its recipient is to have been on the allow-list by then.
+    // One request is backdated, and its recipient must already be on the allow-list at that time.
     sample.not_before_ms = sample.not_before_ms.saturating_sub(settlement::AGO_MS);
     sample.loosen_delay = "0s".to_owned();
     sample.unfreeze_delay = "0s".to_owned();
@@ -125,7 +125,7 @@ pub(super) fn policy(
         key.id,
         ("exchange", EXCHANGE),
         (DAILY, LARGE),
-        &format!("{}s", LOCK.as_secs()),
+        &format!("{}s", APPROVAL_DELAY.as_secs()),
     ));
     sample.wallets.push(chains::ethereum_wallet(ecdsa));
     sample.wallets.push(chains::bitcoin_wallet(taproot));
@@ -134,7 +134,7 @@ pub(super) fn policy(
     sample
 }
 
-/// Installs a policy of the demonstration, with names for its assets.
+/// Installs a demo policy, adding display names for its assets.
 pub(super) async fn install(
     cluster: &LocalCluster,
     sample: &sample::Sample,
@@ -155,7 +155,7 @@ pub(super) async fn install(
 }
 
 impl Story<'_> {
-    /// Shows what approvers see.
+    /// Prints the transaction summary that approvers see.
     async fn review(&self, prepared: &Prepared) -> Result<quorate_client::Review, Fail> {
         let review = self.client.review_with_readings(prepared.id()).await?;
         if let Some(readings) = review.readings() {
@@ -167,7 +167,7 @@ impl Story<'_> {
         Ok(review)
     }
 
-    /// The raw transaction and the signed intent of one more payment.
+    /// Builds the raw transaction and signed intent of the next payment.
     async fn order(
         &mut self,
         name: &str,
@@ -181,7 +181,7 @@ impl Story<'_> {
         Ok((raw, prepared))
     }
 
-    /// A payment that needs nobody.
+    /// Makes a payment that needs no approval.
     async fn small(
         &mut self,
         name: &'static str,
@@ -192,18 +192,20 @@ impl Story<'_> {
         let started = Instant::now();
         let (raw, prepared) = self.order(name, EXCHANGE, lamports).await?;
         self.client.submit(&prepared).await?;
-        let end = self.client.wait(prepared.id(), PATIENCE).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         self.report.released(name, CHAIN, &raw, &end, started);
         self.report.check(
             name,
             true,
-            format!("released by nodes {:?}, signature verified here", end.status().signers),
+            format!("signed by nodes {:?}, signature verified locally", end.status().signers),
         );
         Ok(end)
     }
 
     async fn large(&mut self) -> Result<(), Fail> {
-        self.report.title("5 SOL need 2 of 3 people, and 3 seconds in which anybody can object");
+        self.report.title(
+            "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object",
+        );
         let started = Instant::now();
         let (raw, prepared) = self.order("large", EXCHANGE, 5 * SOL).await?;
         let status = self.client.submit(&prepared).await?;
@@ -223,25 +225,27 @@ impl Story<'_> {
         );
         let (second, how) = self.second_approval(&review)?;
         self.client.decide(prepared.id(), &second).await?;
-        // Time enough to sign, if nothing held it back.
+        // Long enough for signing to finish if the delay were not enforced.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let (held, said) = match self.client.fetch(prepared.id()).await {
             Err(error @ Error::Ask(Ask::Approvals { .. })) => (true, format!("{how}; {error}")),
-            // On a busy machine the approvals can take longer than the lock.
-            Ok(_) | Err(Error::Retry(Retry::Deadline { .. })) if started.elapsed() >= LOCK => {
-                (true, format!("{how}; the lock has passed meanwhile"))
+            // On a busy machine the approvals can take longer than the delay.
+            Ok(_) | Err(Error::Retry(Retry::Deadline { .. }))
+                if started.elapsed() >= APPROVAL_DELAY =>
+            {
+                (true, format!("{how}; the delay had already passed"))
             }
-            Ok(_) => (false, format!("{how}, and it was released before its time")),
+            Ok(_) => (false, format!("{how}, but it was signed before the delay ended")),
             Err(error) => (false, format!("{how}; {error}")),
         };
         self.report.check("large-locked", held, said);
-        let end = self.client.wait(prepared.id(), PATIENCE).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         let waited = started.elapsed();
         self.report.released("large", CHAIN, &raw, &end, started);
         self.report.check(
             "large-released",
-            waited >= LOCK,
-            format!("released {:.2} s after it was announced", waited.as_secs_f64()),
+            waited >= APPROVAL_DELAY,
+            format!("signed {:.2} s after submission", waited.as_secs_f64()),
         );
         Ok(())
     }
@@ -256,7 +260,7 @@ impl Story<'_> {
         Ok(review.statement(common, Decision::Approve))
     }
 
-    /// Carol's approval: by `ssh-keygen` where there is one.
+    /// Returns carol's approval, signed with `ssh-keygen` if available.
     fn second_approval(
         &self,
         review: &quorate_client::Review,
@@ -269,7 +273,10 @@ impl Story<'_> {
             }
             None => {
                 let statement = self.approval("carol", sample::CREDENTIAL, review)?;
-                Ok((self.cluster.sign("carol", &statement)?, "carol approved (no ssh-keygen here)"))
+                Ok((
+                    self.cluster.sign("carol", &statement)?,
+                    "carol approved (ssh-keygen is unavailable)",
+                ))
             }
         }
     }
@@ -286,7 +293,7 @@ impl Story<'_> {
         self.refusal(name, CHAIN, raw, &prepared, started).await
     }
 
-    /// Submits what must be denied and tells why it was.
+    /// Submits a request that must be denied and reports the reason.
     async fn refusal(
         &mut self,
         name: &'static str,
@@ -303,7 +310,7 @@ impl Story<'_> {
             Err(error) => Err(error),
         };
         match end {
-            Ok(_) => self.report.check(name, false, "it was released"),
+            Ok(_) => self.report.check(name, false, "signed, but should have been denied"),
             Err(error) => {
                 let why = denial(&error).ok_or_else(|| Fail::from(error))?;
                 self.report.refused(name, chain, &raw, prepared, &why, started);
@@ -314,17 +321,17 @@ impl Story<'_> {
     }
 
     async fn over_limit(&mut self) -> Result<(), Fail> {
-        self.report.title("7 SOL more would pass the limit of 12 SOL in 24 hours");
+        self.report.title("Another 7 SOL would exceed the limit of 12 SOL in 24 hours");
         self.denied("over-limit", EXCHANGE, 7 * SOL).await
     }
 
     async fn not_listed(&mut self) -> Result<(), Fail> {
         self.report.title("0.1 SOL to an address that is not on the allow-list");
-        self.denied("not-on-allow-list", STRANGER, SOL / 10).await
+        self.denied("not-on-allow-list", UNLISTED, SOL / 10).await
     }
 
     async fn freeze(&mut self) -> Result<(), Fail> {
-        self.report.title("One person freezes everything; two allow it again");
+        self.report.title("One person can freeze all signing; unfreezing takes two");
         let common = people::common(self.cluster.id(), "bob", sample::CREDENTIAL)?;
         let freeze = self.cluster.sign("bob", &Statement::Freeze(Freeze { common }))?;
         let state = self.client.freeze(&freeze).await?;
@@ -341,18 +348,18 @@ impl Story<'_> {
             Ok(state) => state.frozen,
             Err(_) => true,
         };
-        self.report.check("unfreeze-needs-quorum", still, "alice alone cannot lift it");
+        self.report.check("unfreeze-needs-quorum", still, "alice alone cannot unfreeze it");
         let state = self.client.unfreeze(&statements).await?;
-        self.report.check("unfreeze", !state.frozen, "alice and carol together lifted it");
-        self.small("after-unfreeze", "0.1 SOL after that", SOL / 10).await?;
+        self.report.check("unfreeze", !state.frozen, "alice and carol together unfroze it");
+        self.small("after-unfreeze", "0.1 SOL after the unfreeze", SOL / 10).await?;
         Ok(())
     }
 
     async fn node_killed(&mut self) -> Result<(), Fail> {
-        self.report.title("Node 3 dies (SIGKILL)");
+        self.report.title("Killing node 3 (SIGKILL)");
         self.cluster.crash_node(3)?;
         let end =
-            self.small("node-killed", "0.1 SOL with the nodes that are left", SOL / 10).await?;
+            self.small("node-killed", "0.1 SOL with the two remaining nodes", SOL / 10).await?;
         self.report.check(
             "signed-without-node-3",
             end.status().signers == [1, 2],

@@ -1,4 +1,5 @@
-//! Gathers evidence. What cannot be had is listed as missing; only a disk that cannot be written stops it.
+//! Collects evidence into a bundle. Unavailable items are listed as missing; only a write error
+//! aborts it.
 
 use std::{
     collections::BTreeSet,
@@ -37,19 +38,19 @@ const FORMAT: &str = "quorate/incident-bundle/v1";
 const ABOUT: &str = "bundle.json";
 pub(crate) const RECEIPTS: &str = "receipts/";
 
-/// The largest description of a bundle, in bytes.
+/// Maximum size of `bundle.json`, in bytes.
 const MAX_ABOUT: u64 = 64 * 1024 * 1024;
-/// The most versions of the policy.
+/// Maximum number of policy versions in a bundle.
 const MAX_POLICIES: usize = 1000;
-/// The most pages of 500 requests that are looked through.
+/// Maximum number of 500-request pages to scan.
 const MAX_PAGES: usize = 400;
 
-/// What a bundle says of itself.
+/// Bundle metadata, stored as `bundle.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct About {
     format: String,
     pub(crate) cluster_id: String,
-    /// Who signs it, and with which credential of the policy.
+    /// The signer, followed by their credential in the policy.
     pub(crate) person: String,
     pub(crate) credential: String,
     pub(crate) made_ms: u64,
@@ -85,13 +86,13 @@ impl About {
         let path = bundle.join(ABOUT);
         let about = serde_json::from_slice::<Self>(&bounded::read(&path, MAX_ABOUT)?).ok();
         about.filter(|about| about.format == FORMAT).ok_or_else(|| {
-            Fail::invalid(format_args!("{} is not of the format {FORMAT}", path.display()))
+            Fail::invalid(format_args!("{} is not in the format {FORMAT}", path.display()))
                 .hint("check the bundle with the build that made it, or a later one")
         })
     }
 }
 
-/// A bundle in the making. Dropped, it leaves nothing behind.
+/// A bundle being built. Dropping it removes its files.
 #[derive(Debug)]
 pub(crate) struct Bundle {
     incident: PathBuf,
@@ -100,13 +101,13 @@ pub(crate) struct Bundle {
     about: About,
     roster: Roster,
     entries: entries::Writer,
-    /// Those that were read without an error.
+    /// Logs that were read without error.
     logs: Vec<Reader>,
     configured: BTreeSet<String>,
 }
 
 impl Bundle {
-    /// Begins with the incident's own files and the cluster file.
+    /// Starts a bundle with the incident's files and the cluster file.
     pub(crate) fn begin(
         incident: &Path,
         cluster: &Path,
@@ -160,7 +161,7 @@ impl Bundle {
         }
     }
 
-    /// A configuration, and the log that it names.
+    /// Adds a configuration and the audit log that it names.
     pub(crate) fn add_configuration(&mut self, path: &Path, number: usize) -> Result<(), Fail> {
         let configuration = match Configuration::read(path) {
             Ok(configuration) => configuration,
@@ -170,13 +171,13 @@ impl Bundle {
             }
         };
         let Configuration { party, table, log } = configuration;
-        let text = format!("# Without comments, and without values that may be secret.\n{table}");
+        let text = format!("# Comments and potentially secret values have been removed.\n{table}");
         self.put(&format!("configuration/{number}-{party}.toml"), text.as_bytes())?;
         self.configured.insert(party);
         log.map_or(Ok(()), |dir| self.add_log(&dir))
     }
 
-    /// All entries of the time, and the latest checkpoint.
+    /// Adds a log's entries for the period, and its latest checkpoint.
     pub(crate) fn add_log(&mut self, dir: &Path) -> Result<(), Fail> {
         let log = match open_log(dir) {
             Ok(log) => log,
@@ -190,13 +191,13 @@ impl Bundle {
             self.miss(dir.display(), "it is the log of another cluster");
             return Ok(());
         }
-        // Copies that differ are all taken: one of them may have been rewritten.
+        // Include every differing copy, because one may have been rewritten.
         let root = log.checkpoint().root();
         if self.logs.iter().any(|known| known.checkpoint().root() == root) {
             return Ok(());
         }
         let name = format!("checkpoints/{}-{}.txt", origin.party(), hex::encode(root));
-        // A damaged copy may have given it already.
+        // The checkpoint may already have been added from a damaged copy.
         if !self.dir.path().join(&name).exists() {
             self.put(&name, log.checkpoint().to_string().as_bytes())?;
         }
@@ -215,7 +216,7 @@ impl Bundle {
             if !self.entries.add(origin, &record, &proof)? {
                 let (room, from) = (self.entries.room, format_utc(record.entry.at_ms));
                 let why = format!(
-                    "a bundle holds {room} entries in {MAX_LOGS} logs of each party; make another with this log from {from} on"
+                    "a bundle holds at most {room} entries in {MAX_LOGS} logs per service; create another bundle with this log, starting at {from}"
                 );
                 self.miss(rest(), why);
                 break;
@@ -225,7 +226,7 @@ impl Bundle {
         Ok(())
     }
 
-    /// The checkpoints and cosignatures that the coordinator has collected.
+    /// Adds the checkpoints and cosignatures that the coordinator has collected.
     pub(crate) async fn add_checkpoints(&mut self, client: &Client) -> Result<(), Fail> {
         let listed = client.logs().await.map(|list| {
             let logs = list.logs.iter().map(|log| {
@@ -239,7 +240,8 @@ impl Bundle {
         self.put_json("checkpoints/cosigned.json", listed.map_err(Fail::from))
     }
 
-    /// One that waits, the active one, and those before it back to the one in force when the time begins.
+    /// Adds the pending policy, the active one, and earlier ones back to the version active at the
+    /// start of the period.
     pub(crate) async fn add_policies(&mut self, client: &Client) -> Result<(), Fail> {
         let state = match client.cluster_info().await {
             Ok(info) => info.policy.unwrap_or_default(),
@@ -253,7 +255,7 @@ impl Bundle {
             if taken == MAX_POLICIES {
                 self.miss(
                     format_args!("policies up to version {version}"),
-                    format_args!("a bundle holds {MAX_POLICIES}"),
+                    format_args!("a bundle holds at most {MAX_POLICIES}"),
                 );
                 break;
             }
@@ -275,7 +277,8 @@ impl Bundle {
         Ok(())
     }
 
-    /// The newest `most` requests that were alive in the time, each with what all logs say about it and with its receipt.
+    /// Adds the newest `most` requests that were open during the period, each with its log entries
+    /// and receipt.
     pub(crate) async fn add_requests(
         &mut self,
         client: &Client,
@@ -288,11 +291,11 @@ impl Bundle {
         self.put("requests.jsonl", lines.as_bytes())?;
         let (trust, mut silent) = (self.roster.trust(), BTreeSet::new());
         for ((id, state), _) in requests {
-            // A node that hangs costs ten seconds for each request.
+            // An unresponsive node costs ten seconds per request.
             let answer = if begun.elapsed() < patience {
                 client.prove_request(id).await.map_err(|e| e.to_string())
             } else {
-                Err("the time of --patience has passed".to_owned())
+                Err("the --patience timeout expired".to_owned())
             };
             let answer = match answer {
                 Ok(answer) => answer,
@@ -323,14 +326,15 @@ impl Bundle {
             if !u16::try_from(node).is_ok_and(|node| self.has_log(Party::Node(node))) {
                 self.miss(
                     format_args!("entries of node-{node} about requests"),
-                    "it has not answered",
+                    "the node did not respond",
                 );
             }
         }
         Ok(())
     }
 
-    /// What one party has answered about a request. Only its own logs are taken, or it could use up the room of another.
+    /// Adds one service's proofs about a request. Only its own logs are accepted, so that it cannot
+    /// use up another service's entry limit.
     fn add_proofs(
         &mut self,
         id: RequestId,
@@ -354,13 +358,14 @@ impl Bundle {
         if lost {
             self.miss(
                 format_args!("some entries of {party} about request {id}"),
-                "they had no room, or their proofs do not verify",
+                "the entry limit was reached, or their proofs do not verify",
             );
         }
         Ok(())
     }
 
-    /// The list goes by the time of submission, and a request may be signed long after that.
+    /// Lists the requests of the period. The query starts earlier, because it filters by submission
+    /// time and a request may be signed much later.
     async fn requests(
         &mut self,
         client: &Client,
@@ -376,7 +381,7 @@ impl Bundle {
             let page = match client.list_page(&query).await {
                 Ok(page) => page,
                 Err(error) => {
-                    self.miss("the list of requests, or its rest", error);
+                    self.miss("all or part of the request list", error);
                     return found;
                 }
             };
@@ -396,10 +401,7 @@ impl Bundle {
             }
             query.page = page.next;
         }
-        self.miss(
-            "older requests",
-            format_args!("{MAX_PAGES} pages of the list were looked through"),
-        );
+        self.miss("older requests", format_args!("the scan stopped after {MAX_PAGES} pages"));
         found
     }
 
@@ -407,7 +409,8 @@ impl Bundle {
         self.logs.iter().any(|log| log.origin().party() == party)
     }
 
-    /// Lists the files, signs the list if there is a key, and gives the folder the next free number. Also gives the hash of the manifest.
+    /// Writes the manifest, signs it if a key is given, and renames the directory to the next free
+    /// bundle number. Also returns the manifest's hash.
     pub(crate) fn finish(
         mut self,
         key: Option<&SigningKey>,
@@ -417,13 +420,13 @@ impl Bundle {
             if !self.has_log(party) {
                 self.miss(
                     format_args!(
-                        "the log of {party}, but for entries about the coordinator's requests"
+                        "the log of {party}, except for entries about the coordinator's requests"
                     ),
-                    "name a copy with --log",
+                    "pass a copy with --log",
                 );
             }
             if !self.configured.contains(&party.to_string()) {
-                self.miss(format_args!("the configuration of {party}"), "name it with --config");
+                self.miss(format_args!("the configuration of {party}"), "pass it with --config");
             }
         }
         self.about.entries = self.entries.count();
@@ -434,9 +437,10 @@ impl Bundle {
         let mut names = (1..=u16::MAX).map(|number| self.incident.join(format!("bundle-{number}")));
         let free = names.find(|path| path.symlink_metadata().is_err());
         let path = free.ok_or_else(|| {
-            Fail::new(Exit::Conflict, "the incident has no number left for a bundle")
+            Fail::new(Exit::Conflict, "the incident has reached the maximum number of bundles")
         })?;
-        // A bundle that another command has put there meanwhile is not empty, and so is not replaced.
+        // If another process has created this bundle meanwhile, the directory is not empty and the
+        // rename fails.
         let _whole = interrupt::defer()?;
         let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
         moved.map_err(|e| Fail::write(&path, &e))?;
@@ -460,7 +464,7 @@ mod tests {
         bundle
     }
 
-    /// A new log of a node, with entries of these times.
+    /// Creates a node's log with entries at these times.
     fn log(bundle: &Bundle, node: u16, times: std::ops::Range<u64>) -> PathBuf {
         let dir = bundle.incident.join(format!("{node}-{}", times.start));
         let key = LogKey::node(&[1; 32], &bundle.roster.id, node, |_| [0; 64]).expect("a key");
@@ -473,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn no_party_takes_the_room_of_another() {
+    fn no_service_can_use_up_the_entry_limit_of_another() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut bundle = begin(dir.path());
         bundle.entries.room = 10;

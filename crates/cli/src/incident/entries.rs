@@ -1,4 +1,4 @@
-//! The entries of logs in a bundle: a file of JSON lines for each log, each line with its proof.
+//! Audit log entries in a bundle: one JSON Lines file per log, each line with its inclusion proof.
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -15,42 +15,44 @@ use crate::{bounded, fail::Fail};
 
 pub(super) const FOLDER: &str = "logs";
 
-/// The most entries of a bundle or a timeline.
+/// Maximum number of entries in a bundle or timeline.
 pub(crate) const MAX_ENTRIES: usize = 250_000;
-/// The most logs of one party in a bundle. A party can begin any number, and each keeps a file open.
+/// Maximum number of logs per service in a bundle. A service can start any number, and each needs
+/// an open file.
 pub(super) const MAX_LOGS: usize = 8;
-/// The longest line, in bytes.
+/// Maximum line length in bytes.
 const MAX_LINE: u64 = 1024 * 1024;
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     log: String,
     index: u64,
-    /// Exactly as the log has it.
+    /// The entry, byte for byte as logged.
     entry: String,
     proof: String,
 }
 
-/// An entry as it was read back.
+/// An entry read from a bundle or log.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
     pub(crate) origin: Origin,
     pub(crate) index: u64,
     pub(crate) entry: Entry,
-    /// Its log is one of the trusted cluster, and has committed to it.
+    /// Whether a log of the trusted cluster provably contains the entry.
     pub(crate) is_proven: bool,
 }
 
-/// Index and hash. Two entries that claim one index are both kept: that is a fork.
-type Place = (u64, [u8; 32]);
+/// Index and hash. Two different entries with one index are both kept, as evidence of a fork.
+type EntryKey = (u64, [u8; 32]);
 
-/// Writes each entry once. Every party has an equal part of the room, so that none crowds the others out.
+/// Writes each entry once. Every service has an equal share of the entry limit, so none can crowd
+/// out the others.
 #[derive(Debug)]
 pub(super) struct Writer {
     dir: PathBuf,
-    logs: BTreeMap<Origin, (BufWriter<File>, BTreeSet<Place>)>,
+    logs: BTreeMap<Origin, (BufWriter<File>, BTreeSet<EntryKey>)>,
     taken: BTreeMap<Party, usize>,
-    /// The most entries of one party.
+    /// Maximum number of entries per service.
     pub(super) room: usize,
 }
 
@@ -70,7 +72,7 @@ impl Writer {
         self.taken.values().sum()
     }
 
-    /// Whether the entry is in the bundle now: not if its party has no room left.
+    /// Adds an entry. Returns `false` if its service has reached its limit.
     pub(super) fn add(
         &mut self,
         origin: &Origin,
@@ -108,7 +110,7 @@ impl Writer {
         Ok(true)
     }
 
-    /// Returns once all is on disk.
+    /// Flushes and syncs all files.
     pub(super) fn finish(self) -> Result<(), Fail> {
         for (mut file, _) in self.logs.into_values() {
             let written = file.flush().and_then(|()| file.get_ref().sync_all());
@@ -118,7 +120,8 @@ impl Writer {
     }
 }
 
-/// Hands on every entry of a bundle. One whose proof does not hold is evidence too, and is marked.
+/// Passes every entry of a bundle to `take`. Entries with an invalid proof are evidence too, and
+/// are marked as unproven.
 pub(crate) fn read(
     bundle: &Path,
     trust: &Trust,

@@ -1,4 +1,5 @@
-//! The list of a bundle's files with their hashes, as `sha256sum` writes it, and a person's signature over it.
+//! A bundle's manifest: its files and their hashes in `sha256sum` format, and a person's signature
+//! over it.
 
 use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
@@ -12,20 +13,21 @@ use crate::{
 };
 
 pub(crate) const MANIFEST: &str = "SHA256SUMS";
-/// The name that `ssh-keygen` gives a signature, too.
+/// Signature file name; matches what `ssh-keygen` writes.
 pub(crate) const SIGNATURE: &str = "SHA256SUMS.sig";
 
-/// What an Ed25519 key signs before the manifest. With it the message is longer than the hashes that such a key signs otherwise.
+/// Prefix of the message that an Ed25519 key signs. It also makes the message longer than the
+/// hashes that such keys otherwise sign.
 const DOMAIN: &[u8] = b"quorate/incident/manifest/v1\n";
-/// The most files of a bundle.
+/// Maximum number of files in a bundle.
 const MAX_FILES: usize = 200_000;
-/// The largest manifest, in bytes.
+/// Maximum manifest size in bytes.
 const MAX_MANIFEST: u64 = 64 * 1024 * 1024;
 
 /// The hash of each file in hexadecimal, by its path in the bundle.
 pub(crate) type Hashes = BTreeMap<String, String>;
 
-/// Lists all that is in the folder, and signs the list if there is a key. Gives the hash of the manifest.
+/// Writes the directory's manifest, and signs it if a key is given. Returns the manifest's hash.
 pub(super) fn write(dir: &Path, key: Option<&SigningKey>) -> Result<[u8; 32], Fail> {
     let line = |(name, hash): (&String, &String)| format!("{hash}  {name}\n");
     let text: String = hashes(dir)?.iter().map(line).collect();
@@ -38,7 +40,7 @@ pub(super) fn write(dir: &Path, key: Option<&SigningKey>) -> Result<[u8; 32], Fa
     Ok(Sha256::digest(text).into())
 }
 
-/// A manifest that lists exactly the files beside it.
+/// A manifest that has been verified to list exactly the files in its directory.
 #[derive(Debug)]
 pub(crate) struct Manifest {
     text: Vec<u8>,
@@ -47,13 +49,13 @@ pub(crate) struct Manifest {
 
 impl Manifest {
     pub(crate) fn check(dir: &Path) -> Result<Self, Fail> {
-        // Opening a named pipe would wait for ever.
+        // Opening a named pipe would block forever.
         let path = dir.join(MANIFEST);
         if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
-            return Err(changed(dir, MANIFEST, "is no plain file"));
+            return Err(changed(dir, MANIFEST, "is not a regular file"));
         }
         let text = bounded::read(&path, MAX_MANIFEST).map_err(|fail| {
-            fail.hint("a bundle is a folder bundle-N that `quorate incident bundle` has made")
+            fail.hint("expected a bundle-N directory created by `quorate incident bundle`")
         })?;
         let files = hashes(dir)?;
         let mut unlisted = files.clone();
@@ -75,7 +77,7 @@ impl Manifest {
         Sha256::digest(&self.text).into()
     }
 
-    /// Whether the signature beside it is by this key.
+    /// Verifies the manifest's signature against `key`.
     pub(crate) fn check_signature(&self, dir: &Path, key: &CredentialKey) -> Result<(), Fail> {
         let most = u64::try_from(sshsig::MAX_PEM).unwrap_or(u64::MAX);
         let file = bounded::read(&dir.join(SIGNATURE), most)?;
@@ -101,11 +103,13 @@ impl Manifest {
 
 fn changed(dir: &Path, name: &str, how: &str) -> Fail {
     let message = format!("{}: {} {how}", dir.display(), name.escape_debug());
-    Fail::new(Exit::Security, message)
-        .hint("this is not the bundle that was signed: take another copy, and keep this one")
+    Fail::new(Exit::Security, message).hint(
+        "this is not the bundle that was signed; get another copy, and keep this one as evidence",
+    )
 }
 
-/// A bundle has plain files, and folders of them. Links are not followed.
+/// Hashes all files. A bundle may contain only regular files and one level of directories. Links
+/// are not followed.
 fn hashes(dir: &Path) -> Result<Hashes, Fail> {
     let (mut found, mut folders) = (Hashes::new(), vec![String::new()]);
     while let Some(prefix) = folders.pop() {
@@ -122,7 +126,7 @@ fn hashes(dir: &Path) -> Result<Hashes, Fail> {
             } else if kind.is_dir() && prefix.is_empty() {
                 folders.push(format!("{name}/"));
             } else if !kind.is_file() {
-                return Err(changed(dir, &name, "is no plain file"));
+                return Err(changed(dir, &name, "is not a regular file"));
             } else if name != MANIFEST && name != SIGNATURE {
                 found.insert(name, hash_of(&path).map_err(|e| Fail::read(&path, &e))?);
             }

@@ -1,4 +1,4 @@
-//! The entries of several logs in the order of their times.
+//! Merges the entries of several audit logs in time order.
 
 use std::{
     collections::BTreeMap,
@@ -14,12 +14,14 @@ use super::{
 };
 use crate::{fail::Fail, receipt::gather::open_log};
 
-/// Time, log, index and hash. Two entries that claim one place of a log are both kept: that is a fork.
-type Place = (u64, Origin, u64, [u8; 32]);
+/// Time, log, index and hash. Two different entries at one log index are both kept, as evidence of
+/// a fork.
+type EntryKey = (u64, Origin, u64, [u8; 32]);
 
-/// What bundles and logs have within the times, and about the request, of a query. Each party's time is by its own clock.
+/// Returns the entries of bundles and logs that match the query's period and request. Times come
+/// from each service's own clock.
 pub(crate) fn merge(sources: &[PathBuf], query: &Query, trust: &Trust) -> Result<Vec<Found>, Fail> {
-    let mut all = BTreeMap::<Place, Found>::new();
+    let mut all = BTreeMap::<EntryKey, Found>::new();
     let mut take = |found: Found| {
         let at_ms = found.entry.at_ms;
         if query.since_ms.is_some_and(|since| at_ms < since)
@@ -56,10 +58,11 @@ fn read_log(
     mut take: impl FnMut(Found) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     let log = open_log(dir).map_err(|fail| {
-        fail.hint("name a folder bundle-N, or the folder `audit` beside the store of a node or coordinator")
+        fail.hint("pass a bundle-N directory, or the `audit` directory next to a node's or coordinator's store")
     })?;
     let damaged = |e: quorate_audit::Error| Fail::invalid(format_args!("{}: {e}", dir.display()));
-    // All that the reader gives is under one root, so a checkpoint that verifies stands for every entry below its size.
+    // All entries from the reader are under one root, so a verified checkpoint proves every entry
+    // below its size.
     let mut proven_size = 0;
     for record in log.search(query.clone()) {
         let record = record.map_err(damaged)?;

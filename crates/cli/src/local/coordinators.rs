@@ -1,4 +1,5 @@
-//! The coordinators of a local cluster, numbered from 1. What names no number is about the first one.
+//! The coordinators of a local cluster, numbered from 1. Methods without a number refer to the
+//! first.
 
 use quorate_client::{Client, Options};
 
@@ -6,7 +7,7 @@ use super::{LocalCluster, Process};
 use crate::{fail::Fail, layout::coordinator_name};
 
 impl LocalCluster {
-    /// How many coordinators the cluster has; they are numbered from 1.
+    /// Returns the number of coordinators.
     #[must_use]
     pub fn coordinators(&self) -> u16 {
         let count = self.made.cluster.coordinator.addresses().count();
@@ -41,7 +42,7 @@ impl LocalCluster {
     /// Kills the first coordinator with SIGKILL.
     ///
     /// # Errors
-    /// It does not run.
+    /// The coordinator is not running.
     pub fn crash_coordinator(&mut self) -> Result<(), Fail> {
         self.crash_coordinator_at(1)
     }
@@ -49,12 +50,12 @@ impl LocalCluster {
     /// Kills the coordinator with this number with SIGKILL.
     ///
     /// # Errors
-    /// It does not run.
+    /// The coordinator is not running.
     pub fn crash_coordinator_at(&mut self, number: u16) -> Result<(), Fail> {
         match self.coordinators.remove(&number) {
             Some(process) => process.crash(),
             None => {
-                Err(Fail::failed(format_args!("the {} does not run", coordinator_name(number))))
+                Err(Fail::failed(format_args!("the {} is not running", coordinator_name(number))))
             }
         }
     }
@@ -62,7 +63,7 @@ impl LocalCluster {
     /// Connects with the `client` or the `operator` identity to the coordinator with this number.
     ///
     /// # Errors
-    /// It is not there.
+    /// The coordinator does not exist or is unreachable.
     pub async fn client_at(&self, number: u16, identity: &str) -> Result<Client, Fail> {
         let mut numbered = (1..).zip(self.made.cluster.coordinator.addresses());
         let (_, address) = numbered
@@ -73,7 +74,7 @@ impl LocalCluster {
         Ok(Client::connect(&options).await?)
     }
 
-    /// How many nodes are connected to each coordinator that runs.
+    /// Returns the number of connected nodes for each running coordinator.
     pub(super) async fn seen(&self) -> Result<Vec<usize>, Fail> {
         let mut clients = Vec::new();
         if self.coordinators() == 1 {

@@ -1,4 +1,4 @@
-//! What happens to keys in a local cluster: reshares that sample people order, backups, restores.
+//! Key lifecycle in a local cluster: reshares authorised by sample governors, backups and restores.
 
 use quorate_client::ceremony::{self, Change};
 use quorate_core::identity::ExchangeKey;
@@ -9,23 +9,23 @@ use quorate_signer_node::{Config, backup::Secrets};
 use super::LocalCluster;
 use crate::{backup::file::BackupFile, clock::now_ms, disk, fail::Fail, people, sample};
 
-/// How an order of sample people ended.
+/// The outcome of a key operation.
 #[derive(Debug)]
 pub struct Ended {
-    /// What was ordered, in words.
+    /// Human-readable summary of the operation.
     pub lines: Vec<String>,
-    /// Its last status.
+    /// Final status.
     pub status: OrderStatus,
 }
 
 impl Ended {
-    /// Whether it was carried out.
+    /// Returns whether the operation succeeded.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.status.state == "done"
     }
 
-    /// Why not, in words.
+    /// Describes the final state, with any failures.
     #[must_use]
     pub fn why(&self) -> String {
         let whole = self.status.failure.iter();
@@ -36,24 +36,24 @@ impl Ended {
 }
 
 impl LocalCluster {
-    /// The cluster file as it is now.
+    /// Reads the current cluster file.
     ///
     /// # Errors
-    /// It is wrong.
+    /// The file is unreadable or invalid.
     pub fn read(&self) -> Result<ClusterFile, Fail> {
         let bytes = disk::read(&self.layout().cluster())?;
         ClusterFile::parse(&bytes).map_err(Fail::invalid)
     }
 
-    /// A node's configuration.
+    /// Loads a node's configuration.
     ///
     /// # Errors
-    /// It is wrong.
+    /// The file is unreadable or invalid.
     pub fn config(&self, index: u16) -> Result<Config, Fail> {
         Config::load(&self.layout().node_config(index)).map_err(Fail::invalid)
     }
 
-    /// Deletes a node's store, as a lost disk would.
+    /// Deletes a node's store to simulate a lost disk.
     ///
     /// # Errors
     /// It cannot be deleted.
@@ -69,10 +69,11 @@ impl LocalCluster {
         lose(&self.layout().coordinator().join("coordinator.db"))
     }
 
-    /// Has sample people order new shares for keys, and waits for the end of it.
+    /// Has the sample governors in `who` authorise new shares for `keys`, and waits for the
+    /// outcome.
     ///
     /// # Errors
-    /// The order is refused.
+    /// The key operation is refused.
     pub async fn reshare(
         &self,
         keys: &[&str],
@@ -97,7 +98,7 @@ impl LocalCluster {
         Ok(Ended { lines: matter.lines(), status })
     }
 
-    /// Backs every share of a node up for one recovery key.
+    /// Backs up all shares of a node, encrypted to one recovery key.
     ///
     /// # Errors
     /// Its store cannot be read.
@@ -116,10 +117,10 @@ impl LocalCluster {
             .collect()
     }
 
-    /// Makes a node's store again from the backups of its keys.
+    /// Recreates a node's store from the backups of its keys.
     ///
     /// # Errors
-    /// A backup is not believed, or the store is there already.
+    /// A backup fails verification, or the store already exists.
     pub fn restore(&self, node: u16, files: &[String], key: &ExchangeKey) -> Result<(), Fail> {
         let cluster = self.read()?;
         let mut secrets: Option<Secrets> = None;
@@ -138,7 +139,7 @@ impl LocalCluster {
     }
 }
 
-/// Deletes a database with what stands beside it.
+/// Deletes a SQLite database with its WAL and shared-memory files.
 fn lose(path: &std::path::Path) -> Result<(), Fail> {
     for end in ["", "-wal", "-shm"] {
         let mut name = path.as_os_str().to_owned();

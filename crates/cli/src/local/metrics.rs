@@ -1,4 +1,4 @@
-//! The metrics of a local cluster: a port for each service, and a way to read them.
+//! Metrics of a local cluster: assigns a port to each service and scrapes it.
 
 use std::{io, net::SocketAddr, path::Path};
 
@@ -8,19 +8,19 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::{LocalCluster, PATIENCE, append, free_address};
+use super::{LocalCluster, TIMEOUT, append, free_address};
 use crate::fail::Fail;
 
-/// More than the figures of any service, in bytes.
-const MOST_BYTES: u64 = 4 << 20;
+/// Maximum size of a scrape, in bytes; more than any service produces.
+const MAX_BYTES: u64 = 4 << 20;
 
-/// Where the services of a local cluster serve their metrics.
+/// Metrics addresses of a local cluster's services.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MetricsPorts {
-    /// Of the coordinators, in the order of their numbers.
+    /// Coordinator addresses, ordered by number.
     pub coordinators: Vec<SocketAddr>,
-    /// Of the nodes, likewise.
+    /// Node addresses, ordered by index.
     pub nodes: Vec<SocketAddr>,
 }
 
@@ -47,12 +47,13 @@ impl LocalCluster {
 }
 
 impl MetricsPorts {
-    /// All of them.
+    /// Returns all addresses.
     pub fn all(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.coordinators.iter().chain(&self.nodes).copied()
     }
 
-    /// Writes them as a file that Prometheus's `file_sd_configs` reads, each with the name of its service as `instance`.
+    /// Writes the addresses as a Prometheus `file_sd_configs` file, with each service's name as
+    /// `instance`.
     ///
     /// # Errors
     /// It cannot be written.
@@ -67,22 +68,22 @@ impl MetricsPorts {
     }
 }
 
-/// The figures of the service at a loopback address, as Prometheus text.
+/// Fetches the metrics of the service at a loopback address, in Prometheus text format.
 ///
 /// # Errors
-/// It does not answer, or not with its figures.
+/// The service does not respond, or the status is not 200.
 pub async fn scrape(address: SocketAddr) -> Result<String, Fail> {
     let ask = async {
         let mut tcp = TcpStream::connect(address).await?;
         tcp.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
         let mut answer = String::new();
-        tcp.take(MOST_BYTES).read_to_string(&mut answer).await?;
+        tcp.take(MAX_BYTES).read_to_string(&mut answer).await?;
         match answer.split_once("\r\n\r\n") {
             Some((head, text)) if head.starts_with("HTTP/1.0 200 ") => Ok(text.to_owned()),
-            _ => Err(io::Error::other("the answer is no figures")),
+            _ => Err(io::Error::other("unexpected HTTP response")),
         }
     };
-    let answer = tokio::time::timeout(PATIENCE, ask).await;
+    let answer = tokio::time::timeout(TIMEOUT, ask).await;
     let answer = answer.unwrap_or_else(|late| Err(late.into()));
-    answer.map_err(|e| Fail::failed(format_args!("the metrics at {address}: {e}")))
+    answer.map_err(|e| Fail::failed(format_args!("cannot scrape metrics at {address}: {e}")))
 }

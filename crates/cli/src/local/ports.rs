@@ -1,4 +1,4 @@
-//! Loopback ports that are still free when a service starts, and when it starts again after a crash.
+//! Allocates loopback ports that stay free until a service starts, and across its restarts.
 
 use std::{
     io,
@@ -11,27 +11,28 @@ use tokio::net::TcpSocket;
 
 use crate::fail::Fail;
 
-/// Below those that the system gives to outgoing connections and to whoever asks for any port.
+/// Below the ephemeral range that the system uses for outgoing connections and port 0.
 const PORTS: Range<u16> = 10_000..20_000;
 
-/// A TCP port is claimed by holding the UDP port of the same number until this process ends. Other threads and other processes of this program
-/// then pass it over, also while nobody listens on it.
+/// A TCP port is reserved by holding the UDP port of the same number until this process exits.
+/// Other threads and processes of this program then skip it, even while nothing listens on it.
 static CLAIMS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
-/// A loopback address that nobody listens on, and that is not given out again while this process lives.
+/// Returns an unused loopback address, reserved for the lifetime of this process.
 ///
 /// # Errors
-/// The machine has no port to give.
+/// No port is free.
 pub fn free_address() -> Result<SocketAddr, Fail> {
     free_addresses(1)
 }
 
-/// The first of so many addresses as of [`free_address`], with ports in a row.
+/// Reserves `count` consecutive ports like [`free_address`] and returns the first address.
 ///
 /// # Errors
-/// The machine has no such ports to give.
+/// No such range is free.
 pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
-    // Each process begins elsewhere: a cluster may outlive the one that has claimed its port.
+    // Each process starts at a different port, because a cluster may outlive the process that
+    // reserved its ports.
     let process = usize::try_from(std::process::id()).unwrap_or_default();
     let start = process.checked_rem(PORTS.len()).unwrap_or_default();
     let mut last = io::Error::from(io::ErrorKind::AddrInUse);
@@ -46,13 +47,14 @@ pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
             Err(error) => last = error,
         }
     }
-    Err(Fail::failed(format_args!("no free loopback ports, {count} in a row: {last}")))
+    Err(Fail::failed(format_args!("cannot find {count} consecutive free loopback ports: {last}")))
 }
 
 fn claim(port: u16) -> io::Result<UdpSocket> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let held = UdpSocket::bind(address)?;
-    // It does not listen: a child that another thread is just starting would hold a copy, and keep the service out.
+    // Bind without listening: a child that another thread is spawning would inherit the socket and
+    // block the service.
     let trial = TcpSocket::new_v4()?;
     trial.set_reuseaddr(true)?;
     trial.bind(address)?;

@@ -1,4 +1,5 @@
-//! A PostgreSQL server of this machine's own programs, for demonstrations and tests: on loopback only, gone with whoever started it.
+//! A temporary PostgreSQL server for demos and tests, run from the local installation. It listens
+//! on loopback only and stops with its parent process.
 
 use std::{
     path::PathBuf,
@@ -11,13 +12,14 @@ use quorate_coordinator::store::Postgres;
 use super::free_address;
 use crate::fail::{Exit, Fail};
 
-/// How long the server may take to come up.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for server startup.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where Debian keeps the programs of each version; they are not on the search path there.
+/// Debian's directory for each version's binaries, which are not on `PATH`.
 const VERSIONS: &str = "/usr/lib/postgresql";
 
-/// Runs until its standard input ends, which it does when this process does. It needs an account that is not root.
+/// Runs the server until standard input closes, which happens when this process exits. Must not run
+/// as root.
 const RUN: &str = r#"
 dir=$(mktemp -d /tmp/quorate-postgres-XXXXXX) && trap 'rm -rf "$dir"' EXIT && cd "$dir" || exit 1
 "$1/initdb" -D "$dir/data" -U quorate --auth=trust --no-sync -E UTF8 --locale=C >/dev/null || exit 1
@@ -34,7 +36,7 @@ pub struct Server {
     lifeline: Option<ChildStdin>,
 }
 
-/// The folder with the programs of the newest version that is installed.
+/// Finds the binaries on `PATH`, or else those of the newest installed version.
 fn programs() -> Option<PathBuf> {
     let on_path = std::env::var_os("PATH").unwrap_or_default();
     let on_path = std::env::split_paths(&on_path).find(|folder| folder.join("initdb").is_file());
@@ -45,7 +47,7 @@ fn programs() -> Option<PathBuf> {
 }
 
 impl Server {
-    /// Starts one.
+    /// Starts a server.
     ///
     /// # Errors
     /// PostgreSQL is not installed, or does not start.
@@ -77,7 +79,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Where its database is.
+    /// Returns the database URL.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
@@ -91,8 +93,8 @@ impl Server {
                 return Ok(());
             };
             let stopped = !matches!(self.child.try_wait(), Ok(None));
-            if stopped || begun.elapsed() > PATIENCE {
-                return Err(Fail::failed(format_args!("PostgreSQL does not come up: {error}")));
+            if stopped || begun.elapsed() > TIMEOUT {
+                return Err(Fail::failed(format_args!("PostgreSQL failed to start: {error}")));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -102,7 +104,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         drop(self.lifeline.take());
-        // It has nothing that anybody would miss.
+        // The data is temporary, so the exit status does not matter.
         let _ended = self.child.wait();
     }
 }

@@ -1,4 +1,4 @@
-//! Child processes of this very binary, which never outlive whoever started them.
+//! Services run as child processes of this binary. They stop with their parent unless released.
 
 use std::{
     fs::File,
@@ -10,13 +10,14 @@ use std::{
 
 use crate::fail::Fail;
 
-/// How long a service may take to stop by itself.
-const STOP_PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for a graceful stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One running service.
+/// A running service.
 ///
-/// The child's standard input is a pipe that this process holds: when it is dropped, or this process dies in any way,
-/// the child reads the end of it and stops. Dropping also kills, so that no path leaves a service behind.
+/// The child's standard input is a pipe held by this process. When the pipe is dropped, or this
+/// process dies for any reason, the child reads EOF and stops. Dropping also kills the child, so no
+/// code path leaks a service.
 #[derive(Debug)]
 pub struct Process {
     name: String,
@@ -29,7 +30,7 @@ pub struct Process {
 impl Process {
     /// Starts `executable ROLE run --config CONFIG`; its standard error is appended to `log`.
     ///
-    /// With `may_outlive` the child gets no lifeline, so that [`release`](Self::release) can let it run on.
+    /// With `may_outlive` the child gets no pipe, so [`release`](Self::release) can detach it.
     ///
     /// # Errors
     /// The log cannot be opened or the process cannot be started.
@@ -73,16 +74,16 @@ impl Process {
         self.child.id()
     }
 
-    /// Where it logs.
+    /// Returns the path of the log file.
     #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// Fails with the end of the log if the service is no longer there.
+    /// Checks that the service is still running.
     ///
     /// # Errors
-    /// It has exited.
+    /// The service has exited. The message includes the last line of its log.
     pub fn check(&mut self) -> Result<(), Fail> {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
@@ -96,12 +97,12 @@ impl Process {
         }
     }
 
-    /// Lets the service run on after this process.
+    /// Detaches the service, so that it keeps running after this process exits.
     pub fn release(mut self) {
         self.released = true;
     }
 
-    /// SIGKILL, as a crash would be: nothing is flushed, nothing is said.
+    /// Simulates a crash with SIGKILL: nothing is flushed or logged.
     ///
     /// # Errors
     /// The process cannot be signalled or waited for.
@@ -112,7 +113,7 @@ impl Process {
     /// Asks the service to stop, and kills it when it does not.
     pub fn stop(mut self) {
         drop(self.lifeline.take());
-        let until = Instant::now().checked_add(STOP_PATIENCE);
+        let until = Instant::now().checked_add(STOP_TIMEOUT);
         while let (Ok(None), Some(until)) = (self.child.try_wait(), until) {
             if Instant::now() >= until {
                 break;
@@ -133,7 +134,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if !self.released {
-            // Nothing is left to do for a process that cannot even be signalled.
+            // Nothing more can be done if the process cannot be signalled.
             let _gone = self.end();
         }
     }

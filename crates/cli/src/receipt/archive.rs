@@ -1,4 +1,4 @@
-//! Requests in the files of a coordinator's archive.
+//! Looks up requests in a coordinator's archive files.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,10 @@ use serde::Deserialize;
 use super::Hex;
 use crate::{bounded, fail::Fail};
 
-/// The longest line, in bytes: an intent and a transaction at their largest, and their statements.
+/// Maximum line length in bytes: an intent and a transaction of maximum size, plus statements.
 const MAX_LINE: u64 = 16 * 1024 * 1024;
 
-/// What a receipt takes of a line.
+/// The fields of an archive line that a receipt needs.
 #[derive(Debug, Deserialize)]
 pub(super) struct Line {
     request_id: String,
@@ -27,7 +27,7 @@ pub(super) struct Approval {
     pub(super) statement: Hex,
 }
 
-/// The line of a request, if one of the files has it.
+/// Finds a request's line in `files`.
 pub(super) fn find(files: &[PathBuf], id: RequestId) -> Result<Option<Line>, Fail> {
     let id = id.to_string();
     for path in files {

@@ -1,4 +1,5 @@
-//! Puts a receipt together from what a coordinator and copies of logs have. None of them is believed.
+//! Assembles a receipt from a coordinator's responses and copies of audit logs. No source is
+//! trusted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,22 +12,22 @@ use quorate_policy::{intent::SignedIntent, statement::SignedStatement};
 use quorate_proto::v1;
 
 use super::{
-    Checked, FORMAT, Flaw, Hex, Key, Logged, Receipt, Roster, archive, attestation::Attestation,
-    statements::Ballot, verify::MAX_STATEMENTS,
+    Checked, FORMAT, Hex, Key, Logged, Receipt, Roster, VerifyError, archive,
+    attestation::Attestation, statements::ApprovalContext, verify::MAX_STATEMENTS,
 };
 use crate::fail::{Exit, Fail};
 
-/// Where the parts of receipts come from.
+/// Data sources for receipts.
 #[derive(Debug)]
 pub(crate) struct Sources<'s> {
     pub(crate) client: &'s Client,
-    /// Logs on this machine, of parties that may not answer.
+    /// Local copies of audit logs, for services that may be unreachable.
     pub(crate) logs: &'s [Reader],
     /// Files of the coordinator's archive.
     pub(crate) archives: &'s [PathBuf],
 }
 
-/// Opens a log that somebody has named.
+/// Opens an audit log given on the command line.
 pub(crate) fn open_log(dir: &Path) -> Result<Reader, Fail> {
     Reader::open(dir).map_err(|e| {
         Fail::invalid(format_args!("{}: {e}", dir.display()))
@@ -37,24 +38,25 @@ pub(crate) fn open_log(dir: &Path) -> Result<Reader, Fail> {
 /// The signatures of a request, unverified.
 enum Outcome {
     Stored(Box<Status>),
-    /// With the signed transaction.
+    /// Signatures and signed transaction from the archive.
     Archived(Vec<Vec<u8>>, Vec<u8>),
 }
 
-/// Attestations of one policy and one reading with their proofs, by node.
+/// Attestations that agree on policy and transaction summary, with their proofs, by node.
 type Attested = BTreeMap<u16, (Attestation, String)>;
 
 impl Sources<'_> {
-    /// The receipt of a request about which the coordinator has given this answer, checked under this client's cluster file.
+    /// Builds a request's receipt from the coordinator's `answer`, and verifies it against this
+    /// client's cluster file.
     pub(crate) async fn receipt(
         &self,
         id: RequestId,
         answer: &v1::RequestProof,
     ) -> Result<(Receipt, Checked), Fail> {
-        let mut said = Vec::from_iter(
+        let mut found = Vec::from_iter(
             (answer.statements.iter().chain(&answer.replaced_statements)).map(|one| one.to_vec()),
         );
-        let (intent, outcome) = self.released(id, &mut said).await?;
+        let (intent, outcome) = self.released(id, &mut found).await?;
         let roster = Roster::from(self.client.cluster());
         let proofs = self.proofs(id, answer)?;
         let attested = attested(id, &roster, &proofs);
@@ -65,11 +67,11 @@ impl Sources<'_> {
         let policy = self.client.policy(first.policy.1).await?.document.to_vec();
         let earlier = replaced_by_quorum(&roster, &attested);
         let replaced = match earlier.map(RequestId::from_bytes) {
-            Some(earlier) => self.replaced(earlier, answer, &mut said).await?,
+            Some(earlier) => self.replaced(earlier, answer, &mut found).await?,
             None => None,
         };
         let signed =
-            SignedIntent::decode(&intent.0).map_err(|e| refused(&Flaw::new("intent", e)))?;
+            SignedIntent::decode(&intent.0).map_err(|e| refused(&VerifyError::new("intent", e)))?;
         let (public, key) = self.key(&signed.intent().key_id, &roster).await?;
 
         let mut receipt = Receipt {
@@ -89,7 +91,7 @@ impl Sources<'_> {
         };
         let (ballot, wallet) = receipt.ballot(&public).map_err(|flaw| refused(&flaw))?;
         receipt.lines = ballot.request.lines.details().to_vec();
-        receipt.add_statements(&ballot, said, &attested);
+        receipt.add_statements(&ballot, found, &attested);
         let (signatures, signed_tx) = match outcome {
             Outcome::Stored(status) => {
                 let released = Released::check(id, *status, &wallet)?;
@@ -107,25 +109,25 @@ impl Sources<'_> {
         Ok((receipt, checked))
     }
 
-    /// The intent and what became of it. The statements of an archived request are added to `said`.
+    /// Returns the intent and its outcome. Statements of an archived request are appended to
+    /// `found`.
     async fn released(
         &self,
         id: RequestId,
-        said: &mut Vec<Vec<u8>>,
+        found: &mut Vec<Vec<u8>>,
     ) -> Result<(Hex, Outcome), Fail> {
         if let Some(line) = archive::find(self.archives, id)? {
             if line.state != "released" {
-                let message =
-                    format!("the request has ended as {}, without a signature", line.state);
+                let message = format!("the request ended as {}, without a signature", line.state);
                 return Err(Fail::new(Exit::Ended, message));
             }
-            said.extend(line.approvals.into_iter().map(|one| one.statement.0));
+            found.extend(line.approvals.into_iter().map(|one| one.statement.0));
             let signatures = line.signatures.into_iter().map(|one| one.0).collect();
             return Ok((line.signed_intent, Outcome::Archived(signatures, line.signed_tx.0)));
         }
         let status = self.client.status(id).await.map_err(|error| match error {
             Error::Fix(Fix::Unknown { .. }) => Fail::from(error).hint(
-                "check the id; for a request that was archived, name the archive's file of the day of its submission with --archive",
+                "check the ID; if the request was archived, pass the archive file for its submission date with --archive",
             ),
             other => other.into(),
         })?;
@@ -135,19 +137,20 @@ impl Sources<'_> {
         Ok((Hex(status.signed_intent.clone()), Outcome::Stored(Box::new(status))))
     }
 
-    /// The intent of the request whose approvals the nodes have counted, if it is still to be had; its statements are added to `said`.
+    /// Returns the intent of the replaced request whose approvals the nodes counted, if still
+    /// available. Its statements are appended to `found`.
     async fn replaced(
         &self,
         id: RequestId,
         answer: &v1::RequestProof,
-        said: &mut Vec<Vec<u8>>,
+        found: &mut Vec<Vec<u8>>,
     ) -> Result<Option<Hex>, Fail> {
         let given = SignedIntent::decode(&answer.replaced_intent);
         if given.is_ok_and(|signed| signed.digest() == *id.as_bytes()) {
             return Ok(Some(Hex(answer.replaced_intent.to_vec())));
         }
         if let Some(line) = archive::find(self.archives, id)? {
-            said.extend(line.approvals.into_iter().map(|one| one.statement.0));
+            found.extend(line.approvals.into_iter().map(|one| one.statement.0));
             return Ok(Some(line.signed_intent));
         }
         let status = match self.client.status(id).await {
@@ -155,7 +158,7 @@ impl Sources<'_> {
             status => status?,
         };
         let statements = self.client.prove_request(id).await?.statements;
-        said.extend(statements.iter().map(|one| one.to_vec()));
+        found.extend(statements.iter().map(|one| one.to_vec()));
         Ok(Some(Hex(status.signed_intent)))
     }
 
@@ -181,11 +184,11 @@ impl Sources<'_> {
             None => {
                 let keys = self.client.keys().await.map_err(|error| {
                     Fail::from(error).hint(
-                        "no wallet of the active policy has the key of this request, and only operators see other keys: name an operator's folder with --as",
+                        "no wallet in the active policy uses this request's key, and only operators can list other keys; pass an operator's directory with --as",
                     )
                 })?;
                 let info = keys.iter().find(|info| info.key_id[..] == *id);
-                let info = info.ok_or_else(|| Fail::invalid("the cluster has the key no more"))?;
+                let info = info.ok_or_else(|| Fail::invalid("key not found in the cluster"))?;
                 PublicKey::decode(&info.public_package)?
             }
         };
@@ -195,21 +198,27 @@ impl Sources<'_> {
         let key = key.ok_or_else(|| {
             let message = format!("fewer than {} nodes confirm the key", roster.threshold);
             Fail::new(Exit::Unavailable, message)
-                .hint("run it again when more of its nodes are connected")
+                .hint("retry when more of the key's nodes are connected")
         })?;
         Ok((public, key))
     }
 }
 
 impl Receipt {
-    /// Adds those that a threshold of nodes has counted: the coordinator also keeps what came too late, or under another policy.
-    fn add_statements(&mut self, ballot: &Ballot, said: Vec<Vec<u8>>, attested: &Attested) {
+    /// Adds the statements that a threshold of nodes counted. The coordinator also stores those
+    /// that arrived too late or under another policy.
+    fn add_statements(
+        &mut self,
+        ballot: &ApprovalContext,
+        found: Vec<Vec<u8>>,
+        attested: &Attested,
+    ) {
         let is_counted = |name: &str| {
             let all = attested.values();
             self.cluster.is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
         };
         let (mut bodies, mut is_carried_over) = (BTreeSet::new(), false);
-        for bytes in said.into_iter().take(MAX_STATEMENTS) {
+        for bytes in found.into_iter().take(MAX_STATEMENTS) {
             let Ok(signed) = SignedStatement::decode(&bytes) else {
                 continue;
             };
@@ -237,7 +246,8 @@ fn attested(id: RequestId, roster: &Roster, proofs: &[String]) -> Attested {
     agreeing(roster, &Vec::from_iter(proofs.iter().filter_map(verify)))
 }
 
-/// Those that agree in all, if they are enough, or else in policy and reading: attempts may lie on both sides of a change, and a node may lie.
+/// Selects attestations that agree on every field if they reach the threshold, or else those that
+/// agree on policy and summary. Attempts may span a policy change, and a node may be dishonest.
 fn agreeing(roster: &Roster, all: &[(Attestation, String)]) -> Attested {
     let most = |in_all: bool| {
         let mut groups = BTreeMap::<_, Attested>::new();
@@ -251,7 +261,7 @@ fn agreeing(roster: &Roster, all: &[(Attestation, String)]) -> Attested {
     Some(most(true)).filter(|nodes| roster.is_quorum(nodes.keys())).unwrap_or_else(|| most(false))
 }
 
-/// The earlier request whose approvals a threshold of nodes has counted.
+/// Returns the earlier request whose approvals a threshold of nodes counted.
 fn replaced_by_quorum(roster: &Roster, attested: &Attested) -> Option<[u8; 32]> {
     let named = || attested.values().filter_map(|(one, _)| one.replaces());
     named().find(|id| roster.is_quorum(named().filter(|other| other == id)))
@@ -259,28 +269,26 @@ fn replaced_by_quorum(roster: &Roster, attested: &Attested) -> Option<[u8; 32]> 
 
 fn too_few(roster: &Roster, attested: &Attested, silent: &[u32]) -> Fail {
     let found = format!(
-        "the logs of {} nodes attest the request, and a receipt takes {}",
+        "the logs of {} nodes attest the request, but a receipt needs {}",
         attested.len(),
         roster.threshold
     );
     if silent.is_empty() {
         return Fail::invalid(found).hint(
-            "it was signed before the nodes kept logs, or a node has begun a new log since: name a copy of its former one with --log",
+            "it was signed before the nodes kept logs, or a node has since started a new log; pass a copy of the old log with --log",
         );
     }
-    Fail::new(
-        Exit::Unavailable,
-        format_args!("{found}; nodes {silent:?} have not answered"),
+    Fail::new(Exit::Unavailable, format_args!("{found}; nodes {silent:?} have not answered")).hint(
+        "retry when they are connected and logging, or pass a copy of a node's log with --log",
     )
-    .hint("run it again when they are connected and keep a log, or name a copy of a node's log with --log")
 }
 
-fn refused(flaw: &Flaw) -> Fail {
+fn refused(flaw: &VerifyError) -> Fail {
     Fail::new(
         Exit::Security,
-        format_args!("what the coordinator gives makes no receipt: {flaw}"),
+        format_args!("cannot build a valid receipt from the coordinator's data: {flaw}"),
     )
-    .hint("nothing was written; if the request replaces an archived one, name that one's file with --archive")
+    .hint("nothing was written; if the request replaces an archived one, pass that archive file with --archive")
 }
 
 #[cfg(test)]
@@ -288,7 +296,7 @@ mod tests {
     use super::{super::tests::receipt, *};
 
     #[test]
-    fn what_one_node_alone_says_is_left_out() {
+    fn claims_of_a_single_node_are_omitted() {
         let mut receipt = receipt("ethereum-replacement");
         let roster = receipt.cluster.clone();
         let id = RequestId::from_bytes(receipt.request.0);
@@ -307,9 +315,9 @@ mod tests {
         assert_eq!(replaced_by_quorum(&roster, &honest), None);
         let key = receipt.key.check(&roster).expect("a key");
         let (ballot, _) = receipt.ballot(&key).expect("a request");
-        let said = Vec::from_iter(receipt.statements.drain(..).map(|one| one.0));
-        assert_eq!(said.len(), 2);
-        receipt.add_statements(&ballot, said, &honest);
+        let found = Vec::from_iter(receipt.statements.drain(..).map(|one| one.0));
+        assert_eq!(found.len(), 2);
+        receipt.add_statements(&ballot, found, &honest);
         assert_eq!(receipt.statements.len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! The key of a receipt: exactly what nodes sign of it.
+//! The key in a receipt: exactly the fields that nodes sign in their confirmations.
 
 use quorate_client::PublicKey;
 use quorate_core::{
@@ -9,7 +9,7 @@ use quorate_core::{
 use quorate_proto::{link::KeyRecord, v1};
 use serde::{Deserialize, Serialize};
 
-use super::{Flaw, Hex, Roster};
+use super::{Hex, Roster, VerifyError};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,7 +31,8 @@ struct Confirmation {
 }
 
 impl Key {
-    /// The key under the name that most of these nodes confirm, with their confirmations. `None` if none does.
+    /// Returns the key under the name that most of these nodes confirm, with their confirmations,
+    /// or `None` if no node confirms it.
     pub(super) fn confirmed(
         key: &PublicKey,
         roster: &Roster,
@@ -66,34 +67,36 @@ impl Key {
         })
     }
 
-    /// The nodes that confirm it, as the file says.
+    /// Returns the nodes listed as confirming the key, without verifying them.
     pub(super) fn confirmed_by(&self) -> Vec<u16> {
         self.confirmations.iter().map(|one| one.node).collect()
     }
 
-    /// The key, if enough nodes confirm it.
-    pub(super) fn check(&self, roster: &Roster) -> Result<PublicKey, Flaw> {
+    /// Returns the key if a threshold of nodes confirms it.
+    pub(super) fn check(&self, roster: &Roster) -> Result<PublicKey, VerifyError> {
         let package = Purpose::parse(&self.scheme).and_then(|purpose| match purpose.suite() {
             Suite::Ed25519 => self.package::<Ed25519>(purpose),
             Suite::Secp256k1 => self.package::<Secp256k1>(purpose),
         });
-        let package = package.ok_or_else(|| Flaw::new("key", "it is no key of a known scheme"))?;
+        let package = package
+            .ok_or_else(|| VerifyError::new("key", "it is not a valid key of a known scheme"))?;
         roster.check_quorum("key", &self.confirmed_by())?;
         let record = KeyRecord { cluster_id: &roster.id, name: &self.name, package: &package };
         for Confirmation { node, signature } in &self.confirmations {
             let signed =
                 |(number, identity)| number == *node && record.is_signed(&identity, &signature.0);
-            Flaw::unless(
+            VerifyError::unless(
                 roster.nodes().any(signed),
                 "key",
                 format_args!("the confirmation of node {node} does not verify"),
             )?;
         }
-        PublicKey::decode(&package.encode()).map_err(|e| Flaw::new("key", e))
+        PublicKey::decode(&package.encode()).map_err(|e| VerifyError::new("key", e))
     }
 
-    /// Children are derived from a package, which also says who holds which share. No node signs that part, so a receipt leaves it out, and
-    /// two holders of the constant polynomial stand in for it here.
+    /// Builds a package for child key derivation. A real package also lists the share holders, but
+    /// nodes do not sign that part and a receipt omits it, so two placeholder holders of a constant
+    /// polynomial are used.
     fn package<G: KeyGroup>(&self, purpose: Purpose) -> Option<PublicKeyPackage> {
         let group_key = Point::<G>::decode("public_key", &self.public_key.0).ok()?;
         let holders = [

@@ -1,11 +1,12 @@
-//! The page that checks a receipt in a browser: one file that may load nothing, send nothing, and run no script but its own.
+//! The browser page that verifies a receipt. It is one file, whose content security policy forbids
+//! network access and any other script.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sha2::{Digest as _, Sha256};
 
 const STYLE: &str = include_str!("page/page.css");
 
-/// One module; each part uses those before it.
+/// One JavaScript module; each part depends only on earlier ones.
 const SCRIPT: &str = concat!(
     include_str!("page/bytes.js"),
     include_str!("page/hashes.js"),

@@ -1,4 +1,4 @@
-//! Whose word counts in a receipt.
+//! The set of nodes whose signatures count in a receipt.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -10,17 +10,17 @@ use quorate_policy::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{Flaw, Hex};
+use super::{Hex, VerifyError};
 use crate::{disk, fail::Fail};
 
-/// The nodes of a cluster. Anybody can make up nodes and a receipt that they have signed, so the verifier holds these against a cluster
-/// file or a fingerprint of its own.
+/// A cluster's ID, threshold and node identities. Anyone can invent nodes and sign a receipt with
+/// them, so the verifier compares the roster with its own cluster file or fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Roster {
     pub(crate) id: String,
     pub(crate) threshold: u16,
-    /// The identity keys, of node 1 first.
+    /// Identity keys, starting with node 1.
     nodes: Vec<Hex<[u8; 32]>>,
 }
 
@@ -35,7 +35,7 @@ impl From<&ClusterFile> for Roster {
 }
 
 impl Roster {
-    /// That of a cluster file.
+    /// Reads the roster from a cluster file.
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
         let cluster = ClusterFile::parse(&disk::read(path)?)
             .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
@@ -51,7 +51,7 @@ impl Roster {
         Trust::new(&self.id, self.nodes())
     }
 
-    /// All of it in 32 bytes.
+    /// Returns the SHA-256 fingerprint of the roster.
     pub(crate) fn fingerprint(&self) -> [u8; 32] {
         let mut hash = Sha256::new();
         hash.update(format!(
@@ -64,48 +64,48 @@ impl Roster {
         hash.finalize().into()
     }
 
-    /// Whether this is the verifier's own roster, before any nodes that were enrolled since.
+    /// Returns whether this is the verifier's `own` roster, apart from nodes enrolled later.
     pub(crate) fn is_within(&self, own: &Self) -> bool {
         self.id == own.id && self.threshold == own.threshold && own.nodes.starts_with(&self.nodes)
     }
 
-    /// The rules of a cluster file.
-    pub(super) fn check(&self) -> Result<(), Flaw> {
-        ClusterId::parse(&self.id).map_err(|e| Flaw::new("cluster", e))?;
+    /// Applies the validity rules of a cluster file.
+    pub(super) fn check(&self) -> Result<(), VerifyError> {
+        ClusterId::parse(&self.id).map_err(|e| VerifyError::new("cluster", e))?;
         let count = self.nodes.len();
         let distinct = BTreeSet::from_iter(self.nodes.iter().map(|identity| identity.0));
-        Flaw::unless(
+        VerifyError::unless(
             count <= MAX_NODES && distinct.len() == count,
             "cluster",
-            format_args!("it must have at most {MAX_NODES} nodes, each with a key of its own"),
+            format_args!("it must have at most {MAX_NODES} nodes, with distinct keys"),
         )?;
-        Flaw::unless(
+        VerifyError::unless(
             self.threshold >= MIN_THRESHOLD && usize::from(self.threshold) <= count,
             "cluster",
-            format_args!("the threshold must be {MIN_THRESHOLD} to the number of nodes"),
+            format_args!("the threshold must be between {MIN_THRESHOLD} and the number of nodes"),
         )
     }
 
-    /// Whether these distinct nodes are so many that an honest one is among them.
+    /// Returns whether these distinct nodes reach the threshold, so that at least one is honest.
     pub(super) fn is_quorum(&self, nodes: impl Iterator) -> bool {
         nodes.count() >= usize::from(self.threshold)
     }
 
-    /// Whether these nodes are distinct, in order, and so many that an honest one is among them.
-    pub(super) fn check_quorum(&self, part: &'static str, nodes: &[u16]) -> Result<(), Flaw> {
-        Flaw::unless(
+    /// Checks that the nodes are distinct, sorted and reach the threshold.
+    pub(super) fn check_quorum(
+        &self,
+        part: &'static str,
+        nodes: &[u16],
+    ) -> Result<(), VerifyError> {
+        VerifyError::unless(
             nodes.is_sorted_by(|one, next| one < next),
             part,
-            "each node must stand once, in the order of their numbers",
+            "each node must appear once, in ascending order",
         )?;
-        Flaw::unless(
+        VerifyError::unless(
             self.is_quorum(nodes.iter()),
             part,
-            format_args!(
-                "it has the word of {} nodes, and {} must sign",
-                nodes.len(),
-                self.threshold
-            ),
+            format_args!("signed by {} nodes, but {} are required", nodes.len(), self.threshold),
         )
     }
 }

@@ -1,4 +1,4 @@
-//! The statements of a receipt, one by one. Whether they are enough is the policy's verdict.
+//! Verifies a receipt's statements individually. The policy decides whether they are sufficient.
 
 use quorate_policy::{
     approval::Decision,
@@ -10,37 +10,38 @@ use quorate_policy::{
     statement::{Assurance, SignedStatement, Statement},
 };
 
-/// An approval that verified.
+/// A verified approval.
 #[derive(Clone, Debug)]
 pub(crate) struct Vote {
     pub(crate) person: String,
     pub(crate) credential: String,
     /// `ed25519`, `ssh`, `security-key` or `passkey`.
     pub(crate) kind: &'static str,
-    /// By the approver's clock.
+    /// Issue time by the approver's clock.
     pub(crate) issued_ms: u64,
-    /// It was given to the request that this one replaces.
+    /// Whether the approval was given to the request that this one replaces.
     pub(crate) is_carried_over: bool,
 }
 
-/// A request with the words that its approvers sign.
-pub(super) struct Asked {
+/// A request with the transaction summary that its approvers sign.
+pub(super) struct SummarizedRequest {
     pub(super) signed: SignedIntent,
     pub(super) lines: Lines,
-    /// What a risk gate is asked about it.
+    /// The question sent to the risk gate.
     pub(super) question: String,
 }
 
-/// What statements are held against.
-pub(super) struct Ballot {
+/// The policy and requests against which statements are verified.
+pub(super) struct ApprovalContext {
     pub(super) document: Document,
     pub(super) hash: PolicyHash,
-    pub(super) request: Asked,
-    pub(super) replaced: Option<Asked>,
+    pub(super) request: SummarizedRequest,
+    pub(super) replaced: Option<SummarizedRequest>,
 }
 
-impl Ballot {
-    /// The vote that a statement is; `None` for the initiator's late blockhash and the risk gate's answer.
+impl ApprovalContext {
+    /// Verifies a statement. Returns the approval, or `None` for the initiator's late blockhash and
+    /// the risk gate's answer.
     pub(super) fn read(&self, signed: &SignedStatement) -> Result<Option<Vote>, String> {
         if late_blockhash(&self.document, &self.request.signed, signed).is_some() {
             return Ok(None);
@@ -56,14 +57,14 @@ impl Ballot {
         }
         let approval = match signed.statement() {
             Statement::Approval(approval) if approval.decision == Decision::Approve => approval,
-            _ => return Err("it is no approval, and no blockhash of the initiator".to_owned()),
+            _ => return Err("it is neither an approval nor the initiator's blockhash".to_owned()),
         };
         let enrolled = self.document.enrolled(signed.person(), signed.credential());
         let (_, key) = enrolled.ok_or("the policy has no such credential")?;
         let assurance = signed.authenticate(&key).map_err(|e| e.to_string())?;
         let replaced = self.replaced.as_ref();
         let replaced = replaced.filter(|asked| asked.signed.digest() == approval.request);
-        let Asked { signed: about, lines, .. } = replaced.unwrap_or(&self.request);
+        let SummarizedRequest { signed: about, lines, .. } = replaced.unwrap_or(&self.request);
         lines.check(approval, about.intent(), self.hash.as_bytes()).map_err(|e| e.to_string())?;
         Ok(Some(Vote {
             person: signed.person().to_owned(),

@@ -1,4 +1,5 @@
-//! Against receipts that real clusters have written. They are never written again: every later build must verify them.
+//! Tests against receipts from real clusters. Never regenerate them: every later build must verify
+//! them.
 
 use std::path::PathBuf;
 
@@ -24,7 +25,7 @@ pub(super) fn receipt(name: &str) -> Receipt {
     serde_json::from_value(vector(name)).expect("a receipt")
 }
 
-/// Why a verifier who has the true fingerprint refuses it.
+/// Returns why a verifier with the genuine fingerprint rejects the receipt.
 fn refusal(changed: &Value, fingerprint: [u8; 32]) -> Option<String> {
     match serde_json::from_value::<Receipt>(changed.clone()) {
         Err(error) => Some(error.to_string()),
@@ -41,7 +42,7 @@ fn fingerprint(good: &Value) -> [u8; 32] {
     receipt.cluster.fingerprint()
 }
 
-/// Each value with its pointer.
+/// Returns each leaf value with its JSON pointer.
 fn leaves(at: &str, value: &Value) -> Vec<(String, Value)> {
     match value {
         Value::Object(fields) => Vec::from_iter(
@@ -57,8 +58,8 @@ fn leaves(at: &str, value: &Value) -> Vec<(String, Value)> {
     }
 }
 
-/// The text with another character at its ends and at places between them.
-fn misspelt(text: &str, places: usize) -> Vec<Value> {
+/// Returns copies of the text with one character changed, at both ends and at positions between.
+fn mutations(text: &str, places: usize) -> Vec<Value> {
     let letters = Vec::from_iter(text.chars());
     let spread = (0..letters.len()).step_by(letters.len().div_ceil(places));
     let change = |at: usize| {
@@ -72,7 +73,7 @@ fn misspelt(text: &str, places: usize) -> Vec<Value> {
 #[test]
 fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
     for path in files() {
-        Receipt::read(&path).expect("a receipt").check().expect("it holds");
+        Receipt::read(&path).expect("a receipt").check().expect("a valid receipt");
     }
     for (name, places) in [("solana-late", 12), ("bitcoin-replacement", 3), ("ethereum-typed", 1)] {
         let good = vector(name);
@@ -80,7 +81,7 @@ fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
         assert_eq!(refusal(&good, own), None);
         for (pointer, value) in leaves("", &good) {
             let others = match &value {
-                Value::String(text) => misspelt(text, places),
+                Value::String(text) => mutations(text, places),
                 Value::Number(number) => {
                     vec![json!(number.as_u64().and_then(|n| n.checked_add(1)))]
                 }
@@ -100,7 +101,7 @@ fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
 }
 
 #[test]
-fn genuine_parts_do_not_fit_where_they_do_not_belong() {
+fn genuine_parts_of_other_receipts_are_rejected() {
     let (good, other) = (vector("ethereum-approved"), vector("ethereum-text"));
     let own = fingerprint(&good);
     let refused = |pointer: &str, value: Value, why: &str| {
@@ -111,22 +112,22 @@ fn genuine_parts_do_not_fit_where_they_do_not_belong() {
     };
     let (proofs, votes, words) =
         (&good["attestations"], &good["statements"], &good["key"]["confirmations"]);
-    refused("/attestations", json!([proofs[0]]), "the word of 1 nodes");
-    refused("/attestations", json!([proofs[0], proofs[0]]), "stand once");
-    refused("/attestations", json!([proofs[0], good["release"]]), "no share entry");
+    refused("/attestations", json!([proofs[0]]), "signed by 1 nodes");
+    refused("/attestations", json!([proofs[0], proofs[0]]), "appear once");
+    refused("/attestations", json!([proofs[0], good["release"]]), "not a share entry");
     refused("/attestations", other["attestations"].clone(), "of this request");
     refused("/release", other["release"].clone(), "of this request");
-    refused("/key/confirmations", json!([words[0]]), "the word of 1 nodes");
-    refused("/key/confirmations", json!([words[0], words[0]]), "stand once");
-    refused("/key", vector("solana")["key"].clone(), "names another one");
-    refused("/statements", json!([votes[0]]), "which is not there");
+    refused("/key/confirmations", json!([words[0]]), "signed by 1 nodes");
+    refused("/key/confirmations", json!([words[0], words[0]]), "appear once");
+    refused("/key", vector("solana")["key"].clone(), "names a different key");
+    refused("/statements", json!([votes[0]]), "missing from the receipt");
     refused("/statements", json!([votes[0], votes[1], votes[0]]), "twice");
     refused("/statements", vector("ethereum-replacement")["statements"].clone(), "another request");
     refused("/signatures", other["signatures"].clone(), "does not verify");
     refused("/signatures", json!([]), "signatures");
-    refused("/lines", other["lines"].clone(), "not what the intent says");
+    refused("/lines", other["lines"].clone(), "do not match the intent");
     let policy = good["policy"].as_str().expect("a text");
-    refused("/policy", json!(format!("{policy}# more\n")), "under another one");
+    refused("/policy", json!(format!("{policy}# more\n")), "under a different policy");
 }
 
 #[test]
@@ -140,14 +141,14 @@ fn a_file_reads_the_same_however_it_was_saved() {
     let text = format!("\u{feff}{good:#}").replace('\n', "\r\n");
     let wide = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
     for bytes in [text.as_bytes(), &wide] {
-        read(bytes).expect("a receipt").check().expect("it holds");
+        read(bytes).expect("a receipt").check().expect("a valid receipt");
     }
     for (wrong, why) in [
-        (text.replace("receipt/v1", "receipt/v2"), "another format"),
+        (text.replace("receipt/v1", "receipt/v2"), "unsupported receipt format"),
         (text.replacen('{', "{\"paid\": 1,", 1), "unknown field"),
         (text.replacen('{', "{\"lines\": [],", 1), "duplicate field"),
         (text.replacen('{', r#"{"\nVERIFIED": 1,"#, 1), r"`\nVERIFIED`"),
-        (String::new(), "is no receipt"),
+        (String::new(), "is not a receipt"),
     ] {
         let refused = read(wrong.as_bytes()).expect_err(why);
         assert!(refused.message.contains(why), "{refused}");
@@ -155,7 +156,7 @@ fn a_file_reads_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn the_word_of_a_distrusted_node_counts_for_nothing() {
+fn distrusted_nodes_are_not_counted() {
     let mut receipt = receipt("solana");
     receipt.attestations.truncate(2);
     let mut refused = 0;

@@ -1,4 +1,4 @@
-//! Whether a receipt holds under the roster that it names.
+//! Verifies a receipt against the roster that it names.
 
 use std::collections::BTreeSet;
 
@@ -18,17 +18,17 @@ use quorate_policy::{
 use quorate_proto::{keys::DerivationPath, v1};
 
 use super::{
-    Flaw, Logged, Receipt,
+    Logged, Receipt, VerifyError,
     attestation::Attestation,
-    statements::{Asked, Ballot, Vote},
+    statements::{ApprovalContext, SummarizedRequest, Vote},
 };
 
-/// The most statements of a receipt.
+/// Maximum number of statements in a receipt.
 pub(super) const MAX_STATEMENTS: usize = 256;
-/// How often the policy is asked at most: each verdict checks every statement again.
+/// Maximum number of policy evaluations, since each one verifies every statement again.
 const MAX_VERDICTS: usize = 256;
 
-/// What a receipt proves to whoever trusts its roster.
+/// The facts that a receipt proves to anyone who trusts its roster.
 #[derive(Debug)]
 pub(crate) struct Checked {
     pub(crate) id: RequestId,
@@ -36,7 +36,7 @@ pub(crate) struct Checked {
     pub(crate) lines: Lines,
     pub(crate) policy: PolicyHash,
     pub(crate) policy_version: u64,
-    /// The rules that allow it.
+    /// The rules that allow the request.
     pub(crate) rules: Vec<String>,
     pub(crate) votes: Vec<Vote>,
     pub(crate) replaced: Option<RequestId>,
@@ -49,13 +49,13 @@ pub(crate) struct Checked {
 }
 
 impl Receipt {
-    /// Checks every field. Whether the roster is the true one is for the caller.
-    pub(crate) fn check(&self) -> Result<Checked, Flaw> {
+    /// Verifies every field. The caller must check that the roster is genuine.
+    pub(crate) fn check(&self) -> Result<Checked, VerifyError> {
         self.check_without(&[])
     }
 
-    /// The same for a verifier to whom the word of these nodes counts for nothing.
-    pub(crate) fn check_without(&self, distrusted: &[u16]) -> Result<Checked, Flaw> {
+    /// Like [`Self::check`], but does not count the `distrusted` nodes.
+    pub(crate) fn check_without(&self, distrusted: &[u16]) -> Result<Checked, VerifyError> {
         self.cluster.check()?;
         let mut attestations = self.attested()?;
         let key = self.key.check(&self.cluster)?;
@@ -63,45 +63,50 @@ impl Receipt {
         let confirmed_by = Vec::from_iter(self.key.confirmed_by().into_iter().filter(counts));
         attestations.retain(|one| counts(&one.node));
         for (part, count) in [("attestations", attestations.len()), ("key", confirmed_by.len())] {
-            Flaw::unless(
+            VerifyError::unless(
                 self.cluster.is_quorum(0..count),
                 part,
-                "it rests on the word of nodes that you distrust",
+                "it depends on nodes that you distrust",
             )?;
         }
         let (ballot, wallet) = self.ballot(&key)?;
-        let Asked { signed, lines, .. } = &ballot.request;
-        Flaw::unless(self.lines == lines.details(), "lines", "they are not what the intent says")?;
+        let SummarizedRequest { signed, lines, .. } = &ballot.request;
+        VerifyError::unless(
+            self.lines == lines.details(),
+            "lines",
+            "they do not match the intent",
+        )?;
         let policy = (ballot.hash.to_string(), ballot.document.version());
         for one in &attestations {
             let node = one.node;
-            Flaw::unless(
+            VerifyError::unless(
                 one.policy == policy,
                 "policy",
-                format_args!("node {node} has signed under another one"),
+                format_args!("node {node} signed under a different policy"),
             )?;
-            Flaw::unless(
-                one.has_read(&self.lines),
+            VerifyError::unless(
+                one.matches_summary(&self.lines),
                 "lines",
-                format_args!("node {node} has read the request in other words"),
+                format_args!("node {node} logged a different transaction summary"),
             )?;
         }
         let (statements, votes) = self.votes(&ballot, &attestations)?;
-        let outline = judge(&ballot, &wallet, &statements, &attestations)?;
+        let outline = evaluate_policy(&ballot, &wallet, &statements, &attestations)?;
 
         let signatures = Vec::from_iter(self.signatures.iter().map(|one| one.0.clone()));
         let released = self.released(&wallet, &signatures)?;
-        // `Released` takes any blockhash where one was left open; the verdict has the one that the initiator signed.
+        // `Released` accepts any late blockhash; the verdict contains the one that the initiator
+        // signed.
         let mut tasks = outline.transaction.tasks.iter().zip(&signatures);
-        Flaw::unless(
+        VerifyError::unless(
             tasks.all(|(task, signature)| task.is_signed_by(&wallet, signature)),
             "signatures",
-            "they are over another blockhash than the initiator's",
+            "they cover a blockhash that the initiator did not sign",
         )?;
         let release = self.release.as_ref().map(|proof| {
             Logged::release(proof, &self.cluster.trust(), &self.request.0, &signatures)
         });
-        let release = release.transpose().map_err(|e| Flaw::new("release", e))?;
+        let release = release.transpose().map_err(|e| VerifyError::new("release", e))?;
         let trusted = |mut logged: Logged| {
             logged.cosigners.retain(counts);
             logged
@@ -125,16 +130,17 @@ impl Receipt {
         })
     }
 
-    fn attested(&self) -> Result<Vec<Attestation>, Flaw> {
-        Flaw::unless(
+    fn attested(&self) -> Result<Vec<Attestation>, VerifyError> {
+        VerifyError::unless(
             self.attestations.len() <= self.cluster.nodes().count(),
             "attestations",
-            "there are more than nodes",
+            "there are more attestations than nodes",
         )?;
         let trust = self.cluster.trust();
         let verify = |(proof, number): (&String, usize)| {
-            Attestation::verify(proof, &trust, &self.request.0)
-                .map_err(|why| Flaw::new("attestations", format_args!("number {number}: {why}")))
+            Attestation::verify(proof, &trust, &self.request.0).map_err(|why| {
+                VerifyError::new("attestations", format_args!("number {number}: {why}"))
+            })
         };
         let all: Result<Vec<_>, _> = self.attestations.iter().zip(1..).map(verify).collect();
         let all = all?;
@@ -143,53 +149,57 @@ impl Receipt {
         Ok(all)
     }
 
-    /// Policy and requests as they decode, and the wallet that the policy names for this key.
-    pub(super) fn ballot(&self, key: &PublicKey) -> Result<(Ballot, Wallet), Flaw> {
-        let signed = SignedIntent::decode(&self.intent.0).map_err(|e| Flaw::new("intent", e))?;
+    /// Decodes the policy and requests, and finds the policy's wallet for this key.
+    pub(super) fn ballot(&self, key: &PublicKey) -> Result<(ApprovalContext, Wallet), VerifyError> {
+        let signed =
+            SignedIntent::decode(&self.intent.0).map_err(|e| VerifyError::new("intent", e))?;
         let intent = signed.intent();
-        Flaw::unless(
+        VerifyError::unless(
             signed.digest() == self.request.0 && intent.cluster_id == self.cluster.id,
             "intent",
-            "it is not the one of this request in this cluster",
+            "it does not match the request ID or the cluster",
         )?;
-        Flaw::unless(intent.key_id == key.id(), "key", "the intent names another one")?;
+        VerifyError::unless(intent.key_id == key.id(), "key", "the intent names a different key")?;
         let text = self.policy.as_bytes();
-        let document = Document::parse(text).map_err(|e| Flaw::new("policy", e))?;
+        let document = Document::parse(text).map_err(|e| VerifyError::new("policy", e))?;
         let wallet = wallet_of(&document, intent, key)?;
         let ask = |part: &'static str, signed: SignedIntent| {
             let decoded = wallet.decode(&signed.intent().raw_tx);
-            let decoded = decoded.map_err(|e| Flaw::new(part, e))?;
+            let decoded = decoded.map_err(|e| VerifyError::new(part, e))?;
             let lines = Lines::new(&document, signed.intent(), &decoded);
             let question = question(signed.intent(), &decoded);
-            Ok::<_, Flaw>(Asked { signed, lines, question })
+            Ok::<_, VerifyError>(SummarizedRequest { signed, lines, question })
         };
         let replaced = self.replaced.as_ref().map(|bytes| {
-            let signed = SignedIntent::decode(&bytes.0).map_err(|e| Flaw::new("replaced", e))?;
+            let signed =
+                SignedIntent::decode(&bytes.0).map_err(|e| VerifyError::new("replaced", e))?;
             ask("replaced", signed)
         });
         let (request, replaced) = (ask("intent", signed)?, replaced.transpose()?);
-        let ballot = Ballot { document, hash: PolicyHash::of(text), request, replaced };
+        let ballot = ApprovalContext { document, hash: PolicyHash::of(text), request, replaced };
         Ok((ballot, wallet))
     }
 
-    /// Every statement verifies, and the approvers are those whom a threshold of nodes names: nodes alone know of suspensions, and of what came too late.
+    /// Verifies every statement, and that a threshold of nodes names each approver. Only nodes know
+    /// about suspensions and late approvals.
     fn votes(
         &self,
-        ballot: &Ballot,
+        ballot: &ApprovalContext,
         attestations: &[Attestation],
-    ) -> Result<(Vec<SignedStatement>, Vec<Vote>), Flaw> {
-        Flaw::unless(
+    ) -> Result<(Vec<SignedStatement>, Vec<Vote>), VerifyError> {
+        VerifyError::unless(
             self.statements.len() <= MAX_STATEMENTS,
             "statements",
             format_args!("there are more than {MAX_STATEMENTS}"),
         )?;
         let (mut statements, mut votes) = (Vec::<SignedStatement>::new(), Vec::new());
         for (bytes, number) in self.statements.iter().zip(1_usize..) {
-            let wrong =
-                |why: String| Flaw::new("statements", format_args!("number {number}: {why}"));
+            let wrong = |why: String| {
+                VerifyError::new("statements", format_args!("number {number}: {why}"))
+            };
             let signed = SignedStatement::decode(&bytes.0).map_err(|e| wrong(e.to_string()))?;
             if statements.iter().any(|one| one.body() == signed.body()) {
-                return Err(wrong("it stands twice".to_owned()));
+                return Err(wrong("it appears twice".to_owned()));
             }
             votes.extend(ballot.read(&signed).map_err(wrong)?);
             statements.push(signed);
@@ -201,21 +211,22 @@ impl Receipt {
         let is_doubtful = |vote: &&Vote| !self.cluster.is_quorum(0..counted(&vote.person));
         if let Some(vote) = votes.iter().find(is_doubtful) {
             let why = format!("too few nodes have counted an approval by {}", vote.person);
-            return Err(Flaw::new("statements", why));
+            return Err(VerifyError::new("statements", why));
         }
         let mut named = attestations.iter().flat_map(|one| &one.approvers);
         let is_missing = |name: &&String| {
             counted(name) == attestations.len() && votes.iter().all(|vote| vote.person != **name)
         };
         if let Some(name) = named.find(is_missing) {
-            let why = format!("the nodes have counted an approval by {name}, which is not there");
-            return Err(Flaw::new("statements", why));
+            let why =
+                format!("the nodes counted an approval by {name} that is missing from the receipt");
+            return Err(VerifyError::new("statements", why));
         }
-        if let Some(Asked { signed, .. }) = &ballot.replaced {
+        if let Some(SummarizedRequest { signed, .. }) = &ballot.replaced {
             let keys = ballot.document.initiator_keys(&signed.intent().initiator);
             let digest = Some(signed.digest());
             let naming = attestations.iter().filter(|one| one.replaces() == digest);
-            Flaw::unless(
+            VerifyError::unless(
                 keys.iter().any(|key| signed.verify(key).is_ok()) && self.cluster.is_quorum(naming),
                 "replaced",
                 "it is not the signed request whose approvals the nodes have counted",
@@ -224,8 +235,8 @@ impl Receipt {
         Ok((statements, votes))
     }
 
-    /// The checks that a backend makes of every answer.
-    fn released(&self, wallet: &Wallet, signatures: &[Vec<u8>]) -> Result<Released, Flaw> {
+    /// Applies the checks that a backend makes on every released request.
+    fn released(&self, wallet: &Wallet, signatures: &[Vec<u8>]) -> Result<Released, VerifyError> {
         let mut wire = v1::RequestStatus {
             request_id: self.request.0.to_vec().into(),
             signed_intent: self.intent.0.clone().into(),
@@ -236,20 +247,22 @@ impl Receipt {
         wire.set_state(v1::RequestState::Released);
         Status::try_from(wire)
             .and_then(|status| Released::check(status.id, status, wallet))
-            .map_err(|e| Flaw::new("signatures", e))
+            .map_err(|e| VerifyError::new("signatures", e))
     }
 }
 
-fn wallet_of(document: &Document, intent: &Intent, key: &PublicKey) -> Result<Wallet, Flaw> {
+fn wallet_of(document: &Document, intent: &Intent, key: &PublicKey) -> Result<Wallet, VerifyError> {
     let id = WalletId::parse(&intent.wallet).ok();
     let entry = id.and_then(|id| document.wallets().get(&id));
-    let entry = entry.ok_or_else(|| Flaw::new("policy", "it has not the wallet of the intent"))?;
-    let path = DerivationPath::new(entry.path.clone()).map_err(|e| Flaw::new("policy", e))?;
-    let child = key.child(&path).map_err(|e| Flaw::new("key", e))?;
+    let entry = entry
+        .ok_or_else(|| VerifyError::new("policy", "it does not define the intent's wallet"))?;
+    let path =
+        DerivationPath::new(entry.path.clone()).map_err(|e| VerifyError::new("policy", e))?;
+    let child = key.child(&path).map_err(|e| VerifyError::new("key", e))?;
     let chain = entry.chain.to_string();
     Ok(Wallet {
         id: intent.wallet.clone(),
-        address: child.address(&chain).map_err(|e| Flaw::new("key", e))?,
+        address: child.address(&chain).map_err(|e| VerifyError::new("key", e))?,
         chain,
         key_id: key.id(),
         scheme: key.scheme().to_owned(),
@@ -260,10 +273,11 @@ fn wallet_of(document: &Document, intent: &Intent, key: &PublicKey) -> Result<Wa
     })
 }
 
-/// A ledger that knows of no other payment: what was spent before is on the nodes' word.
-struct Alone(Option<Earlier>);
+/// A ledger without other payments. Earlier spending cannot be verified here, so the nodes are
+/// trusted for it.
+struct IsolatedLedger(Option<Earlier>);
 
-impl LedgerView for Alone {
+impl LedgerView for IsolatedLedger {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
         Amount::ZERO
     }
@@ -285,15 +299,16 @@ impl LedgerView for Alone {
     }
 }
 
-/// The policy's verdict at a time at which a node gave its share.
+/// Evaluates the policy at the times at which nodes released their signature shares.
 ///
-/// When the node first saw the request is not in the receipt, so the delay of some rule, or the risk gate's time to answer, is taken to have just ended.
-fn judge(
-    ballot: &Ballot,
+/// The receipt does not say when a node first saw the request, so each rule's delay, and the risk
+/// gate's timeout, is tried in turn as having just ended.
+fn evaluate_policy(
+    ballot: &ApprovalContext,
     wallet: &Wallet,
     statements: &[SignedStatement],
     attestations: &[Attestation],
-) -> Result<Box<Outline>, Flaw> {
+) -> Result<Box<Outline>, VerifyError> {
     let rules = ballot.document.rules().iter();
     let timeout = ballot.document.gate().map(|gate| gate.timeout().as_ms());
     let delays =
@@ -304,7 +319,7 @@ fn judge(
         times.iter().flat_map(|at| delays.iter().map(move |d| (*at, *d))).take(MAX_VERDICTS)
     {
         let first_seen_ms = now_ms.saturating_sub(delay);
-        let ledger = Alone(ballot.replaced.as_ref().map(|asked| Earlier {
+        let ledger = IsolatedLedger(ballot.replaced.as_ref().map(|asked| Earlier {
             signed: asked.signed.clone(),
             approvals: Vec::new(),
             first_seen_ms,
@@ -329,9 +344,9 @@ fn judge(
     let reasons = Vec::from_iter(fewest.into_iter().flatten().map(|reason| reason.message));
     let mut why = format!("it does not allow the request: {}", reasons.join("; "));
     if times.len().saturating_mul(delays.len()) > MAX_VERDICTS {
-        why.push_str("; it has more delays and times than are tried");
+        why.push_str("; too many combinations of delay and time to try them all");
     }
-    Err(Flaw::new("policy", why))
+    Err(VerifyError::new("policy", why))
 }
 
 #[cfg(test)]
@@ -339,7 +354,7 @@ mod tests {
     use super::{super::tests::receipt, *};
 
     #[test]
-    fn one_node_names_no_approver_and_no_replaced_request() {
+    fn one_node_cannot_establish_an_approver_or_a_replaced_request() {
         let receipt = receipt("ethereum-replacement");
         let key = receipt.key.check(&receipt.cluster).expect("a key");
         let (ballot, _) = receipt.ballot(&key).expect("a request");
@@ -347,7 +362,7 @@ mod tests {
             let mut attested = receipt.attested().expect("attestations");
             attested.iter_mut().skip(1).for_each(forget);
             let votes = receipt.votes(&ballot, &attested);
-            votes.expect_err("the word of one node")
+            votes.expect_err("only one node attests it")
         };
         let flaw = refusal(|one| one.approvers.clear());
         assert!(flaw.why.contains("too few nodes"), "{flaw}");
@@ -366,33 +381,35 @@ mod tests {
             hex::encode(gate)
         );
         let (ballot, wallet) = receipt.ballot(&key).expect("a request");
-        judge(&ballot, &wallet, &[], &attested).expect("silence lets it go");
+        evaluate_policy(&ballot, &wallet, &[], &attested)
+            .expect("the gate's default answer allows it");
 
-        // Times long before the request come first, and use the verdicts up.
+        // Times long before the request are tried first and exhaust the evaluation limit.
         for at_ms in (0..).take(MAX_VERDICTS) {
             let mut early = attested[0].clone();
             early.logged.entry.at_ms = at_ms;
             attested.push(early);
         }
-        let flaw = judge(&ballot, &wallet, &[], &attested).expect_err("too many");
-        assert!(flaw.why.contains("than are tried"), "{flaw}");
+        let flaw = evaluate_policy(&ballot, &wallet, &[], &attested).expect_err("too many");
+        assert!(flaw.why.contains("too many combinations"), "{flaw}");
     }
 
     #[test]
-    fn the_policy_is_asked_again_whatever_nodes_attest() {
+    fn the_policy_is_evaluated_regardless_of_attestations() {
         let receipt = receipt("ethereum-approved");
         let key = receipt.key.check(&receipt.cluster).expect("a key");
         let (ballot, wallet) = receipt.ballot(&key).expect("a request");
         let mut attested = receipt.attested().expect("attestations");
         let (statements, _) = receipt.votes(&ballot, &attested).expect("two approvals");
-        judge(&ballot, &wallet, &statements, &attested).expect("allowed");
+        evaluate_policy(&ballot, &wallet, &statements, &attested).expect("allowed");
 
-        let few = judge(&ballot, &wallet, &statements[..1], &attested).expect_err("one approval");
+        let few = evaluate_policy(&ballot, &wallet, &statements[..1], &attested)
+            .expect_err("one approval");
         assert!(few.why.contains("1 of 2 treasury approved"), "{few}");
         for one in &mut attested {
             one.logged.entry.at_ms = ballot.request.signed.intent().expires_ms;
         }
-        let late = judge(&ballot, &wallet, &statements, &attested).expect_err("too late");
+        let late = evaluate_policy(&ballot, &wallet, &statements, &attested).expect_err("too late");
         assert!(late.why.contains("the time to sign it ended"), "{late}");
     }
 }

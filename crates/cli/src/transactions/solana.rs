@@ -24,7 +24,7 @@ pub fn transfer(
     build::transfer(from, to, lamports, blockhash, Version::Legacy).map_err(Fail::invalid)
 }
 
-/// The message of a transfer that can be sent until the nonce account has another value.
+/// Builds a transfer that stays valid until the nonce account advances.
 ///
 /// # Errors
 /// None in practice.

@@ -1,4 +1,4 @@
-//! A person of the demonstration at the console. They have a passkey in memory, and make the calls that a browser makes.
+//! A simulated console user. Holds a passkey in memory and makes the same calls as a browser.
 
 use http_body_util::BodyExt as _;
 use hyper::{Method, Request, StatusCode, client::conn::http1, header};
@@ -12,18 +12,18 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpStream;
 
-use crate::{demo::Web, fail::Fail, people};
+use crate::{demo::WebListener, fail::Fail, people};
 
-pub(super) struct Colleague {
+pub(super) struct SimulatedApprover {
     pub(super) name: &'static str,
     device: SoftwareAuthenticator,
-    web: Web,
-    /// Empty while they are not signed in.
+    web: WebListener,
+    /// Empty until signed in.
     cookie: String,
     csrf_token: String,
 }
 
-/// Something that waits for their signature.
+/// A governance action that is waiting for this user's signature.
 #[derive(Deserialize)]
 struct Quorum {
     action: String,
@@ -34,14 +34,14 @@ struct Quorum {
 
 fn text(answer: &Value, name: &str) -> Result<String, Fail> {
     let text = answer.get(name).and_then(Value::as_str).map(str::to_owned);
-    text.ok_or_else(|| Fail::failed(format_args!("the console's answer has no {name}")))
+    text.ok_or_else(|| Fail::failed(format_args!("the console's response has no field {name}")))
 }
 
-impl Colleague {
-    pub(super) fn new(name: &'static str, web: &Web) -> Result<Self, Fail> {
+impl SimulatedApprover {
+    pub(super) fn new(name: &'static str, web: &WebListener) -> Result<Self, Fail> {
         let device = SoftwareAuthenticator::new(
             people::generate_key()?.as_bytes(),
-            Web::HOST,
+            WebListener::HOST,
             &web.origin(),
         );
         Ok(Self {
@@ -57,13 +57,14 @@ impl Colleague {
         self.device.passkey()
     }
 
-    /// The address at which a person sets up a passkey.
+    /// Returns an invitation link with which `person` can register a passkey.
     pub(super) async fn invite(&mut self, person: &str) -> Result<String, Fail> {
         self.sign_in().await?;
         text(&self.call("invitations", Some(json!({"person": person}))).await?, "link")
     }
 
-    /// Signs new passkeys and whatever somebody else has signed, unread. Says what that was.
+    /// Signs, without review, every new passkey and everything that someone else has signed.
+    /// Returns a description of each.
     pub(super) async fn second(&mut self) -> Result<Vec<String>, Fail> {
         self.sign_in().await?;
         let open: Option<Vec<Quorum>> =
@@ -73,7 +74,7 @@ impl Colleague {
             deeds.push(match quorum.invitee {
                 Some(person) => format!("the policy with {person}'s new passkey"),
                 None if quorum.signed.is_empty() => continue,
-                None if quorum.action == "lift" => "the end of the freeze".to_owned(),
+                None if quorum.action == "lift" => "the unfreeze".to_owned(),
                 None => "the proposed policy".to_owned(),
             });
             self.sign(&quorum.action, &quorum.subject).await?;
@@ -103,7 +104,7 @@ impl Colleague {
         Ok(())
     }
 
-    /// As of an authenticator that keeps no counter.
+    /// Answers a WebAuthn challenge as an authenticator without a signature counter.
     fn answer(&self, challenge: &[u8; 32]) -> Result<Value, Fail> {
         let assertion = self.device.assert(challenge, 0).map_err(Fail::failed)?;
         Ok(json!({
@@ -114,13 +115,13 @@ impl Colleague {
         }))
     }
 
-    /// Null where a browser would be sent to sign in again.
+    /// Calls the console. Returns null if it redirects to the sign-in page.
     async fn call(&mut self, path: &str, body: Option<Value>) -> Result<Value, Fail> {
         let exchange = async {
             let request = Request::builder()
                 .method(if body.is_some() { Method::POST } else { Method::GET })
                 .uri(format!("/console/{path}"))
-                .header(header::HOST, Web::HOST)
+                .header(header::HOST, WebListener::HOST)
                 .header(header::ORIGIN, self.web.origin())
                 .header(header::CONTENT_TYPE, "application/json")
                 .header(header::COOKIE, &self.cookie)
@@ -145,8 +146,8 @@ impl Colleague {
             );
             Ok(answer)
         };
-        exchange
-            .await
-            .map_err(|error| Fail::failed(format_args!("{} at the console: {error}", self.name)))
+        exchange.await.map_err(|error| {
+            Fail::failed(format_args!("console call as {} failed: {error}", self.name))
+        })
     }
 }

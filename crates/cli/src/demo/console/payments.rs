@@ -1,4 +1,4 @@
-//! What there is to see when the console is opened.
+//! Sample payments that the console demo starts with.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use crate::{
     transactions::{TOKEN_GAS, erc20_transfer, ethereum, solana::transfer},
 };
 
-/// Submits them all; gives those that wait. Their nonces and coins are out of the way of the examples.
+/// Submits the payments and returns those that need approval. Their nonces and UTXOs do not collide
+/// with those of the examples.
 pub(super) async fn make(
     cluster: &LocalCluster,
     [hot, _, taproot]: &[Key; 3],
@@ -31,7 +32,7 @@ pub(super) async fn make(
         (story::WALLET, sol(story::EXCHANGE, SOL * 4 / 10)?, "Daily sweep"),
         (BITCOIN, chains::small_withdrawal(taproot, 0xc0, 2_000)?, "To cold storage"),
         (ETHEREUM, usdc(9_000, 950 * TOKEN_UNIT), "Trading fees"),
-        (story::WALLET, sol(story::STRANGER, SOL / 10)?, "Urgent: new account of a supplier"),
+        (story::WALLET, sol(story::UNLISTED, SOL / 10)?, "Urgent: new account of a supplier"),
         (ETHEREUM, usdc(9_001, 25_000 * TOKEN_UNIT), "Liquidity for next week"),
         (story::WALLET, sol(story::EXCHANGE, 5 * SOL)?, "Rebalancing"),
     ];
@@ -51,7 +52,7 @@ pub(super) async fn make(
     Ok(waiting)
 }
 
-/// Whether a request waits for an approval that this person could give.
+/// Returns whether the request is waiting for an approval that `person` can give.
 pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool, Fail> {
     let status = client.status(id).await?;
     let mut candidates =

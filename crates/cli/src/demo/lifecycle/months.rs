@@ -1,16 +1,17 @@
-//! In builds with debug assertions months may lie between the policy and the scenarios: `QUORATE_CLOCK_AHEAD` says how long.
+//! Simulates months passing between policy installation and the scenarios. Only in builds with
+//! debug assertions; `QUORATE_CLOCK_AHEAD` sets the duration.
 
 use quorate_proto::clock::ahead;
 
 use super::Report;
 use crate::{fail::Fail, local::LocalCluster};
 
-/// Until [`pass`] everybody goes by the machine's own clocks.
+/// Keeps all services on the real clock until [`pass`] is called.
 pub(super) fn wait() {
     ahead::hold_back(true);
 }
 
-/// Stops these nodes and the coordinator, and starts them again as if that time had passed meanwhile.
+/// Restarts these nodes and the coordinator with their clocks moved ahead.
 pub(super) async fn pass(
     cluster: &mut LocalCluster,
     nodes: &[u16],
@@ -29,10 +30,6 @@ pub(super) async fn pass(
         cluster.start_node(*node)?;
     }
     cluster.connected(nodes.len()).await?;
-    report.check(
-        "months-later",
-        true,
-        "all services have stopped, and come back after the time that was asked for",
-    );
+    report.check("months-later", true, "all services restarted with their clocks moved ahead");
     Ok(())
 }

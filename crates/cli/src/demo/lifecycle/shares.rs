@@ -1,4 +1,4 @@
-//! What somebody sees who copies a node's store together with the file that opens it.
+//! The shares that an attacker obtains by copying a node's store and the key file that unlocks it.
 
 use quorate_core::{
     group::{Ed25519, Group, Scalar, Secp256k1},
@@ -13,11 +13,11 @@ use crate::{
     local::{Key, LocalCluster},
 };
 
-/// The shares of one node at one time.
-pub(super) struct Sight(Vec<Held>);
+/// A copy of one node's shares at one time.
+pub(super) struct ShareCopy(Vec<Held>);
 
-impl Sight {
-    /// Copies them from the node's sealed store.
+impl ShareCopy {
+    /// Copies the shares from the node's sealed store.
     pub(super) fn of(cluster: &LocalCluster, node: u16) -> Result<Self, Fail> {
         let secrets = export(&cluster.config(node)?).map_err(Fail::failed)?;
         Ok(Self(secrets.keys))
@@ -33,7 +33,7 @@ impl Sight {
         Some(&held.share)
     }
 
-    /// Of how many keys these shares, put together with others, give the secret key.
+    /// Counts the keys that can be recovered from these shares combined with `others`.
     pub(super) fn with(&self, others: &[&Self], keys: &[Key]) -> Result<usize, Fail> {
         let mut count = 0_usize;
         for key in keys {
@@ -51,7 +51,7 @@ impl Sight {
     }
 }
 
-/// The public key of what these shares interpolate to.
+/// Returns the public key of the secret that these shares interpolate to.
 fn key_of(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
     let first = shares.first().ok_or_else(|| Fail::failed("no share was given"))?;
     match first.public().purpose().suite() {
@@ -70,7 +70,7 @@ fn key_on<G: KeyGroup + Group>(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
         Some(*weights.get(&index)? * *secret.expose_secret())
     };
     let terms: Option<Vec<Scalar<G>>> = shares.iter().map(term).collect();
-    let terms = terms.ok_or_else(|| Fail::failed("shares of two curves"))?;
+    let terms = terms.ok_or_else(|| Fail::failed("the shares are on different curves"))?;
     let sum: Scalar<G> = terms.into_iter().sum();
     let point = quorate_core::secret::SecretScalar::<G>::new(sum).mul_base();
     Ok(point.encode().as_slice().to_vec())

@@ -1,4 +1,5 @@
-//! Payments that hang: the same again with a higher fee, signed while the first one can still be confirmed.
+//! Fee bumps: a stuck payment is signed again with a higher fee while the original can still
+//! confirm.
 
 use super::{
     Story,
@@ -9,22 +10,23 @@ use crate::{
     transactions::{TRANSFER_GAS, ethereum_at},
 };
 
-/// What the withdrawals pay, in satoshi: the second more than the first by far more than it takes to relay it.
+/// Fees of the two withdrawals, in satoshi. The increase is well above the minimum relay fee.
 const FEES: [u64; 2] = [2_000, 4_000];
-/// Sets their coins apart from those of other withdrawals.
+/// Distinguishes their UTXOs from those of other withdrawals.
 const COINS: u8 = 3;
 
 impl Story<'_> {
     pub(super) async fn raise_fees(&mut self) -> Result<(), Fail> {
         self.report
-            .title("The ether hangs: the same nonce at twice the fee, signed while the first can still be mined");
+            .title("Fee bump for a stuck ETH transfer: same nonce, twice the fee, signed while the original is pending");
         let (gas, value) = (TRANSFER_GAS, ETHER / 5);
         let raw = ethereum_at(40, CHAIN_ID, 0, gas, EXCHANGE, value, Vec::new());
         self.pay("ethereum-fee-bump", ETHEREUM, raw).await?;
         self.report.replaces("ethereum-transfer");
 
-        self.report
-            .title("0.0125 BTC, and the same coins to the same payee with twice the fee (BIP 125)");
+        self.report.title(
+            "0.0125 BTC, then a fee bump: same inputs and recipient, twice the fee (BIP 125)",
+        );
         let [first, second] = FEES.map(|fee| small_withdrawal(&self.taproot, COINS, fee));
         self.pay("bitcoin-payment", BITCOIN, first?).await?;
         self.pay("bitcoin-fee-bump", BITCOIN, second?).await?;

@@ -1,4 +1,5 @@
-//! Ethereum and Bitcoin under the same policy: nobody, two of three and a lock, or never.
+//! Ethereum and Bitcoin under the same policy: payments that need no approval, need two approvals
+//! and a delay, or are denied.
 
 use std::time::Instant;
 
@@ -8,7 +9,7 @@ use quorate_policy::{
     statement::SignedStatement,
 };
 
-use super::{LOCK, PATIENCE, Story};
+use super::{APPROVAL_DELAY, Story, TIMEOUT};
 use crate::{
     fail::Fail,
     local::Key,
@@ -30,8 +31,8 @@ pub(in crate::demo) const TOKEN_UNIT: u64 = 1_000_000;
 /// On the allow-lists.
 pub(in crate::demo) const EXCHANGE: [u8; 20] = [0xee; 20];
 const VAULT: [u8; 32] = [0xaa; 32];
-/// Not on them.
-const STRANGER: [u8; 20] = [0x66; 20];
+/// Not on the allow-lists.
+const UNLISTED: [u8; 20] = [0x66; 20];
 /// A token with six decimals.
 pub(in crate::demo) const TOKEN: [u8; 20] = [0x70; 20];
 
@@ -39,7 +40,7 @@ const fn network(script: BitcoinScript) -> BitcoinAddress {
     BitcoinAddress::new(Network::Regtest, script)
 }
 
-/// Where withdrawals go: somebody else's script.
+/// Destination of withdrawals: a third-party script.
 const fn vault() -> BitcoinAddress {
     network(BitcoinScript::P2wsh(VAULT))
 }
@@ -61,7 +62,7 @@ pub(in crate::demo) fn ethereum_wallet(key: &Key) -> SampleWallet {
                 large: 1_000 * TOKEN_UNIT,
             },
         ],
-        lock: format!("{}s", LOCK.as_secs()),
+        lock: format!("{}s", APPROVAL_DELAY.as_secs()),
         window: "24h".to_owned(),
     }
 }
@@ -76,17 +77,18 @@ pub(in crate::demo) fn bitcoin_wallet(key: &Key) -> SampleWallet {
         max_fee: 50_000,
         addresses: vec![("vault".to_owned(), Address::Bitcoin(vault()).to_string())],
         assets: vec![SampleAsset { name: "native".to_owned(), daily: 2 * COIN, large: COIN / 2 }],
-        lock: format!("{}s", LOCK.as_secs()),
+        lock: format!("{}s", APPROVAL_DELAY.as_secs()),
         window: "24h".to_owned(),
     }
 }
 
-/// A transfer that needs nobody.
+/// Builds a transfer that needs no approval.
 pub(in crate::demo) fn small_ether(nonce: u64) -> Vec<u8> {
     ethereum(CHAIN_ID, nonce, TRANSFER_GAS, EXCHANGE, ETHER / 1000, Vec::new())
 }
 
-/// A withdrawal of two coins that needs nobody. The fee is in satoshi and comes out of the change.
+/// Builds a two-input withdrawal that needs no approval. The fee is in satoshi and is taken from
+/// the change.
 pub(in crate::demo) fn small_withdrawal(key: &Key, number: u8, fee: u64) -> Result<Vec<u8>, Fail> {
     Withdrawal {
         key: &key.public,
@@ -100,7 +102,7 @@ pub(in crate::demo) fn small_withdrawal(key: &Key, number: u8, fee: u64) -> Resu
     .psbt()
 }
 
-/// What a running demonstration tells the examples: destinations that its policy allows.
+/// Returns allow-listed destinations for the connection file that the examples read.
 pub(in crate::demo) fn destinations() -> [(&'static str, String); 4] {
     [
         ("solana_to", bs58::encode(super::EXCHANGE).into_string()),
@@ -110,7 +112,7 @@ pub(in crate::demo) fn destinations() -> [(&'static str, String); 4] {
     ]
 }
 
-/// A request that waits for people and time.
+/// A submitted request that is waiting for approvals or its delay.
 pub(super) struct Waiting {
     name: &'static str,
     pub(super) raw: Vec<u8>,
@@ -120,25 +122,25 @@ pub(super) struct Waiting {
 
 impl Story<'_> {
     pub(super) async fn other_chains(&mut self) -> Result<(), Fail> {
-        self.report.title("0.2 ETH to the exchange need nobody: an EIP-1559 transfer by two nodes");
+        self.report.title("0.2 ETH to the exchange needs no approval (EIP-1559 transfer)");
         let raw = ethereum(CHAIN_ID, 0, TRANSFER_GAS, EXCHANGE, ETHER / 5, Vec::new());
         self.pay("ethereum-transfer", ETHEREUM, raw).await?;
         self.raise_fees().await?;
 
         self.report.title(
-            "25,000 tokens (ERC-20) and 0.8 BTC (two inputs, change) need 2 of 3 people and the lock",
+            "25,000 ERC-20 tokens and 0.8 BTC (two inputs, change) each need 2 of 3 approvals and a delay",
         );
         let tokens = erc20_transfer(EXCHANGE, 25_000 * TOKEN_UNIT);
         let tokens = ethereum(CHAIN_ID, 1, TOKEN_GAS, TOKEN, 0, tokens);
-        let tokens = self.wait_for_people("erc20-transfer", ETHEREUM, tokens).await?;
+        let tokens = self.submit_and_approve("erc20-transfer", ETHEREUM, tokens).await?;
         let coins = self.withdrawal(1, COIN * 8 / 10)?;
-        let coins = self.wait_for_people("bitcoin-withdrawal", BITCOIN, coins).await?;
+        let coins = self.submit_and_approve("bitcoin-withdrawal", BITCOIN, coins).await?;
         for waiting in [tokens, coins] {
-            self.released_after_the_lock(waiting).await?;
+            self.check_released_after_delay(waiting).await?;
         }
 
-        self.report.title("What no approval can move");
-        let raw = ethereum(CHAIN_ID, 2, TRANSFER_GAS, STRANGER, ETHER / 5, Vec::new());
+        self.report.title("Payments that the policy denies regardless of approvals");
+        let raw = ethereum(CHAIN_ID, 2, TRANSFER_GAS, UNLISTED, ETHER / 5, Vec::new());
         self.denied_raw("ethereum-not-on-allow-list", ETHEREUM, raw).await?;
         let raw = ethereum(CHAIN_ID, 2, TOKEN_GAS, TOKEN, 0, erc20_approve_all(EXCHANGE));
         self.denied_raw("ethereum-unlimited-approve", ETHEREUM, raw).await?;
@@ -146,7 +148,8 @@ impl Story<'_> {
         self.denied_raw("bitcoin-over-limit", BITCOIN, raw).await
     }
 
-    /// A withdrawal of two coins, one of them at a child of the wallet, with change to another child.
+    /// Builds a two-input withdrawal. One input belongs to a child key of the wallet, and the
+    /// change goes to another child.
     fn withdrawal(&self, number: u8, amount: u64) -> Result<Vec<u8>, Fail> {
         Withdrawal {
             key: &self.taproot.public,
@@ -170,7 +173,7 @@ impl Story<'_> {
         Ok(self.client.prepare(&order, &self.initiator).await?)
     }
 
-    /// A payment that needs nobody.
+    /// Makes a payment that needs no approval.
     pub(super) async fn pay(
         &mut self,
         name: &'static str,
@@ -180,14 +183,14 @@ impl Story<'_> {
         let started = Instant::now();
         let prepared = self.prepared(name, wallet, &raw).await?;
         self.client.submit(&prepared).await?;
-        let end = self.client.wait(prepared.id(), PATIENCE).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         let chain = self.client.wallet(wallet).await?.chain;
         self.report.released(name, &chain, &raw, &end, started);
         self.report.check(
             name,
             true,
             format!(
-                "released by nodes {:?}, {} verified here",
+                "signed by nodes {:?}, {} verified locally",
                 end.status().signers,
                 signatures(end.signatures().len())
             ),
@@ -195,19 +198,19 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// Submits, shows what everybody sees, and has two people approve it.
-    pub(super) async fn wait_for_people(
+    /// Submits a payment, prints its summary and has two approvers approve it.
+    pub(super) async fn submit_and_approve(
         &mut self,
         name: &'static str,
         wallet: &str,
         raw: Vec<u8>,
     ) -> Result<Waiting, Fail> {
         let prepared = self.prepared(name, wallet, &raw).await?;
-        self.wait_for_people_on(name, raw, prepared).await
+        self.submit_and_approve_prepared(name, raw, prepared).await
     }
 
-    /// The same with a request that is signed already.
-    pub(super) async fn wait_for_people_on(
+    /// Like [`Self::submit_and_approve`], for an intent that is already signed.
+    pub(super) async fn submit_and_approve_prepared(
         &mut self,
         name: &'static str,
         raw: Vec<u8>,
@@ -222,22 +225,22 @@ impl Story<'_> {
             self.client.decide(prepared.id(), approval).await?;
         }
         if !waits {
-            self.report.check(name, false, format!("it did not wait: {}", status.state));
+            self.report.check(name, false, format!("did not wait for approvals: {}", status.state));
         }
         Ok(Waiting { name, raw, prepared, started })
     }
 
-    async fn released_after_the_lock(&mut self, waiting: Waiting) -> Result<(), Fail> {
+    async fn check_released_after_delay(&mut self, waiting: Waiting) -> Result<(), Fail> {
         let Waiting { name, raw, prepared, started } = waiting;
-        let end = self.client.wait(prepared.id(), PATIENCE).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
         let waited = started.elapsed();
         let chain = self.client.wallet(&end.status().wallet).await?.chain;
         self.report.released(name, &chain, &raw, &end, started);
         self.report.check(
             name,
-            waited >= LOCK,
+            waited >= APPROVAL_DELAY,
             format!(
-                "two people approved; released {:.2} s after it was announced, {} verified here",
+                "approved by two approvers; signed {:.2} s after submission, {} verified locally",
                 waited.as_secs_f64(),
                 signatures(end.signatures().len())
             ),

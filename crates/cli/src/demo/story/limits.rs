@@ -1,24 +1,25 @@
-//! Nearly all of a daily limit in one payment, and what passes of the rest while a node is away.
+//! Rolling limits: one payment that uses most of a daily limit, and how much of the rest is
+//! available while a node is down.
 
 use std::time::Instant;
 
 use quorate_client::State;
 
-use super::{EXCHANGE, LARGE, PATIENCE, SOL, Story};
+use super::{EXCHANGE, LARGE, SOL, Story, TIMEOUT};
 use crate::{
     demo::report::CHAIN, fail::Fail, local::Key, sample::SampleWallet,
     transactions::solana::transfer,
 };
 
-/// For few, large payments; a child of the demonstration's first key.
+/// Wallet for a few large payments; a child of the demo's first key.
 pub(super) const VAULT: &str = "vault";
 const PATH: &str = "m/1";
-/// What may leave it in 24 hours, fees included.
+/// The limit per 24 hours, including fees.
 const DAILY: u64 = 15 * SOL;
-/// What leaves at once.
+/// Amount of the single large payment.
 const MOST: u64 = DAILY / 10 * 9;
 const LEFT: u64 = DAILY - MOST;
-/// Each of three nodes lets a third of a limit through.
+/// Each of the three nodes has a quota of one third of the limit.
 const WITHOUT_ONE: u64 = LEFT / 3 * 2;
 /// The fee of a transfer.
 const FEE: u64 = 5_000;
@@ -27,33 +28,35 @@ pub(super) fn vault(key: &Key) -> SampleWallet {
     let limits = (DAILY, LARGE);
     let mut wallet = SampleWallet::solana(VAULT, key.id, ("exchange", EXCHANGE), limits, "0s");
     PATH.clone_into(&mut wallet.path);
-    // The first wallet has put it on the list.
+    // The first wallet has already added the address to the allow-list.
     wallet.addresses.clear();
     wallet
 }
 
 impl Story<'_> {
-    /// One payment for which every node has to book a part, not only those that sign.
+    /// Makes a payment for which every node must reserve quota, not only the signers.
     pub(super) async fn nearly_all(&mut self) -> Result<(), Fail> {
-        self.report.title("13.5 SOL at once, of a limit of 15 SOL in 24 hours, need 2 of 3 people");
+        self.report.title("13.5 SOL in one payment, against a limit of 15 SOL in 24 hours, needs 2 of 3 approvals");
         let raw = self.vault_payment(MOST).await?;
-        let waiting = self.wait_for_people("nearly-all", VAULT, raw).await?;
-        let end = self.client.wait(waiting.prepared.id(), PATIENCE).await?;
+        let waiting = self.submit_and_approve("nearly-all", VAULT, raw).await?;
+        let end = self.client.wait(waiting.prepared.id(), TIMEOUT).await?;
         self.report.released("nearly-all", CHAIN, &waiting.raw, &end, waiting.started);
         self.report.check(
             "nearly-all",
             true,
             format!(
-                "two people approved; released by nodes {:?}, signature verified here",
+                "approved by two approvers; signed by nodes {:?}, signature verified locally",
                 end.status().signers
             ),
         );
         Ok(())
     }
 
-    /// With one of three nodes away two thirds of what is left pass, and whoever asks for more is told so.
+    /// With one of three nodes down, two thirds of the remaining limit is available. The denial of
+    /// a larger payment says so.
     pub(super) async fn rest_without_a_node(&mut self) -> Result<(), Fail> {
-        self.report.title("Of that limit 1.5 SOL are left; without node 3 two thirds of them pass");
+        self.report
+            .title("1.5 SOL of that limit remains; without node 3, two thirds of it is available");
         let started = Instant::now();
         let raw = self.vault_payment(LEFT).await?;
         let prepared = self.prepared("rest-too-large", VAULT, &raw).await?;
@@ -69,7 +72,7 @@ impl Story<'_> {
         self.pay("rest-without-node-3", VAULT, raw).await
     }
 
-    /// The raw transaction of a payment from the vault that costs so much with its fee.
+    /// Builds a payment from the vault that costs `lamports` including its fee.
     async fn vault_payment(&mut self, lamports: u64) -> Result<Vec<u8>, Fail> {
         self.payments = self.payments.saturating_add(1);
         let from = self.client.wallet(VAULT).await?.ed25519();

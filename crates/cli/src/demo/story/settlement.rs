@@ -1,4 +1,5 @@
-//! A Solana wallet that pays suppliers: after days of approvals, and in a token that the payee has never held.
+//! A Solana wallet that pays suppliers: after approvals that can take days, and in a token that the
+//! recipient has never held.
 
 use quorate_client::Order;
 use quorate_policy::{
@@ -9,7 +10,7 @@ use quorate_policy::{
     },
 };
 
-use super::{LARGE, PATIENCE, SOL, Story};
+use super::{LARGE, SOL, Story, TIMEOUT};
 use crate::{
     clock::now_ms,
     demo::report::CHAIN,
@@ -19,7 +20,7 @@ use crate::{
     transactions::solana::durable_transfer,
 };
 
-/// A child of the demonstration's first key.
+/// A child of the demo's first key.
 pub(in crate::demo) const WALLET: &str = "settlement";
 const PATH: &str = "m/2";
 /// On the allow-list.
@@ -28,9 +29,9 @@ const SUPPLIER: Address = Address::from_bytes([0xcc; 32]);
 pub(super) const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 const USDC_DECIMALS: u8 = 6;
 const USDC_UNIT: u64 = 1_000_000;
-/// How long ago the payment was asked for that people approve now: every blockhash of then is dead.
+/// Age of the backdated request. Any blockhash from that time has expired.
 pub(super) const AGO_MS: u64 = 120_000;
-/// What the nonce account holds.
+/// Current value of the nonce account.
 const NONCE: [u8; 32] = [0x4e; 32];
 
 pub(super) fn wallet(key: &Key) -> SampleWallet {
@@ -47,21 +48,21 @@ pub(super) fn wallet(key: &Key) -> SampleWallet {
     wallet
 }
 
-/// What a running demonstration tells whoever wants to pay from this wallet.
+/// Returns this wallet's destination and token for the connection file.
 pub(in crate::demo) fn destinations() -> [(&'static str, String); 2] {
     [("settlement_to", SUPPLIER.to_string()), ("usdc", USDC.to_owned())]
 }
 
 fn none(what: &str) -> Fail {
-    Fail::failed(format_args!("there is no {what}"))
+    Fail::failed(format_args!("missing {what}"))
 }
 
 impl Story<'_> {
-    /// A payment that was made two minutes before anybody approved it.
+    /// Makes a payment that was requested two minutes before its first approval.
     pub(super) async fn late_approval(&mut self) -> Result<(), Fail> {
         const NAME: &str = "late-approval";
         self.report.title(
-            "5 SOL that were asked for two minutes ago: a durable nonce keeps them alive until people have approved",
+            "5 SOL requested two minutes ago: a durable nonce keeps the transaction valid until it is approved",
         );
         let wallet = self.client.wallet(WALLET).await?;
         let from = wallet.ed25519().map(Address::from_bytes);
@@ -71,24 +72,24 @@ impl Story<'_> {
         let order = Order::new(WALLET, raw.clone(), NAME, sample::INITIATOR);
         let made_ms = now_ms()?.saturating_sub(AGO_MS);
         let prepared = order.sign(self.client.cluster_id(), &wallet, &self.initiator, made_ms)?;
-        let waiting = self.wait_for_people_on(NAME, raw, prepared).await?;
-        let end = self.client.wait(waiting.prepared.id(), PATIENCE).await?;
+        let waiting = self.submit_and_approve_prepared(NAME, raw, prepared).await?;
+        let end = self.client.wait(waiting.prepared.id(), TIMEOUT).await?;
         self.report.released(NAME, CHAIN, &waiting.raw, &end, waiting.started);
         self.report.check(
             NAME,
             true,
             format!(
-                "two people approved; released by nodes {:?}, signature verified here",
+                "approved by two approvers; signed by nodes {:?}, signature verified locally",
                 end.status().signers
             ),
         );
         Ok(())
     }
 
-    /// A token for somebody who has no account for it yet.
+    /// Pays a token to a recipient who has no token account yet.
     pub(super) async fn new_recipient(&mut self) -> Result<(), Fail> {
         self.report.title(
-            "250 USDC to a supplier who has no account for them: the same transaction opens one",
+            "250 USDC to a supplier without a token account: the same transaction creates one",
         );
         let from = self.client.wallet(WALLET).await?.ed25519();
         let from = from.map(Address::from_bytes);

@@ -1,4 +1,4 @@
-//! What a coordinator in hostile hands gets out of the nodes.
+//! Shows what an attacker who controls the coordinator can and cannot get from the nodes.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use ed25519_dalek::SigningKey;
 use quorate_client::Prepared;
 use quorate_policy::intent::{Intent, SignedIntent};
 
-use super::{EXCHANGE, LOCK, PATIENCE, SOL, Story};
+use super::{APPROVAL_DELAY, EXCHANGE, SOL, Story, TIMEOUT};
 use crate::{
     demo::{
         report::CHAIN,
@@ -16,9 +16,9 @@ use crate::{
 };
 
 impl Story<'_> {
-    /// Takes the coordinator's place and asks nodes 1 and 2 directly.
+    /// Replaces the coordinator and sends requests directly to nodes 1 and 2.
     pub(super) async fn hostile(&mut self) -> Result<(), Fail> {
-        self.report.title("The coordinator is taken over: its host, its certificate, its key");
+        self.report.title("An attacker takes over the coordinator's host, certificate and key");
         let (_, plain) = self.order("no-approvals", EXCHANGE, 3 * SOL / 2).await?;
         let (raw, approved) = self.order("approved", EXCHANGE, 3 * SOL / 2 + 7).await?;
         self.client.submit(&approved).await?;
@@ -30,11 +30,11 @@ impl Story<'_> {
         let id = &self.cluster.made().cluster.cluster_id;
         let rogue = Rogue::start(self.cluster.layout(), id, address).await?;
         let nodes = [1, 2];
-        rogue.connected(&nodes, PATIENCE).await?;
+        rogue.connected(&nodes, TIMEOUT).await?;
         self.report.check(
             "take-over",
             true,
-            "nodes 1 and 2 have connected to the hostile coordinator",
+            "nodes 1 and 2 connected to the compromised coordinator",
         );
 
         let started = Instant::now();
@@ -44,26 +44,19 @@ impl Story<'_> {
         for prepared in [&plain, &approved, &flipped, &resigned] {
             receipts.push(rogue.announce(&nodes, prepared.as_bytes()).await?.0);
         }
-        // So that the lock is not what refuses it.
-        tokio::time::sleep(LOCK.saturating_add(Duration::from_millis(500))).await;
+        // Wait out the delay, so that it is not the reason for the refusals.
+        tokio::time::sleep(APPROVAL_DELAY.saturating_add(Duration::from_millis(500))).await;
 
         let plain_raw = intent_of(&plain)?.raw_tx;
         let cases = [
-            (
-                "no-approvals",
-                &plain,
-                &plain_raw,
-                &[][..],
-                0,
-                "asked for 1.5 SOL without any approval",
-            ),
+            ("no-approvals", &plain, &plain_raw, &[][..], 0, "1.5 SOL requested without approvals"),
             (
                 "byte-changed",
                 &flipped,
                 &flipped_raw,
                 &approvals[..],
                 2,
-                "one byte of the amount changed after two people approved",
+                "one byte of the amount changed after two approvals",
             ),
             (
                 "byte-changed-and-re-signed",
@@ -71,7 +64,7 @@ impl Story<'_> {
                 &flipped_raw,
                 &approvals[..],
                 3,
-                "the same, signed again with the initiator's stolen key and under a new name",
+                "the same change, re-signed with the initiator's stolen key and a new idempotency key",
             ),
         ];
         for (name, prepared, raw, approvals, at, what) in cases {
@@ -93,7 +86,7 @@ impl Story<'_> {
         self.report.check(
             "same-question-unchanged",
             !raw.is_empty() && reactions.values().all(|r| !r.is_refusal()),
-            "asked the same with the bytes that were approved, both give their share: it is the change they refuse",
+            "control: for the unchanged, approved request both nodes return their signature share",
         );
         rogue.stop().await;
         self.cluster.start_coordinator()?;
@@ -102,7 +95,7 @@ impl Story<'_> {
         self.report.check(
             "everybody-back",
             true,
-            "the real coordinator is back, and node 3 from its own disk",
+            "the real coordinator and node 3 restarted from their stores",
         );
         Ok(())
     }
@@ -114,13 +107,13 @@ fn intent_of(prepared: &Prepared) -> Result<Intent, Fail> {
         .map_err(Fail::failed)
 }
 
-/// The same signed bytes with one byte of the amount changed; with a key, signed again under
-/// another name, so that nothing but the missing approvals is left to object to.
+/// Changes one byte of the amount in a signed intent. With `key`, re-signs it under a new
+/// idempotency key, so that missing approvals are the only reason to refuse it.
 fn flip(signed: &[u8], key: Option<&SigningKey>) -> Result<(Vec<u8>, Prepared), Fail> {
     let bytes = SignedIntent::decode(signed).map_err(Fail::failed)?;
     let mut intent = bytes.intent().clone();
     let old = intent.raw_tx.clone();
-    // The amount is the last eight bytes, the lowest first.
+    // The amount is the last eight bytes, little-endian.
     let at = old.len().saturating_sub(8);
     if let Some(byte) = intent.raw_tx.get_mut(at) {
         *byte ^= 1;
@@ -134,10 +127,10 @@ fn flip(signed: &[u8], key: Option<&SigningKey>) -> Result<(Vec<u8>, Prepared), 
         }
         None => {
             let mut changed = signed.to_vec();
-            let start = signed
-                .windows(old.len())
-                .position(|window| window == old)
-                .ok_or_else(|| Fail::failed("the intent does not hold its transaction"))?;
+            let start =
+                signed.windows(old.len()).position(|window| window == old).ok_or_else(|| {
+                    Fail::failed("the encoded intent does not contain its transaction")
+                })?;
             if let Some(place) = start.checked_add(at).and_then(|at| changed.get_mut(at)) {
                 *place ^= 1;
             }

@@ -26,7 +26,7 @@ function readList(reader, item) {
   return items;
 }
 
-/** Witnesses are passed over. */
+/** Parses a transaction, skipping witnesses. */
 function readTransaction(bytes) {
   const reader = new Reader(bytes);
   const version = reader.take(4);
@@ -40,7 +40,7 @@ function transactionBytes({ version, inputs, outputs, lockTime }, witnesses) {
   return concat(version, witnesses ? [0, 1] : [], listed(spent), listed(outputs.map(outputBytes)), join(witnesses ?? []), lockTime);
 }
 
-/** One map of a PSBT: the values that it has of a type. */
+/** Reads one PSBT map, for look-up by key type. */
 function readMap(reader) {
   const pairs = [];
   for (let key = readCounted(reader); key.length > 0; key = readCounted(reader)) pairs.push([key[0], readCounted(reader)]);
@@ -55,7 +55,7 @@ async function scriptOf({ scheme, key }) {
   return concat([0x51, 32], output.subarray(1));
 }
 
-/** What an input spends, and the wallet's key for it: its own, or one at most two steps below it at the end of a path that is named. */
+/** The output that an input spends, and its key: the wallet's own, or a child at most two levels below it, taken from the end of a listed path. */
 async function spendOf(wallet, { outpoint }, values) {
   const [[previous], [spent], [type]] = [values(PREVIOUS_TX), values(SPENT_OUTPUT), values(SIGHASH_TYPE)];
   const output = previous ? readTransaction(previous).outputs[new Reader(outpoint.slice(32)).littleEndian(4)] : readOutput(new Reader(spent));
@@ -119,7 +119,7 @@ async function signedBitcoinText(wallet, text, signatures) {
 async function signedBitcoin(wallet, raw, signatures) {
   if (startsWith(raw, utf8(BIP322))) return signedBitcoinText(wallet, raw.subarray(BIP322.length), signatures);
   const reader = new Reader(raw);
-  ensure(equal(reader.take(5), concat("psbt", [0xff])), "it is no PSBT");
+  ensure(equal(reader.take(5), concat("psbt", [0xff])), "it is not a PSBT");
   const [unsigned] = readMap(reader)(UNSIGNED_TX);
   if (!unsigned) throw new LeftToCommand("a PSBT of version 2");
   const [transaction, spends] = [readTransaction(unsigned), []];

@@ -1,10 +1,10 @@
-// Bytes and their encodings. Whatever cannot be read throws.
+// Bytes and their encodings. Invalid input throws.
 
 function ensure(holds, why) {
   if (!holds) throw new Error(why);
 }
 
-/** Thrown where a signature is of a kind that only the command checks. */
+/** Thrown for signature types that only the CLI verifies. */
 class LeftToCommand extends Error {}
 
 const utf8 = (text) => new TextEncoder().encode(text);
@@ -17,7 +17,7 @@ const bigEndian = (value, length) => unhex(BigInt(value).toString(16).padStart(2
 const littleEndian = (value, length) => bigEndian(value, length).reverse();
 const withoutZeros = (bytes) => (bytes[0] === 0 ? withoutZeros(bytes.subarray(1)) : bytes);
 
-/** Of texts, lists of bytes and arrays of them. */
+/** Concatenates strings, byte lists and byte arrays. */
 function join(parts) {
   const all = parts.map((part) => (typeof part === "string" ? utf8(part) : part));
   const joined = new Uint8Array(all.reduce((sum, part) => sum + part.length, 0));
@@ -30,7 +30,7 @@ function join(parts) {
 }
 const concat = (...parts) => join(parts);
 
-/** Behind its length in four bytes. */
+/** Adds a four-byte length prefix. */
 const sized = (part) => concat(bigEndian(concat(part).length, 4), part);
 
 function unhex(text, length = text.length / 2) {
@@ -39,14 +39,14 @@ function unhex(text, length = text.length / 2) {
   return Uint8Array.from({ length }, (_, at) => Number.parseInt(text.slice(2 * at, 2 * at + 2), 16));
 }
 
-/** In its one spelling. */
+/** Decodes canonical Base64 only. */
 function unbase64(text) {
   const binary = atob(text);
   ensure(btoa(binary) === text, "expected base64");
   return Uint8Array.from(binary, (letter) => letter.charCodeAt(0));
 }
 
-/** In either alphabet, padded or not. */
+/** Decodes Base64 in either alphabet, padded or not. */
 function unbase64url(text) {
   const plain = text.replaceAll("-", "+").replaceAll("_", "/");
   return unbase64(plain.padEnd(Math.ceil(plain.length / 4) * 4, "="));
@@ -71,7 +71,7 @@ class Reader {
   }
 
   take(length) {
-    ensure(length <= this.bytes.length - this.at, "it ends too early");
+    ensure(length <= this.bytes.length - this.at, "unexpected end of data");
     this.at += length;
     return this.bytes.slice(this.at - length, this.at);
   }
@@ -80,5 +80,5 @@ class Reader {
   littleEndian = (length) => Number(number(this.take(length).reverse()));
   sized = () => this.take(this.number(4));
   text = () => textOf(this.sized());
-  finish = () => ensure(this.isDone, "bytes follow its end");
+  finish = () => ensure(this.isDone, "unexpected trailing bytes");
 }

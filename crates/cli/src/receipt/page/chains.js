@@ -2,11 +2,11 @@
 // For each chain: verifies the signatures under the wallet's key and puts them into the transaction.
 
 function only(signatures) {
-  ensure(signatures.length === 1, "it takes one signature");
+  ensure(signatures.length === 1, "expected one signature");
   return signatures[0];
 }
 
-/** `blockhashes` are those that the initiator has signed; one of them takes the place of one that was left open. */
+/** `blockhashes` are those that the initiator has signed; one of them fills in a late blockhash. */
 async function signedSolana({ key }, raw, signatures, { claimed, blockhashes }) {
   const signature = only(signatures);
   if (startsWith(raw, concat([0xff], "solana offchain"))) {
@@ -16,13 +16,13 @@ async function signedSolana({ key }, raw, signatures, { claimed, blockhashes }) 
   const reader = new Reader(raw);
   if (raw[0] === 0x80) reader.take(1); // Version 0.
   const [required] = reader.take(3);
-  // Counts from 128 on take a second byte, and so many accounts fit no packet.
+  // Counts from 128 on take a second byte, but that many accounts do not fit in a packet.
   const accounts = Array.from({ length: reader.number(1) }, () => reader.take(32));
   const head = concat([required], ...accounts.slice(0, required).map((signer) => (equal(signer, key) ? signature : new Uint8Array(64))));
   const [message, at] = [raw.slice(), reader.at];
   if (number(reader.take(32)) === 0n) {
     const late = claimed.subarray(head.length + at).subarray(0, 32);
-    ensure(blockhashes.includes(base58(late)), "it has another blockhash than the initiator's");
+    ensure(blockhashes.includes(base58(late)), "the initiator did not sign its blockhash");
     message.set(late, at);
   }
   await checkEd25519(key, message, signature);
@@ -38,7 +38,7 @@ function rlp(kind, bytes) {
   return concat([kind + RLP_SHORT + length.length], length, bytes);
 }
 
-/** What the next item holds. */
+/** Reads the payload of the next RLP item. */
 function readRlp(reader) {
   const first = reader.number(1);
   if (first < RLP_TEXT) return Uint8Array.of(first);
@@ -56,7 +56,7 @@ function signedEthereum({ key }, raw, signatures) {
   const type = raw.subarray(0, raw[0] < RLP_LIST ? 1 : 0);
   let [fields, v] = [readRlp(new Reader(raw.subarray(type.length))), BigInt(odd)];
   if (type.length === 0) {
-    // EIP-155: the signature takes the place of the chain id and two zeros, behind six fields.
+    // EIP-155: the signature replaces the chain ID and two zeros that follow the first six fields.
     const reader = new Reader(fields);
     for (let field = 0; field < 6; field++) readRlp(reader);
     [fields, v] = [fields.subarray(0, reader.at), 2n * number(readRlp(reader)) + 35n + v];

@@ -25,7 +25,7 @@ function power(base, exponent, prime) {
 
 const invert = (value, prime) => power(value, prime - 2n, prime);
 
-/** Points are projective, and `add` is complete: it also doubles, and takes the neutral point. */
+/** Points are projective, and `add` is complete: it also doubles, and accepts the identity. */
 function multiply(curve, point, scalar) {
   let sum = curve.neutral;
   for (const bit of scalar.toString(2)) {
@@ -58,7 +58,7 @@ const secp256k1 = {
     const x = number(bytes.subarray(1));
     const square = (x ** 3n + 7n) % p;
     const y = power(square, (p + 1n) / 4n, p);
-    ensure(bytes.length === 33 && (bytes[0] | 1) === 3 && x < p && (y * y) % p === square, "it is no point of secp256k1");
+    ensure(bytes.length === 33 && (bytes[0] | 1) === 3 && x < p && (y * y) % p === square, "it is not a point on secp256k1");
     return [x, Number(y % 2n) === bytes[0] - 2 ? y : p - y, 1n];
   },
 
@@ -67,7 +67,7 @@ const secp256k1 = {
     return concat([2 + Number(y % 2n)], bigEndian(x, 32));
   },
 
-  /** BIP 32: what is added to a key for its child, and the child's chain code. */
+  /** BIP 32: the tweak that derives a child key, and the child's chain code. */
   async step({ key, chainCode }, index) {
     const secret = await crypto.subtle.importKey("raw", chainCode, { name: "HMAC", hash: "SHA-512" }, false, ["sign"]);
     const both = new Uint8Array(await crypto.subtle.sign("HMAC", secret, concat(key, bigEndian(index, 4))));
@@ -94,7 +94,7 @@ const ed25519 = {
     const square = modulo((y * y - 1n) * invert(d * y * y + 1n, p), p);
     const guess = power(square, (p + 3n) / 8n, p);
     const x = [guess, (guess * power(2n, (p - 1n) / 4n, p)) % p].find((root) => (root * root) % p === square);
-    ensure(bytes.length === 32 && y < p && x !== undefined, "it is no point of Ed25519");
+    ensure(bytes.length === 32 && y < p && x !== undefined, "it is not a point on Ed25519");
     return [Number(x % 2n) === bytes[31] >> 7 ? x : p - x, y, 1n];
   },
 
@@ -126,7 +126,7 @@ async function derive(parent, path) {
   return child;
 }
 
-/** `signature` is r and the lower s. A recovery id behind them must be the right one. */
+/** `signature` is r and the lower s. A recovery id after them must be correct. */
 function checkEcdsa(key, hash, signature) {
   const { order } = secp256k1;
   const [r, s] = [number(signature.subarray(0, 32)), number(signature.subarray(32, 64))];

@@ -1,5 +1,5 @@
 
-// Hashes: SHA-2 from the browser, and the two that it has not.
+// Hashes: SHA-2 from the browser, and the two that browsers lack.
 
 const digest = async (name, parts) => new Uint8Array(await crypto.subtle.digest(name, join(parts)));
 const sha256 = (...parts) => digest("SHA-256", parts);
@@ -50,7 +50,7 @@ function keccak256(bytes) {
   return join(lanes.slice(0, 4).map((lane) => littleEndian(lane, 8)));
 }
 
-/** RIPEMD-160 of the SHA-256, which fits one block: how Bitcoin names a key. */
+/** RIPEMD-160 of the SHA-256, which fits one block: Bitcoin's HASH160. */
 async function hash160(bytes) {
   const rotate = (word, by) => (word << by) | (word >>> (32 - by));
   const next = [7, 4, 13, 1, 10, 6, 15, 3, 12, 0, 9, 5, 2, 14, 11, 8];

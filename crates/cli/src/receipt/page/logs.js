@@ -3,10 +3,10 @@
 
 const [LOG_SIGNATURE, COSIGNATURE] = [1, 4];
 
-/** The key of a log. That of a node counts only with the signature of the node's identity key. */
+/** A log's key. A node's log key is valid only if signed by the node's identity key. */
 async function readLogKey(line, roster) {
   const [, name, cluster, node, key, endorsement] = /^(quorate\/([^/]+)\/(?:node-([1-9]\d?)|coordinator)) (\S+)(?: (\S+))?$/.exec(line) ?? [];
-  ensure(cluster === roster.id && !node === !endorsement, "a key is of no log of the cluster");
+  ensure(cluster === roster.id && !node === !endorsement, "a key does not belong to a log of this cluster");
   const bytes = unbase64(key);
   if (node) {
     ensure(node <= roster.nodes.length, `the cluster has no node ${node}`);
@@ -30,21 +30,21 @@ async function rootOf(entry, index, size, path) {
   return hash;
 }
 
-/** The entry of this kind about this request, whose log (node 0: the coordinator's), and which other nodes have cosigned it. */
+/** Verifies a proof. Returns the entry, the log's node (0 for the coordinator) and the cosigners. */
 async function checkProof(proof, roster, kind, request) {
   const form = /^c2sp\.org\/tlog-proof@v1\nextra (\S+)\nindex (0|[1-9]\d*)\n((?:\S+\n)*)\n((\S+)\n([1-9]\d*)\n(\S+)\n)\n((?:— \S+ \S+\n)+)$/;
-  const [, extra, index, path, body, origin, size, root, notes] = form.exec(proof) ?? ensure(false, "it is no proof");
+  const [, extra, index, path, body, origin, size, root, notes] = form.exec(proof) ?? ensure(false, "malformed proof");
   const carried = JSON.parse(textOf(unbase64(extra)));
   ensure(carried.keys.length <= roster.nodes.length + 1, "it has more keys than the cluster has logs");
   const [own, ...others] = await Promise.all(carried.keys.map((line) => readLogKey(line, roster)));
-  ensure(origin.slice(0, -33) === own.name && /\/[0-9a-f]{32}$/.test(origin), "the checkpoint is of another log");
+  ensure(origin.slice(0, -33) === own.name && /\/[0-9a-f]{32}$/.test(origin), "the checkpoint belongs to another log");
   const found = await rootOf(carried.entry, BigInt(index), BigInt(size), path.split("\n").slice(0, -1).map(unbase64));
   ensure(equal(found, unbase64(root)), "the entry is not under the checkpoint");
 
   const signers = new Set();
   for (const [, name, encoded] of notes.matchAll(/— (\S+) (\S+)\n/g)) {
     const key = name === origin ? own : others.find((other) => other.name === name && other.node && other.node !== own.node);
-    ensure(key && !signers.has(key), "a cosignature is by no other node of the cluster, or stands twice");
+    ensure(key && !signers.has(key), "a cosignature is duplicated or is not from another node of the cluster");
     const signature = new Reader(unbase64(encoded));
     const id = await sha256(name, "\n", [key === own ? LOG_SIGNATURE : COSIGNATURE], key.bytes);
     ensure(startsWith(id, signature.take(4)), INVALID);
@@ -56,6 +56,6 @@ async function checkProof(proof, roster, kind, request) {
   ensure(signers.delete(own), "the log has not signed the checkpoint");
   ensure(own.node || signers.size, "no node has cosigned the coordinator's log");
   const entry = JSON.parse(carried.entry);
-  ensure(entry.v === 1 && entry.kind === kind && entry.request === request, `it proves no ${kind} entry of this request`);
+  ensure(entry.v === 1 && entry.kind === kind && entry.request === request, `it is not a ${kind} entry of this request`);
   return { node: own.node, index, entry, cosigners: Array.from(signers, (key) => key.node).sort((a, b) => a - b) };
 }

@@ -1,21 +1,21 @@
 
-// What people and machines have signed, under the keys that the policy gives them.
+// Verifies intents and statements against the keys in the policy.
 
 const [PRESENT, VERIFIED] = [1, 4];
 
 function readIntent(bytes) {
   const reader = new Reader(bytes);
-  ensure(reader.number(1) === 1, "it is of an unknown version");
+  ensure(reader.number(1) === 1, "unknown version");
   const [cluster, keyId, wallet, chain, raw] = [reader.text(), hex(reader.take(32)), reader.text(), reader.text(), reader.sized()];
   const [initiator, name] = [reader.text(), reader.text()];
-  reader.take(16); // When it was made and when it expires; the lines tell the second, and the note.
+  reader.take(16); // Creation and expiry times. The summary shows the expiry and the note.
   reader.sized();
   const [body, signature] = [bytes.slice(0, reader.at), reader.take(64)];
   reader.finish();
   return { cluster, keyId, wallet, chain, raw, initiator, name, body, signature };
 }
 
-/** A machine has one, which is called `key`. */
+/** A signer's credentials. A machine has one, named `key`. */
 function credentialsOf(policy, name) {
   const machine = policy.machine?.find(({ id }) => id === name);
   return machine ? [{ id: "key", kind: "ed25519", key: machine.key }] : (policy.person?.find(({ id }) => id === name)?.credential ?? []);
@@ -37,9 +37,9 @@ async function checkIntent(policy, bytes) {
 
 function readStatement(bytes) {
   const reader = new Reader(bytes);
-  ensure(reader.number(1) === 1, "it is of an unknown version");
+  ensure(reader.number(1) === 1, "unknown version");
   const [body, person, credential, form] = [reader.sized(), reader.text(), reader.text(), reader.number(1)];
-  ensure(form === 1 || form === 2, "its signature is of an unknown kind");
+  ensure(form === 1 || form === 2, "unknown signature type");
   const signature = form === 1 ? reader.take(64) : reader.text();
   reader.finish();
   const [kind, ...rows] = textOf(body).split("\n").slice(0, -1);
@@ -56,7 +56,7 @@ async function checkSsh(enrolled, body, armoured) {
   ensure(textOf(outer.take(6)) === "SSHSIG" && outer.number(4) === 1, INVALID);
   const [publicKey, namespace, reserved, hashName, inner] = [outer.sized(), outer.text(), outer.text(), outer.text(), new Reader(outer.sized())];
   outer.finish();
-  ensure(equal(publicKey, unbase64(enrolled.trim().split(/\s+/)[1])), "it was made by another key than the enrolled one");
+  ensure(equal(publicKey, unbase64(enrolled.trim().split(/\s+/)[1])), "it was not signed by the enrolled key");
   ensure(namespace === "quorate" && reserved === "" && /^sha(256|512)$/.test(hashName), INVALID);
   const hash = await digest(`SHA-${hashName.slice(3)}`, [body]);
   let message = concat("SSHSIG", ...[namespace, reserved, hashName, hash].map(sized));
@@ -70,7 +70,7 @@ async function checkSsh(enrolled, body, armoured) {
   const signature = inner.sized();
   if (isSecurityKey) {
     const flagsAndCounter = inner.take(5);
-    ensure(flagsAndCounter[0] & PRESENT, "nobody touched the security key");
+    ensure(flagsAndCounter[0] & PRESENT, "the security key did not confirm user presence");
     message = concat(await sha256(key.sized()), flagsAndCounter, await sha256(message));
   }
   inner.finish();
@@ -94,18 +94,18 @@ async function checkPasskey({ key, rp_id, origins }, challenge, line) {
     der.finish();
   }
   const client = JSON.parse(new TextDecoder().decode(clientData));
-  ensure(client.type === "webauthn.get" && equal(unbase64url(client.challenge), challenge), "the passkey has answered something else");
+  ensure(client.type === "webauthn.get" && equal(unbase64url(client.challenge), challenge), "the passkey signed a different challenge");
   ensure(origins.includes(client.origin) && !client.crossOrigin && !("topOrigin" in client), "the passkey was used on another page");
   ensure(startsWith(authenticator, await sha256(rp_id)), "the passkey is for another domain");
   ensure((~authenticator[32] & (PRESENT | VERIFIED)) === 0, "the passkey has not verified its user");
   return "passkey";
 }
 
-/** The kind of key that has signed, in words. */
+/** Verifies the signature and returns the display name of the key type. */
 async function checkApproval(policy, { person, credential, body, signature }) {
   const enrolled = credentialsOf(policy, person).find(({ id }) => id === credential);
   ensure(enrolled, "the policy has no such credential");
-  ensure((enrolled.kind === "ed25519") === (typeof signature !== "string"), "the signature is not of the kind of the enrolled key");
+  ensure((enrolled.kind === "ed25519") === (typeof signature !== "string"), "the signature type does not match the enrolled key");
   const hash = await policyHash("statement", body);
   if (enrolled.kind === "ssh") return checkSsh(enrolled.key, body, signature);
   if (enrolled.kind === "passkey") return checkPasskey(enrolled, hash, signature);

@@ -1,9 +1,9 @@
 
-// TOML, for policies and cluster files. Both have passed the strict reader of the nodes, so this one need not find every mistake.
+// TOML, for policies and cluster files. Both have passed the nodes' strict parser, so this one need not detect every error.
 
 const ESCAPES = { b: "\b", t: "\t", n: "\n", f: "\f", r: "\r", e: "\x1b", '"': '"', "\\": "\\" };
 
-/** Numbers, booleans and dates stay the texts that they are. */
+/** Numbers, booleans and dates are returned as strings. */
 function readToml(text) {
   let at = 0;
   const take = (pattern) => {
@@ -40,7 +40,7 @@ function readToml(text) {
   const pair = (from) => {
     const [within, name] = place(from);
     expect(/[ \t]*=[ \t]*/y);
-    ensure(!(name in within), `${name} stands twice`);
+    ensure(!(name in within), `${name} appears twice`);
     within[name] = value();
   };
   const until = (end, item) => {

@@ -1,5 +1,5 @@
 
-// The page. All that comes from a file is shown as text, and only after it was checked.
+// The user interface. File contents are rendered only as text, and only after verification.
 
 const MAX_FILE = 32 * 1024 * 1024;
 const element = (id) => document.getElementById(id);
@@ -23,13 +23,13 @@ function verdict(state, title, text) {
 
 function logRow({ node, index, entry, cosigners }) {
   const cosigned = cosigners.length === 0 ? "none" : `${cosigners.length}: ${cosigners.map((one) => `node ${one}`).join(", ")}`;
-  return [node ? `node ${node}` : "coordinator", node ? "gave its share" : "released it", instant(new Date(entry.at_ms).toISOString()), index, cosigned];
+  return [node ? `node ${node}` : "coordinator", node ? "signature share released" : "signature released", instant(new Date(entry.at_ms).toISOString()), index, cosigned];
 }
 
 function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version, hash, votes, confirmations, attestations, release }) {
   const { cluster, key } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => make("li", line)));
-  facts("request", { Wallet: `${intent.wallet} on ${intent.chain}`, "Asked for by": `${intent.initiator}, under the name ${intent.name}`, Request: make("code", intent.id) });
+  facts("request", { Wallet: `${intent.wallet} on ${intent.chain}`, "Requested by": `${intent.initiator}, with idempotency key ${intent.name}`, Request: make("code", intent.id) });
   const about = (vote) => (vote.isCarriedOver ? make("span", "the request that it replaces, ", make("code", replaced.id)) : "this request");
   rows("votes", votes.map((vote) => [make("strong", vote.person), `${vote.credential} (${vote.how})`, instant(vote.issued), about(vote)]));
   element("approved").hidden = votes.length === 0;
@@ -42,18 +42,18 @@ function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, 
     Fingerprint: make("code", fingerprint),
     Signed: leftToCommand ? "not checked here" : make("details", make("summary", `${receipt.signed_tx.length / 2} bytes`), make("code", receipt.signed_tx)),
   });
-  const unchecked = leftToCommand ? ` The signature itself was not checked: it is over ${leftToCommand}, which only the command reads.` : "";
+  const unchecked = leftToCommand ? ` The signature itself was not checked: it covers ${leftToCommand}, which only the CLI can decode.` : "";
   if (!trusted) {
-    const why = "Anybody can make a receipt like this, with nodes of their own. Get the fingerprint from the cluster's operator and enter it above.";
-    verdict("consistent", "Not verified: only consistent in itself", why + unchecked);
+    const why = "Anyone can create such a receipt with their own nodes. Get the fingerprint from the cluster's operator and enter it above.";
+    verdict("consistent", "Not verified: internally consistent only", why + unchecked);
   } else if (leftToCommand) {
-    verdict("partly", "Verified in part", `The request, its approvals and the nodes' word hold.${unchecked}`);
+    verdict("partly", "Partly verified", `The request, its approvals and the nodes' attestations are valid.${unchecked}`);
   } else {
     verdict("verified", "Verified", `${attestations.length} nodes of the cluster that you trust attest this request, and the wallet's key has signed it.`);
   }
 }
 
-/** As editors and mail programs may have saved it. */
+/** Decodes UTF-8 or UTF-16, as editors and mail clients may save either. */
 async function readFile(file) {
   ensure(file.size <= MAX_FILE, `${file.name} has more than ${MAX_FILE} bytes`);
   const bytes = new Uint8Array(await file.arrayBuffer());
@@ -61,20 +61,20 @@ async function readFile(file) {
   return new TextDecoder(encoding).decode(bytes);
 }
 
-/** Counts the checks that were begun: only the last one may show its result. */
+/** Counts started checks, so that only the latest one shows its result. */
 let turn = 0;
 
 async function update() {
   const mine = ++turn;
   const [[receipt], [cluster], fingerprint] = [element("receipt").files, element("cluster").files, element("fingerprint").value];
-  if (!receipt) return verdict("idle", "Choose a receipt", "It is read in this page and sent nowhere.");
+  if (!receipt) return verdict("idle", "Choose a receipt", "It is checked in your browser and is not uploaded.");
   verdict("busy", "Checking…", "");
   try {
     const own = fingerprint.trim() || (cluster ? await readFile(cluster) : "");
     const checked = await checkReceipt(await readFile(receipt), own, readNodes(element("distrust").value));
     if (mine === turn) show(checked);
   } catch (error) {
-    if (mine === turn) verdict("refused", "Does not verify", `Believe nothing that this file says. What failed: ${error.message}.`);
+    if (mine === turn) verdict("refused", "Does not verify", `Do not trust this file's contents. Reason: ${error.message}.`);
   }
 }
 
@@ -84,5 +84,5 @@ try {
   element("inputs").disabled = false;
   update();
 } catch {
-  verdict("idle", "This browser cannot check receipts", "It offers no Ed25519 to this page. Open the file itself in a newer browser, or use the command.");
+  verdict("idle", "This browser cannot check receipts", "Ed25519 is not available to this page. Open the file directly in a newer browser, or use the CLI.");
 }
