@@ -1,12 +1,12 @@
-//! How fast a log is written, opened, searched and verified.
+//! Benchmarks writing, opening, searching and verifying an audit log.
 //!
-//! `cargo bench -p benches --bench audit` writes 500,000 entries; `QUORATE_ENTRIES=5000000` before it says how many. The log lies in the
-//! folder for temporary files, whose disk decides the figures for writing.
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
+//! `cargo bench -p benches --bench audit` writes 500,000 entries; set `QUORATE_ENTRIES=5000000` for
+//! another count. The log is in the temporary directory, whose disk determines the write results.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![expect(
     clippy::expect_used,
     clippy::arithmetic_side_effects,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
+    reason = "a benchmark should stop on any failure"
 )]
 
 use std::ops::Range;
@@ -18,7 +18,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// 2026-12-01T00:00:00Z.
 const FIRST_DAY: u64 = 1_796_083_200_000;
-/// Five million entries make a year.
+/// Interval between entries, such that five million span a year.
 const STEP_MS: u64 = 6_300;
 const ENTRIES_OF_REQUEST: u64 = 5;
 /// A producer that never waits would overrun the queue.

@@ -1,25 +1,27 @@
-//! Does the time of a function depend on its secret? Measures the pair layer with secrets of two classes in random order, one fixed and one
-//! drawn anew each time, and compares the two populations with Welch's t-test, as in "dude, is my code constant time?" (Reparaz,
-//! Balasch, Verbauwhede 2017).
+//! Tests whether running time depends on secrets. Measures the pair layer with secrets of two
+//! classes in random order, one fixed and one drawn at random each time, and compares the two
+//! populations with Welch's t-test, as in "dude, is my code constant time?" (Reparaz, Balasch,
+//! Verbauwhede 2017).
 //!
-//! `cargo bench -p benches --bench constant_time` measures 10 000 calls of each function and prints its greatest |t|; a number as first
-//! argument sets another count; `-- --test` runs everything a few times without a verdict. Above 4.5 the secret shows (once in 100 000
-//! runs by chance; a busy machine does it more often: repeat with more calls), above 10 beyond doubt. The program fails above 10. The
-//! last two rows test the test: a function that does leak must be found, and equal classes must not.
+//! `cargo bench -p benches --bench constant_time` measures 10 000 calls of each function and prints
+//! its greatest |t|; a number as first argument sets another count; `-- --test` runs everything a
+//! few times without a verdict. Above 4.5 a leak is likely (once in 100 000 runs by chance; a busy
+//! machine does it more often: repeat with more calls), above 10 beyond doubt. The program fails
+//! above 10. The last two rows are controls: a function that does leak must be found, and equal
+//! classes must not.
 //!
-//! What is compared at each function, everything else being equal:
-//! * `extension::send`: delta = 0 against random deltas, each with the seeds that belong to it; the message is valid for all of them.
+//! The classes for each function, with all other inputs equal:
+//! * `extension::send`: delta = 0 against random deltas, each with the seeds that belong to it; the
+//!   message is valid for all of them.
 //! * `extension::receive`: x = 0 against random choices.
 //! * `vole::send`: delta = 0 and fixed factors against random ones.
 //! * `vole::receive`: x = 0 against random choices, with an honest message for them.
 //!
-//! Time is that of the wall clock around one call, inputs are made before the clock starts at the same places for both classes, and
-//! the slowest measurements are cropped at several levels, because interruptions are not the function's.
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
-#![expect(
-    clippy::expect_used,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
-)]
+//! Time is that of the wall clock around one call, inputs are made before the clock starts at the
+//! same places for both classes, and the slowest measurements are cropped at several levels, to
+//! exclude interruptions.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::expect_used, reason = "a benchmark should stop on any failure")]
 
 use core::hint::black_box;
 use std::process::ExitCode;
@@ -36,7 +38,7 @@ use rand_core::Rng;
 const SUSPICIOUS: f64 = 4.5;
 /// Above this there is no doubt.
 const CERTAIN: f64 = 10.0;
-/// Shares of the measurements that are kept, fastest first.
+/// Fractions of the measurements to keep, fastest first.
 const CROPS: [f64; 6] = [1.0, 0.99, 0.95, 0.9, 0.75, 0.5];
 
 /// Whether the secret of this call is the fixed one.
@@ -54,7 +56,8 @@ fn moments(times: &[f64]) -> (f64, f64, f64) {
     (mean, squares.sum::<f64>() / (count - 1.0), count)
 }
 
-/// The greatest |t| over all crops, and the means of both classes in nanoseconds at the strictest crop that has both.
+/// The greatest |t| over all crops, and the means of both classes in nanoseconds at the strictest
+/// crop that has both.
 fn compare(measured: &[(Class, f64)]) -> (f64, [f64; 2]) {
     let mut sorted: Vec<f64> = measured.iter().map(|(_, time)| *time).collect();
     sorted.sort_by(f64::total_cmp);
@@ -64,7 +67,7 @@ fn compare(measured: &[(Class, f64)]) -> (f64, [f64; 2]) {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "a share of a length"
+            reason = "a fraction of a length"
         )]
         let kept = (crop * sorted.len() as f64) as usize;
         let limit = sorted.get(kept).copied().unwrap_or(f64::INFINITY);
@@ -83,7 +86,7 @@ fn compare(measured: &[(Class, f64)]) -> (f64, [f64; 2]) {
     (greatest, means)
 }
 
-/// Both seeds of every column, from which the seeds of any delta are taken.
+/// Both seeds of every column, from which the seeds for any delta are selected.
 struct Setup {
     both: [[[u8; SEED_BYTES]; 2]; COLUMNS],
     direction: Direction,
@@ -183,7 +186,8 @@ fn functions(setup: &Setup) -> Vec<(&'static str, bool, Measure<'_>)> {
                 let delta = u128::from_le_bytes(secret(class, &mut draw_c));
                 let sender = setup.send(&setup.sender(delta), &copy);
                 let context = setup.context(&sender.message_hash());
-                // The fixed factors are small; a random one may be above the order once in 2^128 times.
+                // The fixed factors are small; a random one may be above the order once in 2^128
+                // times.
                 let factors: [u8; 96] = secret(class, &mut draw_c);
                 let mut script = Script::default().then(&factors);
                 let factors = vole::Factors::random(&mut script);

@@ -1,14 +1,10 @@
-//! What a node decides for each signature of a Bitcoin payment: with the transaction read anew every time, and with what was read before.
-//! Also the time to compare two large policies.
+//! Benchmarks the policy decision for each signature of a Bitcoin payment, with and without caching
+//! of the decoded transaction, and the comparison of two large policies.
 //!
-//! `cargo bench -p benches --bench decisions` measures and prints a table; with `-- --test` everything runs once; further words select
-//! rows by name, as in `-- "400 inputs"`.
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
-)]
+//! `cargo bench -p benches --bench decisions` measures and prints a table; with `-- --test`
+//! everything runs once; further words select rows by name, as in `-- "400 inputs"`.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::expect_used, clippy::panic, reason = "a benchmark should stop on any failure")]
 
 #[path = "decisions/policies.rs"]
 mod policies;
@@ -46,7 +42,7 @@ fn main() {
     let mut simulator = Simulator::start(Purpose::Bip340, 2, 3, 1);
     simulator.run();
     let key = simulator.output(1).share.public();
-    println!("processor time of one thread, median, and how many times the first one's");
+    println!("median CPU time of one thread, and ratio to the first column");
     for inputs in [2, 40, 400] {
         let name = format!("a payment with {inputs} inputs");
         if filter.admits(&name) {
@@ -121,7 +117,7 @@ limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "10000000
     )
 }
 
-/// A request to spend so many coins, each at an address of its own, as an exchange's deposits are.
+/// Builds a request with `inputs` inputs, each at its own address, like an exchange's deposits.
 fn request(key: &PublicKeyPackage, inputs: u32) -> SignedIntent {
     let intent = Intent {
         cluster_id: "c".to_owned(),

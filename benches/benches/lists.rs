@@ -1,12 +1,9 @@
-//! A page of the coordinator's list of requests, and of a search among them, in a store with many.
+//! Benchmarks listing and searching requests in a large coordinator store.
 //!
-//! `cargo bench -p benches --bench lists` measures 20,000 requests and prints a table; the variable `REQUESTS` names another number. With
-//! `-- --test` everything runs once, on a few.
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
-#![expect(
-    clippy::expect_used,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
-)]
+//! `cargo bench -p benches --bench lists` uses 20,000 requests and prints a table; set `REQUESTS`
+//! for another count. With `-- --test`, everything runs once on a small store.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::expect_used, reason = "a benchmark should stop on any failure")]
 
 use std::{
     path::Path,
@@ -105,12 +102,13 @@ async fn index(store: &Sqlite, path: &Path) {
     while store.index_payments(keys.clone()).await.expect("indexed") != Indexed::All {}
     let bytes = path.metadata().expect("a file").len();
     println!(
-        "indexed in {:.1?}, {bytes} bytes now; in brackets what the first page has",
+        "indexed in {:.1?}, {bytes} bytes now; the size of the first page is in parentheses",
         start.elapsed()
     );
 }
 
-/// The last three do the most work that a page may: each condition is common, and they never hold together.
+/// The last three searches are the worst case for a page: each condition is common, but they never
+/// hold together.
 fn searches() -> Vec<(&'static str, Search)> {
     let of = |text: &str, set: fn(&mut Search)| {
         let mut search = Search::default();
@@ -149,14 +147,15 @@ fn searches() -> Vec<(&'static str, Search)> {
     ]
 }
 
-/// One of a thousand.
+/// Returns one of 1,000 recipients.
 fn payee(number: u32) -> Address {
     let mut bytes = [0xee; 32];
     bytes[..4].copy_from_slice(&(number % 1_000).to_be_bytes());
     Address::from_bytes(bytes)
 }
 
-/// A transfer of up to a million lamports, for rent or wages in turn. A store verifies no signature.
+/// Builds a transfer of up to a million lamports, alternately for rent and wages. The store does
+/// not verify its signature.
 fn intent(number: u32) -> Vec<u8> {
     let lamports = u64::from(number).wrapping_mul(7_919) % 1_000_003;
     let raw_tx = build::transfer(
@@ -182,7 +181,7 @@ fn intent(number: u32) -> Vec<u8> {
     [intent.encode(), vec![1; 64]].concat()
 }
 
-/// Asks for a page again and again.
+/// Returns a contestant that fetches one page per run.
 fn ask<'a>(
     store: &'a Sqlite,
     runtime: &'a Runtime,
@@ -212,7 +211,7 @@ fn queries() -> [(&'static str, Query); 4] {
     ]
 }
 
-/// Pays once, with an approval and three receipts, all as large as they usually are.
+/// Stores one payment with an approval and three first-seen acknowledgements, all of typical size.
 async fn first(path: &Path) {
     let store = Sqlite::open(path).expect("a store");
     let policy = PolicyRow {
@@ -273,7 +272,7 @@ async fn first(path: &Path) {
     store.advance(id, release).await.expect("stored");
 }
 
-/// Copies that request, once for every second, to ten wallets in turn and each with an intent of its own.
+/// Copies that request at one-second intervals across ten wallets, each copy with its own intent.
 fn multiply(path: &Path, count: u32) {
     let database = Connection::open(path).expect("a store");
     let fast = "PRAGMA synchronous = OFF; PRAGMA cache_size = -1000000; BEGIN";

@@ -1,12 +1,13 @@
-//! Every operation of every contestant by itself, with the statistics of Criterion: confidence intervals, outliers, and the change
-//! since the last run. What the operations contain is said at the table of ratios.
+//! Benchmarks each operation of each contestant with Criterion, which reports confidence intervals,
+//! outliers and the change since the last run. `ratios.rs` defines the operations.
 //!
-//! `cargo bench -p benches --bench operations` measures; with `-- --test` everything runs once; a further word selects by name, as in
-//! `-- "taproot 2 of 3: round 2/quorate"`. The time is what the processor spent on the thread, not what the clock on the wall says.
+//! Run it with `cargo bench -p benches --bench operations`. With `-- --test` everything runs once;
+//! another argument filters by name, as in `-- "taproot 2 of 3: round 2/quorate"`. Times are thread
+//! CPU time, not wall-clock time.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
+    reason = "a benchmark should stop on any failure"
 )]
 
 use std::time::Duration;

@@ -1,13 +1,10 @@
-//! How long a node takes to start, and how much memory, with payments of a year behind it.
+//! Measures a node's startup time and memory with a year of payments in its store.
 //!
-//! `cargo bench -p benches --bench start` makes a store with 20,000 payments; `QUORATE_PAYMENTS=1000000` before it says how many. The
-//! payments are written as a node writes them, month by month, and a node runs on the store in between as it does all year.
-#![expect(clippy::print_stdout, reason = "the table is what this program is for")]
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a benchmark that cannot go on has nothing better to do than to stop"
-)]
+//! `cargo bench -p benches --bench start` creates a store with 20,000 payments; set
+//! `QUORATE_PAYMENTS=1000000` for another count. Payments are written month by month in the node's
+//! format, and a node runs on the store after each month, as it would in production.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::expect_used, clippy::panic, reason = "a benchmark should stop on any failure")]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,13 +29,14 @@ const FIRST_DAY: u64 = 1_796_083_200_000;
 const DAY_MS: u64 = 86_400_000;
 const DAYS: u64 = 365;
 const MONTHS: u64 = 12;
-/// Of the payments, one in so many goes to a destination that had none before.
+/// One in this many payments goes to a new destination.
 const NEW_DESTINATION: u64 = 4;
-/// The most buckets that a table has.
+/// Maximum number of buckets in a table.
 const BUCKETS: u64 = 1 << 16;
-/// How many rows are committed together.
+/// Rows per commit.
 const GROUP: usize = 5_000;
-/// Says where the store is to a process that only starts a node and tells what that took.
+/// Environment variable that passes the store's location to the child process that measures
+/// startup.
 const STORE: &str = "QUORATE_BENCH_STORE";
 
 fn main() {
@@ -64,7 +62,7 @@ fn main() {
     println!("{payments} payments in a year, a store of {} MB", size >> 20);
     let program = std::env::current_exe().expect("a program");
     let started = Command::new(program).env(STORE, folder.path()).status();
-    assert!(started.is_ok_and(|status| status.success()), "no start");
+    assert!(started.is_ok_and(|status| status.success()), "the node failed to start");
 }
 
 fn asked() -> Option<u64> {
@@ -76,7 +74,7 @@ fn share(all: u64, portion: u64, portions: u64) -> u64 {
     part.unwrap_or_default()
 }
 
-/// Makes the files of a node that is alone in its cluster file, and says who it is.
+/// Creates the files of a node without running peers, and returns its identity.
 fn make(folder: &Path) -> Owner {
     let key = folder.join("store.key");
     std::fs::write(&key, format!("{}\n", "07".repeat(32))).expect("a key");
@@ -123,13 +121,13 @@ fn config(folder: &Path) -> Config {
     config.unwrap_or_else(|| panic!("{problems:?}"))
 }
 
-/// Both clocks, so many days after the first.
+/// Returns both clock values at `days` after the first day.
 const fn time(days: u64) -> Reading {
     let passed = days.saturating_mul(DAY_MS);
     Reading::new(FIRST_DAY.saturating_add(passed), passed, [1; 16])
 }
 
-/// Writes the payments of some days and lets a node run until all of them are over.
+/// Writes the payments of a range of days, then runs a node until all have expired.
 fn pay(folder: &Path, owner: &Owner, numbers: std::ops::Range<u64>, (from, to): (u64, u64)) {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let count = numbers.end.saturating_sub(numbers.start);
@@ -152,10 +150,10 @@ fn pay(folder: &Path, owner: &Owner, numbers: std::ops::Range<u64>, (from, to): 
         }
         store.commit(rows, mark).durable().await.expect("rows");
         store.close().await;
-        // Two days after the last one has expired, at the pace at which a node lets payments go.
+        // Two days after the last payment expired, at the node's normal pruning rate.
         let clock = Arc::new(move || Ok(time(to.saturating_add(2))));
         let engine = Engine::open(&config(folder), clock).expect("a node");
-        // In a month it also looks through every bucket of its tables, many times over.
+        // Over a month, a node also scans every bucket of its tables many times.
         let round = numbers.end.min(BUCKETS).div_ceil(EXPIRE_STEP as u64);
         for _ in 0..=count.div_ceil(1_000).max(round) {
             engine.tick().await.expect("a tick");
@@ -164,7 +162,7 @@ fn pay(folder: &Path, owner: &Owner, numbers: std::ops::Range<u64>, (from, to): 
     });
 }
 
-/// A digest for something of a payment.
+/// Derives a pseudo-random ID for one field of a payment.
 fn name(what: u8, number: u64) -> [u8; 32] {
     use std::hash::{DefaultHasher, Hash as _, Hasher as _};
     let mut name = [what; 32];
@@ -181,7 +179,8 @@ fn text(bytes: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes(), bytes].concat()
 }
 
-/// What one ECDSA payment leaves at a signer: the announcement, its name, the run that made its pool entry, the entry, and what was booked.
+/// Returns the rows that one ECDSA payment leaves at a signer: announcement, idempotency key,
+/// preprocessing session, pool entry and quota reservation.
 fn payment(number: u64, at_ms: u64) -> [Change; 5] {
     let intent = name(1, number);
     let expires = at_ms.saturating_add(DAY_MS / 24).to_be_bytes();
@@ -235,7 +234,7 @@ fn payment(number: u64, at_ms: u64) -> [Change; 5] {
     ]
 }
 
-/// Starts a node and tells what that took.
+/// Starts a node and prints its startup time and peak memory.
 fn start(folder: &Path) {
     let config = config(folder);
     let clock = Arc::new(|| Ok(time(DAYS.saturating_add(3))));
@@ -245,7 +244,7 @@ fn start(folder: &Path) {
     let status = std::fs::read_to_string(PathBuf::from("/proc/self/status")).unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     println!(
-        "start of the node: {:.2} s, {} at most, {} shares released in all",
+        "node startup: {:.2} s, peak memory {}, {} shares released in total",
         took.as_secs_f64(),
         peak.unwrap_or("unknown memory").trim(),
         engine.status().ledger_entries

@@ -1,8 +1,8 @@
-//! Measuring implementations of one thing side by side.
+//! Benchmarks several implementations of one operation side by side.
 //!
-//! On a shared machine a figure means little and a ratio a lot, if both were measured at the same time. So time is what the processor
-//! spent on the thread, the contestants of a row take turns, run by run, and the table shows medians and how many times each is the
-//! first one's.
+//! On a shared machine, absolute times are unreliable, but ratios of times measured together are
+//! stable. So this measures thread CPU time, alternates between the contestants of a row on every
+//! run, and prints each median with its ratio to the first.
 #![forbid(unsafe_code)]
 
 use core::fmt;
@@ -11,18 +11,18 @@ use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// How long to measure.
+/// Measurement duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effort {
-    /// Until the median of every contestant is worth something.
+    /// Run until every contestant has a reliable median.
     Full,
-    /// Once each: does it still run?
+    /// Run each contestant once, to check that it still works.
     Smoke,
 }
 
 impl Effort {
-    /// What the command line asks for. Cargo passes `--bench` to a benchmark that is meant to be one; with `--test`, or when run as a
-    /// test, everything runs once.
+    /// Selects the effort from the command line. `cargo bench` passes `--bench`; with `--test`, or
+    /// when run as a test, everything runs once.
     #[must_use]
     pub fn from_args(args: impl Iterator<Item = String>) -> Self {
         let args: Vec<_> = args.collect();
@@ -31,18 +31,18 @@ impl Effort {
     }
 }
 
-/// Which rows to measure: all, or those whose name contains one of the words on the command line.
+/// Selects rows: all, or those whose name contains one of the command-line words.
 #[derive(Clone, Debug)]
 pub struct Filter(Vec<String>);
 
 impl Filter {
-    /// The arguments that are not flags.
+    /// Builds the filter from the arguments that are not flags.
     #[must_use]
     pub fn from_args(args: impl Iterator<Item = String>) -> Self {
         Self(args.skip(1).filter(|arg| !arg.starts_with('-')).collect())
     }
 
-    /// Whether a row is wanted.
+    /// Returns whether the row is selected.
     #[must_use]
     pub fn admits(&self, name: &str) -> bool {
         self.0.is_empty() || self.0.iter().any(|word| name.contains(word.as_str()))
@@ -54,14 +54,14 @@ fn spent() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-/// Processor time that a call takes. What it returns is kept alive and not optimised away.
+/// Measures the CPU time of a call. The result is kept alive and not optimised away.
 pub fn timed<T>(call: impl FnOnce() -> T) -> (T, Duration) {
     let start = spent();
     let result = black_box(call());
     (result, spent().saturating_sub(start))
 }
 
-/// One of several ways to do a thing: its name, and a function that does it once and says how long it took.
+/// One implementation: its name, and a function that runs it once and returns the duration.
 pub type Contestant<'a> = (&'static str, Box<dyn FnMut() -> Duration + 'a>);
 
 /// Medians of one row, in the order of the contestants.
@@ -71,7 +71,7 @@ pub struct Row {
     medians: Vec<(&'static str, Duration)>,
 }
 
-/// Lets the contestants take turns and returns the median of each.
+/// Runs the contestants in turn and returns the median of each.
 #[must_use]
 pub fn compare(name: String, effort: Effort, contestants: Vec<Contestant<'_>>) -> Row {
     const ROUNDS: usize = 301;
@@ -83,7 +83,7 @@ pub fn compare(name: String, effort: Effort, contestants: Vec<Contestant<'_>>) -
         for ((_, run), samples) in contestants.iter_mut().zip(&mut samples) {
             samples.push(run());
         }
-        // At least a few rounds, so that what is slow has a median too.
+        // Run a minimum number of rounds, so that slow contestants also get a median.
         if effort == Effort::Smoke || round >= 8 && start.elapsed() > LIMIT {
             break;
         }

@@ -1,4 +1,5 @@
-//! The texts of the audit log, and bytes in the place of a log's files: one spelling, and no entry that nobody signed.
+//! Audit log text formats and corrupted log files: encodings are canonical, and no unsigned entry
+//! is accepted.
 #![no_main]
 
 use std::fmt::{Debug, Display};
@@ -19,7 +20,8 @@ macro_rules! files {
     ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../seeds/log/", $name)))),*] };
 }
 
-/// The log of node 1 with three entries, cosigned by node 2. The seed of node N is 32 times the byte N.
+/// The log of node 1 with three entries, cosigned by node 2. The seed of node N is 32 times the
+/// byte N.
 const FILES: [(&str, &[u8]); 6] =
     files!["checkpoint", "key.pub", "cosigned", "index", "tile/0/000.p/3", "tile/entries/000.p/3"];
 
@@ -43,7 +45,7 @@ static GENUINE: LazyLock<Genuine> = LazyLock::new(|| {
     Genuine { dir, records, trust }
 });
 
-// The first byte says which file the others replace, or that they are a text.
+// The first byte selects the file that the remaining bytes replace, or parses them as text.
 fuzz_target!(|bytes: &[u8]| {
     let Some((which, bytes)) = bytes.split_first() else {
         return;
@@ -97,7 +99,7 @@ fn text(text: &str) {
     }
 }
 
-/// What is read is written as a text that reads the same.
+/// Parses the text and checks that the value round-trips.
 fn read<T: FromStr + Display + PartialEq + Debug>(text: &str) -> Option<T> {
     let value: T = text.parse().ok()?;
     assert_eq!(value.to_string().parse().ok().as_ref(), Some(&value));

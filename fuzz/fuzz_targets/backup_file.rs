@@ -1,5 +1,5 @@
-//! Backup files, what is in them, and printed parts of recovery keys: no panic, one form, and a file that proves to hold a share can be
-//! opened and gives that share.
+//! Backup files, their contents and printed recovery key shares: no panic, canonical encodings, and
+//! a verified file decrypts to the share that it claims.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -11,10 +11,10 @@ use libfuzzer_sys::fuzz_target;
 use quorate_core::backup::{Backup, NodeKeys, RecoveryPart, open_node_keys};
 use quorate_core::id::Purpose;
 use quorate_fuzz::backups::{cluster, genuine, maker, recovery, sign};
-use quorate_fuzz::committee::{CHEAT, Key, committee, index};
+use quorate_fuzz::committee::{ADVERSARY, Key, committee, index};
 use quorate_fuzz::script::Script;
 
-/// A genuine file, made anew in every process.
+/// A genuine file, generated once per process.
 fn text() -> &'static str {
     static TEXT: OnceLock<String> = OnceLock::new();
     TEXT.get_or_init(|| genuine(Purpose::Ed25519).render())
@@ -23,7 +23,7 @@ fn text() -> &'static str {
 fuzz_target!(|bytes: &[u8]| {
     pieces(bytes);
     if let Ok(file) = BackupFile::parse(bytes) {
-        judge(bytes, &file);
+        check_outcome(bytes, &file);
     }
     if let Ok(given) = str::from_utf8(bytes) {
         if let Some(signed) = sign(given) {
@@ -34,7 +34,7 @@ fuzz_target!(|bytes: &[u8]| {
             assert!(words::read(&again).is_ok());
         }
     }
-    // The genuine file with a change of the script's that its node has signed.
+    // The genuine file, mutated by the script and re-signed by its node.
     let mut script = Script::new(bytes);
     let mut changed = text().as_bytes().to_vec();
     let far = usize::from(script.byte()) * 256;
@@ -51,11 +51,11 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn reread(text: &str) {
     if let Ok(file) = BackupFile::parse(text.as_bytes()) {
-        judge(text.as_bytes(), &file);
+        check_outcome(text.as_bytes(), &file);
     }
 }
 
-fn judge(bytes: &[u8], file: &BackupFile) {
+fn check_outcome(bytes: &[u8], file: &BackupFile) {
     assert_eq!(file.render().as_bytes(), bytes);
     let verified = match file.verify(cluster()) {
         Ok(verified) => verified,
@@ -65,32 +65,36 @@ fn judge(bytes: &[u8], file: &BackupFile) {
             return;
         }
     };
-    // Nobody makes another key by chance: it is the one of the genuine file, or a seed's.
+    // The fuzzer cannot produce a new valid key, so it must be that of the genuine file or of a
+    // seed.
     let known = [Purpose::Ed25519, Purpose::Bip340].map(|purpose| Key::of(purpose).public());
     assert!(known.contains(&verified.package()));
     match verified.open(recovery()) {
         Ok((identity, exchange, held)) => {
             assert_eq!(identity.public().node_id(), maker());
             assert_eq!(held.share.public(), verified.package());
-            assert!(cluster().node(CHEAT).is_some_and(|node| node.exchange == exchange.public()));
+            assert!(
+                cluster().node(ADVERSARY).is_some_and(|node| node.exchange == exchange.public())
+            );
             if let Some(again) = quorate_signer_node::fuzzing::history(&held.history, &maker()) {
                 let once_more = quorate_signer_node::fuzzing::history(&again, &maker());
                 assert_eq!(once_more.as_ref(), Some(&again));
             }
         }
-        // The keys of the node are not proven, and the file may be for others.
+        // Verification does not cover the node's own keys, and the file may be encrypted to other
+        // recipients.
         Err(Problem::Unopened(_) | Problem::NotFor(_) | Problem::Malformed(_)) => {}
         Err(problem) => panic!("{problem}"),
     }
 }
 
-/// The binary pieces of a file on their own.
+/// Fuzzes the file's binary components separately.
 fn pieces(bytes: &[u8]) {
     if let Ok(backup) = Backup::decode(bytes) {
         assert_eq!(backup.encode(), bytes);
         let public = Key::of(Purpose::Ed25519).public();
-        let proven = backup.verify(public, index(CHEAT), &recovery().public());
-        let opened = backup.restore(public, index(CHEAT), recovery());
+        let proven = backup.verify(public, index(ADVERSARY), &recovery().public());
+        let opened = backup.restore(public, index(ADVERSARY), recovery());
         assert_eq!(proven.is_ok(), opened.is_ok());
     }
     if let Ok(part) = RecoveryPart::dangerous_from_bytes(bytes) {
@@ -98,8 +102,10 @@ fn pieces(bytes: &[u8]) {
         let again = words::read(&words::print(&part).join(" ")).expect("what was printed");
         assert_eq!(again.dangerous_to_bytes().as_slice(), bytes);
     }
-    let context =
-        NodeKeys { identity: committee().identity(CHEAT).public(), exchange: recovery().public() };
+    let context = NodeKeys {
+        identity: committee().identity(ADVERSARY).public(),
+        exchange: recovery().public(),
+    };
     assert!(open_node_keys(bytes, &context, recovery()).is_err());
     if let Some(again) = quorate_signer_node::fuzzing::history(bytes, &maker()) {
         let once_more = quorate_signer_node::fuzzing::history(&again, &maker());

@@ -1,5 +1,6 @@
-//! Batch seals and the certificates made of them (specification, 9.1.1). A seal is valid for its own message only, a certificate needs
-//! the vote of every participant, batched evidence blames only the liar, and key generation accepts no batched message.
+//! Batch seals and the certificates made of them (specification, 9.1.1). A seal is valid for its
+//! own message only, a certificate needs the vote of every participant, batched evidence blames
+//! only the liar, and key generation accepts no batched message.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -10,7 +11,7 @@ use quorate_core::evidence;
 use quorate_core::id::{Purpose, SessionId};
 use quorate_core::reshare::{Certificate, Prepared};
 use quorate_fuzz::batch::{self, BatchedReshare};
-use quorate_fuzz::committee::{CHEAT, Key, PURPOSES, cheat, committee};
+use quorate_fuzz::committee::{ADVERSARY, Key, PURPOSES, cheat, committee};
 use quorate_fuzz::forge;
 use quorate_fuzz::script::Script;
 use quorate_fuzz::sharings::nodes;
@@ -72,7 +73,7 @@ fn lie(genuine: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     if changes & 4 != 0 {
         header.session = SessionId::from_bytes([script.byte(); 32]);
     }
-    let identity = nodes().identity(CHEAT);
+    let identity = nodes().identity(ADVERSARY);
     if changes & 8 == 0 {
         batch::seal(identity, &header, &body, &path(script))
     } else {
@@ -143,11 +144,12 @@ fn accuse(reshare: &BatchedReshare, script: &mut Script<'_>) {
     }
 }
 
-/// Key generation has no batched form: a part is rejected with a valid seal, and also with a bare vote in a single envelope.
+/// Key generation has no batched form: a part is rejected with a valid seal, and also with a bare
+/// vote in a single envelope.
 fn key_generation(purpose: Purpose, script: &mut Script<'_>) {
     let key = Key::of(purpose);
-    let (header, mut body) = open(&key.said_by_cheat(Kind::DkgRound3));
-    let (identity, form) = (committee().identity(CHEAT), script.below(3));
+    let (header, mut body) = open(&key.adversary_broadcast(Kind::DkgRound3));
+    let (identity, form) = (committee().identity(ADVERSARY), script.below(3));
     if form > 0 {
         // A bare vote has the form 3 and no signature.
         body[0] = 3;
@@ -163,12 +165,13 @@ fn key_generation(purpose: Purpose, script: &mut Script<'_>) {
     assert!(DkgCertificate::from_parts(&committee().roster, parts.values()).is_err());
 }
 
-/// A correctly signed seal opens exactly when the specification allows its kind and depth, and no change of it opens.
+/// A correctly signed seal opens exactly when the specification allows its kind and depth, and no
+/// change of it opens.
 fn seal_any_message(reshare: &BatchedReshare, script: &mut Script<'_>) {
     let (mut header, _) = open(&reshare.messages[&(Kind::ReshareRound3, cheat())]);
     header.kind = Kind::ALL[script.below(Kind::ALL.len())];
     let (path, body) = (path(script), script.bytes());
-    let sealed = batch::seal(nodes().identity(CHEAT), &header, body, &path);
+    let sealed = batch::seal(nodes().identity(ADVERSARY), &header, body, &path);
     let allowed = batch::KINDS.contains(&header.kind) && path.len() <= batch::MAX_DEPTH;
     assert_eq!(Envelope::open(&nodes().roster, &sealed).is_ok(), allowed);
     let mut changed = sealed.clone();
@@ -182,7 +185,7 @@ fn sign_tree(script: &mut Script<'_>) {
     let count = 1 + u16::from(script.byte()) + u16::from(script.byte() % 4);
     let draft = |number| batch::filler(cheat(), number);
     let mut sealed: Vec<_> = (0..count).map(draft).collect();
-    sign_drafts(nodes().identity(CHEAT), &mut sealed);
+    sign_drafts(nodes().identity(ADVERSARY), &mut sealed);
     let [one, other] =
         [script.byte(), script.byte()].map(|back| count - 1 - u16::from(back) % count);
     let seal = &sealed[usize::from(other)][draft(other).len()..];

@@ -1,4 +1,5 @@
-//! PSBTs: no panic, and whatever is understood has one signature and one outpoint for each input and can be shown in full.
+//! PSBTs: no panic, and every decoded PSBT has one signature and one outpoint per input and can be
+//! shown in full.
 #![no_main]
 
 use std::collections::BTreeSet;

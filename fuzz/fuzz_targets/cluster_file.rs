@@ -1,4 +1,4 @@
-//! Cluster files: no panic, what is read renders to a file that reads the same, and an explanation for every refusal.
+//! Cluster files: no panic, parsed files round-trip, and every rejection has an explanation.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

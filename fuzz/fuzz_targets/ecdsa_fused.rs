@@ -1,5 +1,6 @@
-//! The three-round ECDSA signature of two signers, one of which lies, over a network that reorders, repeats, drops and forges. The
-//! honest signer is never blamed or banned, returns only a valid signature, and gets one unless a message is forged or lost.
+//! The three-round ECDSA signature of two signers, one of which lies, over a network that reorders,
+//! repeats, drops and forges. The honest signer is never blamed or banned, returns only a valid
+//! signature, and gets one unless a message is forged or lost.
 #![no_main]
 
 use std::sync::Arc;
@@ -9,19 +10,19 @@ use quorate_core::ecdsa::Fused;
 use quorate_core::id::PoolId;
 use quorate_core::testing::{Stage, TIMEOUT_MS, rng};
 use quorate_core::verify::ecdsa_verify;
-use quorate_fuzz::adversary::{Cast, Damage};
+use quorate_fuzz::adversary::{InjectedFaults, Participants};
 use quorate_fuzz::script::Script;
 use quorate_fuzz::sharings::again;
-use quorate_fuzz::signers::{CHEAT, Trial};
+use quorate_fuzz::signers::{ADVERSARY, Trial};
 
 /// Decisions per run.
 const MAX_STEPS: usize = 32;
 
 fuzz_target!(|bytes: &[u8]| {
     let trial = Trial::of(false);
-    let cast = Cast { committee: &trial.signers.committee, honest: &[2], cheat: CHEAT };
+    let cast = Participants { committee: &trial.signers.committee, honest: &[2], cheat: ADVERSARY };
     let (mut script, mut run) = (Script::new(bytes), start(trial));
-    let mut damage = Damage::default();
+    let mut damage = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
         cast.step(&mut run, &mut script, decision, &mut damage);
@@ -35,9 +36,10 @@ fuzz_target!(|bytes: &[u8]| {
         }
         Some(Err(error)) => {
             assert!(damage.lied || damage.lost, "{error:?} in an honest run");
-            trial.judge(error);
+            trial.check_outcome(error);
         }
-        // A signed message that is rejected ends the session, and the stage does not record rejections.
+        // A signed message that is rejected ends the session, and the stage does not record
+        // rejections.
         None => assert!(damage.lied),
     }
 });

@@ -1,4 +1,5 @@
-//! Each message of threshold ECDSA with any body, signed by member 3: no panic, and it can only ever accuse member 3.
+//! Each threshold ECDSA message with an arbitrary body, signed by member 3: no panic, and only
+//! member 3 can be blamed.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -28,7 +29,7 @@ fuzz_target!(|bytes: &[u8]| {
     let committee = &trial.signers.committee;
     let forged = committee.reseal(genuine, |_, own| *own = body.to_vec());
     let alone = forge::evidence(8, &trial.context(), std::slice::from_ref(&forged));
-    trial.convicts_nobody_else(&alone);
+    trial.blames_nobody_else(&alone);
     match kind {
         Kind::EcdsaCommit | Kind::EcdsaExtend => extension(trial, kind, &forged),
         Kind::EcdsaMultiply => multiplication(trial, genuine, &forged),
@@ -46,10 +47,10 @@ fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
     let pair = trial.signers.pair(&victim, &trial.cheat());
     let roster = &trial.signers.committee.roster;
     if let Err(error) = recheck(roster, &victim, pair, &trial.set, &commit, &extend) {
-        trial.judge(&error);
+        trial.check_outcome(&error);
     }
     let zero = forge::evidence(9, &trial.context(), &[commit.clone(), extend]);
-    trial.convicts_nobody_else(&zero);
+    trial.blames_nobody_else(&zero);
     let of_others = trial
         .set
         .iter()
@@ -57,7 +58,7 @@ fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
         .map(|node| trial.said[&(Kind::EcdsaCommit, *node, None)].clone());
     let mut messages: Vec<Vec<u8>> = of_others.chain([commit]).collect();
     messages.push(trial.genuine(Kind::EcdsaOpen).to_vec());
-    trial.convicts_nobody_else(&forge::evidence(10, &trial.context(), &messages));
+    trial.blames_nobody_else(&forge::evidence(10, &trial.context(), &messages));
 }
 
 fn multiplication(trial: &Trial, genuine: &[u8], forged: &[u8]) {
@@ -69,7 +70,7 @@ fn multiplication(trial: &Trial, genuine: &[u8], forged: &[u8]) {
     });
     for (node, end) in ended {
         if let (true, Some(Err(error))) = (node != trial.cheat(), end) {
-            trial.judge(&error);
+            trial.check_outcome(&error);
         }
     }
 }
@@ -87,28 +88,28 @@ fn online(trial: &Trial, kind: Kind, forged: &[u8]) {
     let roster = &trial.signers.committee.roster;
     let (request, entry) = (&trial.request, &trial.entry);
     if let Err(error) = combine(roster, request, entry, &openings, &responses) {
-        trial.judge(&error);
+        trial.check_outcome(&error);
     }
     let explanations = swap(&trial.explanations);
     match blame(roster, request, entry, &openings, &responses, &explanations) {
         Ok(verdict) => {
             for abort in verdict.guilty {
-                trial.judge(&abort.into());
+                trial.check_outcome(&abort.into());
             }
             let honest = verdict.unexplained.iter().all(|node| *node == trial.cheat());
             // The explanations are about the genuine responses, and do not count for any other.
             let replaced = responses != trial.rounds[1];
             assert!(honest || replaced, "{:?}", verdict.unexplained);
         }
-        Err(error) => trial.judge(&error),
+        Err(error) => trial.check_outcome(&error),
     }
     let (context, messages) = &trial.proof;
-    trial.convicts_nobody_else(&forge::evidence(11, context, &swap(messages)));
+    trial.blames_nobody_else(&forge::evidence(11, context, &swap(messages)));
     let mut opened: Vec<Vec<u8>> = trial
         .set
         .iter()
         .map(|node| trial.said[&(Kind::EcdsaCommit, *node, None)].clone())
         .collect();
     opened.push(forged.to_vec());
-    trial.convicts_nobody_else(&forge::evidence(10, &trial.context(), &opened));
+    trial.blames_nobody_else(&forge::evidence(10, &trial.context(), &opened));
 }

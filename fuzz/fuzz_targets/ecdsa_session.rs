@@ -1,5 +1,6 @@
-//! One ECDSA signature, from preprocessing to the end, by honest signers and one that lies, over a network that loses, repeats and
-//! changes: no panic, no honest signer is ever blamed or banned, and without lies and losses there is a signature.
+//! One ECDSA signature, including preprocessing, with honest signers and a malicious one, over a
+//! network that drops, repeats and modifies. Checks: no panic, no honest signer is blamed or
+//! banned, and a run without faults yields a signature.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -13,14 +14,14 @@ use quorate_core::{Error, Fault};
 use quorate_fuzz::script::Script;
 use quorate_fuzz::signers::Trial;
 
-/// Something was lost, or the liar said something else than it should have.
+/// Whether a message was lost or the adversary deviated from the protocol.
 #[derive(Clone, Copy, Debug, Default)]
-struct Damage(bool);
+struct InjectedFaults(bool);
 
 fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
     let trial = Trial::of(script.byte() % 2 == 1);
-    let mut damage = Damage::default();
+    let mut damage = InjectedFaults::default();
     let ended = trial
         .signers
         .preprocess_with(&trial.set, 7, |letter| carry(trial, &mut script, &mut damage, letter));
@@ -31,8 +32,8 @@ fuzz_target!(|bytes: &[u8]| {
                 entries.insert(node, entry);
             }
             Some(Err(error)) if node != trial.cheat() => {
-                trial.judge(&error);
-                assert!(damage.0, "{error:?} although all went well");
+                trial.check_outcome(&error);
+                assert!(damage.0, "{error:?} although no fault was injected");
             }
             _ => {}
         }
@@ -40,15 +41,15 @@ fuzz_target!(|bytes: &[u8]| {
     if entries.len() == trial.set.len() {
         sign(trial, &mut script, &mut damage, entries);
     } else {
-        assert!(damage.0, "no entry although all went well");
+        assert!(damage.0, "no entry although no fault was injected");
     }
 });
 
-/// What the network, or the liar, makes of a message of preprocessing.
+/// Applies a network or adversary fault to a preprocessing message.
 fn carry(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut Damage,
+    damage: &mut InjectedFaults,
     mut letter: Letter,
 ) -> Vec<Letter> {
     match script.byte() % 8 {
@@ -58,7 +59,7 @@ fn carry(
         }
         2 => vec![letter.clone(), letter],
         3 => {
-            // Nobody has signed what arrives; the genuine one comes after it.
+            // An unsigned mutation arrives first, then the genuine message.
             let genuine = letter.clone();
             script.change(&mut letter.bytes);
             vec![letter, genuine]
@@ -81,11 +82,11 @@ fn lie(trial: &Trial, script: &mut Script<'_>, genuine: &[u8]) -> Vec<u8> {
     })
 }
 
-/// What a signer is shown instead of what the others have said.
+/// Returns the possibly modified messages that a signer receives from the others.
 fn shown(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut Damage,
+    damage: &mut InjectedFaults,
     genuine: &[Vec<u8>],
 ) -> Vec<Vec<u8>> {
     let mut list = Vec::new();
@@ -115,14 +116,14 @@ fn shown(
 fn sign(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut Damage,
+    damage: &mut InjectedFaults,
     entries: BTreeMap<NodeId, PoolEntry>,
 ) {
     let committee = &trial.signers.committee;
     let mut names: Vec<_> = entries.values().map(PoolEntry::name).collect();
     let name = names[0];
     names.dedup();
-    assert_eq!(names.len(), 1, "one session with two names");
+    assert_eq!(names.len(), 1, "one session has two IDs");
     let mut openings = Vec::new();
     let mut states: Vec<(NodeId, Opened)> = Vec::new();
     for (number, (node, entry)) in (0..).zip(entries) {
@@ -142,8 +143,8 @@ fn sign(
             }
             Err(_) if node == trial.cheat() => {}
             Err(error) => {
-                assert!(damage.0, "{error:?} although all went well");
-                trial.judge(&error);
+                assert!(damage.0, "{error:?} although no fault was injected");
+                trial.check_outcome(&error);
             }
         }
     }
@@ -168,17 +169,17 @@ fn sign(
             match blame(roster, request, &name, &openings, &responses, &explanations) {
                 Ok(verdict) => {
                     let guilty = verdict.guilty.iter();
-                    guilty.for_each(|abort| trial.judge(&abort.clone().into()));
+                    guilty.for_each(|abort| trial.check_outcome(&abort.clone().into()));
                     let silent = verdict.unexplained.iter();
                     silent.for_each(|node| assert_eq!(*node, trial.cheat()));
                     assert!(!verdict.guilty.is_empty() || !verdict.unexplained.is_empty());
                 }
-                Err(error) => trial.judge(&error),
+                Err(error) => trial.check_outcome(&error),
             }
         }
         Err(error) => {
-            assert!(damage.0, "{error:?} although all went well");
-            trial.judge(&error);
+            assert!(damage.0, "{error:?} although no fault was injected");
+            trial.check_outcome(&error);
         }
     }
 }

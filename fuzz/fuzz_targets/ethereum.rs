@@ -1,4 +1,5 @@
-//! Ethereum transactions: no panic, and whatever is understood is for one chain, names what it uses, and can be shown in full.
+//! Ethereum transactions: no panic, and every decoded transaction is valid on one chain only,
+//! declares its nonce, and can be shown in full.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -40,11 +41,11 @@ fuzz_target!(|raw: &[u8]| {
         assert_eq!(*used, chain);
         assert!(transfer.instruction == 0);
         approval::fits(raw, &transaction.rendering);
-        // What is signed is never taken for what is still to be signed.
+        // A signed transaction must never decode as an unsigned one.
         let signature = [&[1; 64][..], &[0]].concat();
         if let Ok(signed) = assemble(chain, raw, keys, &[], &[signature]) {
             assert!(decode(chain, &signed, keys, &[]).is_err());
         }
     }
-    assert!(understood <= 1, "good on several chains");
+    assert!(understood <= 1, "valid on several chains");
 });

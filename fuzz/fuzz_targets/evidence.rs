@@ -1,4 +1,5 @@
-//! Evidence, as it comes and with member 3's messages signed by member 3: no panic, one encoding, and nobody else is ever convicted.
+//! Evidence, both raw and with member 3's messages re-signed: no panic, canonical encoding, and no
+//! other member is ever blamed.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,17 +12,17 @@ fuzz_target!(|bytes: &[u8]| {
         return;
     };
     assert_eq!(decoded.encode(), bytes);
-    convicts_nobody_else(bytes);
+    blames_nobody_else(bytes);
 
     let (claim, context, messages) = forge::open_evidence(bytes).expect("it has been decoded");
     let session = (decoded.claim() == Claim::FrostShare).then(|| forge::share_session(context));
     let signed =
         |message: &&[u8]| forge::sign(message, session).unwrap_or_else(|| message.to_vec());
     let messages: Vec<_> = messages.iter().map(signed).collect();
-    convicts_nobody_else(&forge::evidence(claim, context, &messages));
+    blames_nobody_else(&forge::evidence(claim, context, &messages));
 });
 
-fn convicts_nobody_else(bytes: &[u8]) {
+fn blames_nobody_else(bytes: &[u8]) {
     if let Ok((culprit, _)) = evidence::verify(&committee().roster, bytes) {
         assert_eq!(culprit, cheat());
     }

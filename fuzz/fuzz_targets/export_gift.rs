@@ -1,4 +1,5 @@
-//! What holders give in an export: no panic, nothing but the key comes out, and no gift, whatever it says, spoils those of others.
+//! Encrypted shares of a key export: no panic, only the correct key is reconstructed, and an
+//! invalid share never invalidates the others.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -12,7 +13,7 @@ use quorate_fuzz::committee::{Key, PURPOSES};
 use quorate_fuzz::exports::{REASON, gift, recipient};
 use quorate_fuzz::script::Script;
 
-/// The key, once put together from genuine gifts.
+/// The key, reconstructed once from genuine shares.
 fn secret(purpose: Purpose) -> [u8; 32] {
     static SECRETS: OnceLock<[[u8; 32]; 2]> = OnceLock::new();
     let [ed25519, bip340] = SECRETS.get_or_init(|| {
@@ -36,7 +37,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut changed = genuine.to_vec();
     script.change(&mut changed);
     beside_genuine_ones(purpose, &changed);
-    // For somebody else, or for another reason, a genuine gift is nothing.
+    // A genuine share must not open for another recipient or another export.
     let public = Key::of(purpose).public();
     let stranger = ExchangeKey::generate(&mut rng(u64::from(script.byte()) + 1000));
     let other = [script.byte().max(1); 32];
@@ -52,7 +53,7 @@ fn beside_genuine_ones(purpose: Purpose, bytes: &[u8]) {
     let more = [2, 3].into_iter().any(is_genuine);
     match export::open([gift(purpose, 1), bytes], recipient(), &REASON, public) {
         Ok(opened) => {
-            assert!(more, "one holder's share and something else are the key");
+            assert!(more, "the key was reconstructed from one genuine share and an invalid one");
             assert_eq!(*opened.secret.expose_secret(), secret(purpose));
             assert!(opened.refused.is_empty());
         }

@@ -1,5 +1,6 @@
-//! Signing by two honest members and one that lies, over a network that reorders, repeats and holds back: no panic, no honest member
-//! is ever blamed, every signature verifies, and the two honest members always get theirs in the end.
+//! FROST signing with two honest members and one malicious one, over a network that reorders,
+//! repeats and delays. Checks: no panic, no honest member is blamed, every signature verifies, and
+//! the honest members always finish.
 #![no_main]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,7 @@ use quorate_core::frost::{self, Package, Pool, Signature, SignatureShare, Signin
 use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId};
 use quorate_core::{Error, Rejection, evidence, verify};
 use quorate_fuzz::committee::{
-    CHEAT, HONEST, Key, PARTIES, PURPOSES, THRESHOLD, cheat, committee, index, signing_request,
+    ADVERSARY, HONEST, Key, PARTIES, PURPOSES, THRESHOLD, cheat, committee, index, signing_request,
 };
 use quorate_fuzz::script::Script;
 use rand_chacha::ChaCha20Rng;
@@ -29,7 +30,7 @@ struct Run {
     /// Every commitment that was sent, for sending it again.
     published: Vec<(u16, Vec<u8>)>,
     asked: BTreeMap<Attempt, Box<Package>>,
-    /// What every signer has answered, for sending it again: its nonces are gone.
+    /// Each signer's responses, kept for resending because its nonces are consumed.
     answers: BTreeMap<(u16, Attempt), Vec<u8>>,
     signature: Option<Signature>,
     lied: bool,
@@ -63,7 +64,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 impl Run {
     fn step(&mut self, script: &mut Script<'_>, decision: u8) {
-        let number = [1, 2, CHEAT][script.below(3)];
+        let number = [1, 2, ADVERSARY][script.below(3)];
         match decision % 10 {
             0 | 1 => self.publish(number),
             2 | 3 => self.answer(number, script.below(2)),
@@ -88,7 +89,7 @@ impl Run {
             7 => self.disturb(script),
             8 => self.lie(script),
             _ => {
-                // A share that nobody asked for, by an attempt or an index that need not exist.
+                // An unrequested share, with an attempt or index that may not exist.
                 let attempt = Attempt(u32::from(script.byte() % 4));
                 let index = PartyIndex::new(u16::from(script.byte() % 5).max(1))
                     .expect("an index in range");
@@ -144,7 +145,7 @@ impl Run {
         }
     }
 
-    /// The right share of a signer, made once.
+    /// Returns a signer's valid share, computing it only once.
     fn share(&mut self, number: u16, attempt: Attempt) -> Option<Vec<u8>> {
         if let Some(bytes) = self.answers.get(&(number, attempt)) {
             return Some(bytes.clone());
@@ -175,7 +176,7 @@ impl Run {
             wire::open_share(&committee().roster, package, REQUEST, attempt, bytes)
                 .expect("genuine");
         let right = frost::verify_share(package, index, &share).is_ok();
-        if index != crate::index(CHEAT) {
+        if index != crate::index(ADVERSARY) {
             assert!(right, "an honest share is wrong");
             let fault = wire::convict(&committee().roster, package, REQUEST, attempt, bytes);
             assert!(
@@ -185,7 +186,7 @@ impl Run {
         } else if !right {
             let abort = wire::convict(&committee().roster, package, REQUEST, attempt, bytes)
                 .expect("the share is wrong");
-            let evidence = abort.evidence.expect("what is transferable has evidence").encode();
+            let evidence = abort.evidence.expect("a transferable fault has evidence").encode();
             assert_eq!(
                 evidence::verify(&committee().roster, &evidence),
                 Ok((cheat(), abort.fault))
@@ -195,7 +196,7 @@ impl Run {
         self.take(result);
     }
 
-    /// What was changed on the way is not even looked at.
+    /// Checks that messages modified in transit are rejected.
     fn disturb(&mut self, script: &mut Script<'_>) {
         if let Some((_, genuine)) = self.published.get(script.below(self.published.len())) {
             let mut bytes = genuine.clone();
@@ -211,7 +212,7 @@ impl Run {
             script.change(&mut bytes);
             let opened = wire::open_share(&committee().roster, package, REQUEST, *attempt, &bytes);
             assert!(bytes == *genuine || matches!(opened, Err(Error::Rejected(_))), "{opened:?}");
-            // The share of one attempt is nothing in another.
+            // A share is invalid in any other attempt.
             let other = wire::open_share(
                 &committee().roster,
                 package,
@@ -223,17 +224,17 @@ impl Run {
         }
     }
 
-    /// Member 3 signs another share than the right one.
+    /// Member 3 signs an invalid share.
     fn lie(&mut self, script: &mut Script<'_>) {
         let asked = self
             .asked
             .iter()
             .rev()
-            .filter(|(_, package)| package.signers().contains_key(&index(CHEAT)));
+            .filter(|(_, package)| package.signers().contains_key(&index(ADVERSARY)));
         let Some(attempt) = asked.map(|(attempt, _)| *attempt).nth(script.below(2)) else {
             return;
         };
-        let Some(right) = self.share(CHEAT, attempt) else {
+        let Some(right) = self.share(ADVERSARY, attempt) else {
             return;
         };
         let bytes = committee().reseal(&right, |_, body| script.change(body));
@@ -244,7 +245,7 @@ impl Run {
                 self.receive_share(attempt, &bytes);
             }
             Err(Error::Aborted(abort)) => {
-                let evidence = abort.evidence.expect("what is transferable has evidence").encode();
+                let evidence = abort.evidence.expect("a transferable fault has evidence").encode();
                 assert_eq!(
                     evidence::verify(&committee().roster, &evidence),
                     Ok((cheat(), abort.fault))
@@ -261,7 +262,7 @@ impl Run {
             Err(error) => panic!("two honest members are enough: {error:?}"),
         };
         for action in actions {
-            assert!(self.signature.is_none(), "something comes after the end");
+            assert!(self.signature.is_none(), "an action follows the signature");
             match action {
                 Action::Ask { attempt, package } => {
                     assert_eq!(package.signers().len(), usize::from(THRESHOLD));
@@ -271,8 +272,8 @@ impl Run {
                     );
                 }
                 Action::Exclude { index, node, .. } => {
-                    assert!(self.lied, "somebody is excluded without a lie");
-                    assert_eq!((index, node), (crate::index(CHEAT), cheat()));
+                    assert!(self.lied, "a member is excluded without misbehaviour");
+                    assert_eq!((index, node), (crate::index(ADVERSARY), cheat()));
                 }
                 Action::Done(signature) => {
                     self.check(&signature);
@@ -296,7 +297,8 @@ impl Run {
         });
     }
 
-    /// Everything arrives in the end: the honest members answer whatever they were asked, and send fresh commitments.
+    /// Delivers everything: honest members answer all outstanding requests and send fresh
+    /// commitments.
     fn finish(&mut self) {
         for _ in 0..=usize::from(PARTIES) {
             for number in HONEST {
@@ -308,7 +310,7 @@ impl Run {
                 }
                 self.publish(number);
             }
-            let result = self.coordinator.on_silence(index(CHEAT));
+            let result = self.coordinator.on_silence(index(ADVERSARY));
             self.take(result);
         }
         assert!(self.signature.is_some(), "two honest members did not get their signature");

@@ -1,4 +1,5 @@
-//! Files that somebody hands over as a transaction: no panic, nothing that a node would sign is changed, and what was taken is taken again.
+//! User-supplied transaction files: no panic, a signable transaction is never altered, and accepted
+//! output is accepted again.
 #![no_main]
 
 use std::sync::OnceLock;

@@ -1,4 +1,4 @@
-//! Intents: no panic, one encoding each, and none out of its bounds.
+//! Intents: no panic, canonical encoding, and all fields within bounds.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

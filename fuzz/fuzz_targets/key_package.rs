@@ -1,4 +1,5 @@
-//! Records of keys, points and scalars: no panic, one encoding, and nothing that contradicts itself.
+//! Key records, points and scalars: no panic, canonical encodings, and decoded values are
+//! consistent.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -22,7 +23,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(pending) = Pending::dangerous_from_bytes(bytes) {
         let (parties, parts) = (pending.roster().len(), [pending.own_part().to_vec()]);
         let finished = pending.finish(parts);
-        assert!(parties < 2 || finished.is_err(), "one part is no certificate");
+        assert!(parties < 2 || finished.is_err(), "a single part must not form a certificate");
     }
     if let Ok(certificate) = DkgCertificate::decode(&committee().roster, bytes) {
         assert_eq!(certificate.encode(), bytes);

@@ -1,4 +1,5 @@
-//! Messages of every chain: no panic, one signature, nothing spent and nothing used up, and whatever is understood can be shown in full.
+//! Off-chain messages of every chain: no panic, one signature, no fee or conflict key, and every
+//! decoded message can be shown in full.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -11,7 +12,7 @@ use quorate_policy::chain::{Chain, Network};
 use quorate_policy::message::{is_message, typed};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 
-/// The chains of the seeds, and what signs on them.
+/// The chains of the seeds, with their signature schemes.
 const CHAINS: [(Chain, Scheme); 5] = [
     (Chain::Bitcoin(Network::Regtest), Scheme::Bip340),
     (Chain::Bitcoin(Network::Regtest), Scheme::Ecdsa),
@@ -45,7 +46,7 @@ fuzz_target!(|raw: &[u8]| {
         assert_eq!((message.tasks.len(), message.fee_max), (1, Amount::ZERO));
         assert!(message.conflicts.is_empty());
         approval::fits(raw, &message.rendering);
-        // What is signed is never taken for what is still to be signed.
+        // A signed message must never decode as an unsigned one.
         let signature = match chain {
             Chain::Ethereum(_) => [&[1; 64][..], &[0]].concat(),
             _ => vec![1; 64],

@@ -1,4 +1,5 @@
-//! What a node keeps of a pair setup: no panic, one encoding, and whatever the record says, it is used up to a refusal and no further.
+//! Stored pair setups: no panic, canonical encoding, and using a modified record leads at worst to
+//! a rejection.
 #![no_main]
 
 use std::sync::Arc;
@@ -33,7 +34,7 @@ fuzz_target!(|bytes: &[u8]| {
             assert!(!is_genuine, "{error:?}");
             let renamed = record.name() != genuine.name();
             assert!(!renamed || error.culprits().is_empty(), "{error:?}");
-            trial.judge(error);
+            trial.check_outcome(error);
         }
     }
     let setup = Setup {
@@ -49,7 +50,7 @@ fuzz_target!(|bytes: &[u8]| {
         return;
     };
     for bytes in [commit, extend] {
-        // The messages are of another run.
+        // The messages belong to another session.
         assert!(session.handle(Inbound { from: cheat, bytes }, 1).is_err());
     }
 });

@@ -1,5 +1,6 @@
-//! Key generation for ECDSA, with the base transfers and the trial multiplication of a pair setup, between one honest member and one
-//! that lies. The honest member is never blamed, and finishes unless a message is forged or lost.
+//! Key generation for ECDSA, with the base transfers and the trial multiplication of a pair setup,
+//! between one honest member and one that lies. The honest member is never blamed, and finishes
+//! unless a message is forged or lost.
 #![no_main]
 
 use std::sync::LazyLock;
@@ -7,7 +8,7 @@ use std::sync::LazyLock;
 use libfuzzer_sys::fuzz_target;
 use quorate_core::id::Purpose;
 use quorate_core::testing::{Committee, Simulator};
-use quorate_fuzz::adversary::{Cast, Damage};
+use quorate_fuzz::adversary::{InjectedFaults, Participants};
 use quorate_fuzz::script::Script;
 
 /// Decisions per run.
@@ -17,10 +18,10 @@ const MAX_STEPS: usize = 32;
 static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(2, 1));
 
 fuzz_target!(|bytes: &[u8]| {
-    let cast = Cast { committee: &COMMITTEE, honest: &[1], cheat: 2 };
+    let cast = Participants { committee: &COMMITTEE, honest: &[1], cheat: 2 };
     let mut script = Script::new(bytes);
     let mut run = Simulator::start_with(COMMITTEE.clone(), Purpose::Ecdsa, 2, 5);
-    let mut damage = Damage::default();
+    let mut damage = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
         cast.step(&mut run, &mut script, decision, &mut damage);
@@ -28,7 +29,7 @@ fuzz_target!(|bytes: &[u8]| {
     run.run();
     run.expire();
     run.run();
-    for (_, output) in cast.judge(&run, damage) {
+    for (_, output) in cast.check_outcome(&run, damage) {
         assert_eq!(output.certificate.verify(&COMMITTEE.roster), Ok(()));
         let [pair] = output.pairs.as_slice() else {
             panic!("{} pair setups for one peer", output.pairs.len())

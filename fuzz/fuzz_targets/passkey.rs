@@ -1,5 +1,6 @@
-//! Answers of a passkey, as authenticator data, client data and signature; the first two each behind a byte with its length. They are
-//! tried as they come, and signed by the enrolled key so that what lies behind the signature is reached.
+//! Passkey assertions: authenticator data and client data, each with a one-byte length prefix, then
+//! the signature. Each is tried as is, and re-signed with the enrolled key to reach the checks
+//! behind the signature.
 #![no_main]
 
 use std::sync::LazyLock;

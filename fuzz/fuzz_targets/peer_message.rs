@@ -1,4 +1,5 @@
-//! Messages between nodes: no panic, one encoding, and whatever member 3 puts its name to can only ever accuse member 3.
+//! Messages between nodes: no panic, canonical encodings, and a message signed by member 3 can only
+//! blame member 3.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -6,7 +7,7 @@ use quorate_core::envelope::{Envelope, Kind};
 use quorate_core::evidence;
 use quorate_core::frost::{verify_share, wire};
 use quorate_core::{Abort, Error, Misuse, Strength};
-use quorate_fuzz::committee::{CHEAT, Key, PURPOSES, SIGNED, Signing, cheat, committee, index};
+use quorate_fuzz::committee::{ADVERSARY, Key, PURPOSES, SIGNED, Signing, cheat, committee, index};
 use quorate_fuzz::forge;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -31,7 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn accuses_only_its_author(abort: &Abort) {
     assert_eq!(abort.culprits, [(cheat(), Strength::Transferable)]);
-    let evidence = abort.evidence.as_ref().expect("what is transferable has evidence").encode();
+    let evidence = abort.evidence.as_ref().expect("a transferable fault has evidence").encode();
     assert_eq!(
         evidence::verify(&committee().roster, &evidence),
         Ok((cheat(), abort.fault.clone()))
@@ -41,15 +42,15 @@ fn accuses_only_its_author(abort: &Abort) {
 fn commitment(key: &Key, signed: &[u8]) {
     match wire::open_commitment(&committee().roster, key.public(), signed) {
         Ok(published) => {
-            assert_eq!((published.node, published.index), (cheat(), index(CHEAT)));
-            let author = committee().identity(CHEAT);
+            assert_eq!((published.node, published.index), (cheat(), index(ADVERSARY)));
+            let author = committee().identity(ADVERSARY);
             let again = wire::seal_commitment(
                 author,
                 key.public(),
                 &published.boot_id,
                 &published.commitment,
             );
-            assert!(again == signed, "a second spelling of a commitment");
+            assert!(again == signed, "a commitment has a second encoding");
         }
         Err(Error::Aborted(abort)) => accuses_only_its_author(&abort),
         Err(Error::Rejected(_)) => {}
@@ -61,7 +62,7 @@ fn share(signing: &Signing, signed: &[u8]) {
     let ((request, attempt), package) = (SIGNED, &signing.package);
     match wire::open_share(&committee().roster, package, request, attempt, signed) {
         Ok((signer, share)) => {
-            assert_eq!(signer, index(CHEAT));
+            assert_eq!(signer, index(ADVERSARY));
             let right = verify_share(package, signer, &share).is_ok();
             assert_eq!(right, signed == signing.share);
             match wire::convict(&committee().roster, package, request, attempt, signed) {
@@ -76,7 +77,8 @@ fn share(signing: &Signing, signed: &[u8]) {
     }
 }
 
-/// Judges the message beside everything genuine that a judge would need.
+/// Verifies the message as evidence, together with all the genuine messages that verification
+/// needs.
 fn generation(key: &Key, kind: Kind, signed: &[u8]) {
     let (first, second) = (key.round(Kind::DkgRound1), key.round(Kind::DkgRound2));
     let message = [signed.to_vec()];
@@ -91,7 +93,7 @@ fn generation(key: &Key, kind: Kind, signed: &[u8]) {
         }
         _ => {
             let [dealt, vote] =
-                [Kind::DkgRound2, Kind::DkgRound3].map(|kind| key.said_by_cheat(kind));
+                [Kind::DkgRound2, Kind::DkgRound3].map(|kind| key.adversary_broadcast(kind));
             vec![
                 (5, [&[dealt], &message[..]].concat()),
                 (5, [&first[..], &[vote], &message].concat()),

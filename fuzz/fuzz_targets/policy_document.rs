@@ -1,4 +1,4 @@
-//! Policy documents: no panic, the same answer twice, and an explanation for every refusal.
+//! Policy documents: no panic, deterministic parsing, and every rejection has an explanation.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,5 +1,5 @@
-//! Requests, certificates, lineages and prepared shares: no panic, one encoding, nothing that contradicts itself; and whatever order
-//! certificates arrive in, a lineage only ever moves upward.
+//! Reshare requests, certificates, lineages and prepared shares: no panic, canonical encodings and
+//! consistent values. A lineage only advances, in whatever order certificates arrive.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -37,15 +37,18 @@ fn decoders(bytes: &[u8]) {
     if let Ok(prepared) = Prepared::dangerous_from_bytes(bytes) {
         let participants = prepared.request().participants().len();
         let own = prepared.own_part().to_vec();
-        assert!(participants < 2 || prepared.finish([own]).is_err(), "one part is no certificate");
+        assert!(
+            participants < 2 || prepared.finish([own]).is_err(),
+            "a single part must not form a certificate"
+        );
     }
     lineage(bytes);
 }
 
-/// Whatever its signers sign, a certificate does not change a key.
+/// Checks that a certificate cannot change the key, whatever its signers sign.
 fn certified(certificate: &Certificate) {
     let old = certificate.request().active();
-    let new = certificate.verify(old).expect("it continues what it names");
+    let new = certificate.verify(old).expect("it continues the sharing that it names");
     assert_eq!(new.public_key(), old.public_key());
     assert_eq!(new.key_id(), old.key_id());
     assert_eq!(new.epoch().0, old.epoch().0 + 1);
@@ -59,7 +62,8 @@ fn lineage(bytes: &[u8]) {
     }
 }
 
-/// A node that learns certificates, prepares shares, loses some and is resumed, in any order.
+/// Simulates a node that learns certificates, prepares shares, loses some and restarts, in any
+/// order.
 fn climb(tree: &Tree, script: &mut Script<'_>) {
     let me = nodes().node(1 + u16::from(script.byte() % 4));
     let holds = tree.base.index_of(&me).is_some();
@@ -107,7 +111,7 @@ fn climb(tree: &Tree, script: &mut Script<'_>) {
     }
 }
 
-/// A lineage put together by hand, of genuine pieces.
+/// Assembles a lineage encoding from genuine parts.
 fn compose(tree: &Tree, script: &mut Script<'_>) -> Vec<u8> {
     let pieces = |script: &mut Script<'_>| -> Vec<usize> {
         let count = usize::from(script.byte() % 5);

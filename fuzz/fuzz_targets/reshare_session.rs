@@ -1,6 +1,7 @@
-//! New shares of an old key, by honest nodes and one that lies, over a network that reorders, repeats, holds back and invents: no
-//! panic, no honest node is ever blamed, all honest nodes that finish have the same sharing of the same key, whoever has prepared
-//! something can take it into effect with the certificate of another, and lying or silence is what it takes to keep them from it.
+//! A reshare with honest nodes and a malicious one, over a network that reorders, repeats, delays
+//! and forges. Checks: no panic, no honest node is blamed, honest nodes that finish have the same
+//! sharing of the same key, a prepared node can activate with another node's certificate, and they
+//! fail only after misbehaviour or message loss.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

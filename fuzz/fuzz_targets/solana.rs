@@ -1,4 +1,5 @@
-//! Raw transactions: no panic, and whatever is understood can be shown to an approver in full and signed by them.
+//! Solana transactions: no panic, and every decoded transaction can be shown to an approver in full
+//! and signed.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! SSH signatures, as armour and as what is inside of it: no panic, and nothing verifies over a text that nobody signed.
+//! SSH signatures, armoured and binary: no panic, and none verifies for an unsigned text.
 #![no_main]
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};

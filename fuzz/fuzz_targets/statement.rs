@@ -1,4 +1,5 @@
-//! Texts that people and nodes sign, bare and with a signature: no panic, one spelling each.
+//! Statements and transaction summaries, with and without signatures: no panic, and canonical
+//! encodings.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,7 +12,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     if let Ok(reading) = Reading::parse(bytes) {
         assert_eq!(reading.render(), bytes);
-        // What a node says reaches terminals.
+        // A node's summary is printed to terminals, so it must have no control characters.
         assert!(!reading.lines().all().concat().contains(char::is_control));
     }
     if let Ok(signed) = SignedStatement::decode(bytes) {

@@ -1,4 +1,5 @@
-//! What a node reads back from its disk: no panic, one encoding of every record, and nothing sealed opens after a change.
+//! Records that a node reads from its store: no panic, canonical encodings, and modified ciphertext
+//! never decrypts.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -31,7 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
     let secret = script.bytes();
     let sealed = vault().seal(&label, secret).expect("a sealed record");
     assert_eq!(vault().open(&label, &sealed).expect("it was just sealed").as_slice(), secret);
-    assert!(vault().open_share(&label, &sealed).is_err(), "255 bytes are no share");
+    assert!(vault().open_share(&label, &sealed).is_err(), "255 bytes must not decode as a share");
     let elsewhere = Label::new(Kind::Pending, [5; 32], 0, 0);
     assert!(vault().open(&elsewhere, &sealed).is_err());
     let mut changed = sealed.clone();

@@ -1,5 +1,6 @@
-//! Nested sessions over a relay that cuts, drops, repeats, reorders and changes: no panic, messages arrive as they were sent and in
-//! order or not at all, and a relay that only cuts and delays changes nothing.
+//! Nested sessions over a relay that splits, drops, repeats, reorders and modifies data. Checks: no
+//! panic, messages arrive unchanged and in order or not at all, and splitting or delaying alone has
+//! no effect.
 #![no_main]
 
 use std::collections::VecDeque;
@@ -45,7 +46,7 @@ impl End {
 
 struct Relay {
     ends: [End; 2],
-    /// The relay did more than cut and delay.
+    /// The relay did more than split and delay.
     meddled: bool,
     /// One side has closed the session.
     closed: bool,
@@ -53,7 +54,7 @@ struct Relay {
 
 fuzz_target!(|bytes: &[u8]| {
     let [a, b] = identities();
-    // Bytes that are no session at all.
+    // Arbitrary bytes must not establish a session.
     let mut alone = Tunnel::accept(b, a.public()).expect("a tunnel");
     for piece in bytes.chunks(MAX_CHUNK) {
         if let Ok(fed) = alone.feed(piece) {
@@ -76,7 +77,7 @@ fuzz_target!(|bytes: &[u8]| {
         relay.deliver(0);
         relay.deliver(1);
     }
-    relay.judge();
+    relay.check_outcome();
 });
 
 impl Relay {
@@ -156,19 +157,19 @@ impl Relay {
             }
             Err(Failed { send, .. }) => {
                 end.failed = true;
-                assert!(end.tunnel.is_ended(), "a failure that is no end");
+                assert!(end.tunnel.is_ended(), "the session continues after a failure");
                 send
             }
         };
         self.pass(1 - to, answer);
     }
 
-    fn judge(&self) {
+    fn check_outcome(&self) {
         let [a, b] = &self.ends;
         for (speaker, hearer) in [(a, b), (b, a)] {
             assert!(
                 speaker.said.starts_with(&hearer.heard),
-                "a message arrived that was not sent like that"
+                "a received message differs from what was sent"
             );
             if !self.meddled && !self.closed {
                 assert!(!hearer.failed && hearer.tunnel.is_established());

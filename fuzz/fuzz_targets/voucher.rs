@@ -1,5 +1,5 @@
-//! What nodes say of the limits that they keep together: no panic, one encoding each, and a voucher says of every meter what its list
-//! says and of no other anything.
+//! Reservation proofs and non-signing commitments: no panic, canonical encodings, and a proof
+//! reports exactly the limit counters that it lists.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use quorate_policy::part::Part;
 use quorate_proto::link::{MAX_PARTS, Voucher, Waiver};
 
-/// The name of some cluster.
+/// An arbitrary cluster ID.
 const CLUSTER: &str = "c-01";
 
 fuzz_target!(|bytes: &[u8]| {
@@ -24,7 +24,7 @@ fuzz_target!(|bytes: &[u8]| {
                 assert_eq!(voucher.part(&name), part);
             }
         }
-        // A signature is for one time and sharing.
+        // The signed digest covers the time and the sharing.
         let mut later = voucher.clone();
         later.given_ms ^= 1;
         assert_ne!(later.digest(CLUSTER), voucher.digest(CLUSTER));

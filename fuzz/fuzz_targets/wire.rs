@@ -1,5 +1,5 @@
-//! Every message of the wire: no panic, what decodes encodes to the same meaning, sizes are held to their kinds, and a failure
-//! survives the way through a gRPC status.
+//! All wire messages: no panic, decoded messages round-trip, size limits hold for each kind, and a
+//! failure survives conversion to a gRPC status.
 #![no_main]
 
 use std::fmt::Debug;
@@ -32,7 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Some(failure) = decode::<Failure>(bytes) {
         through_a_status(failure);
     }
-    // What came as a status of somebody else.
+    // A status from a third-party service.
     let foreign = Status::with_details(tonic::Code::Unknown, "elsewhere", bytes.to_vec().into());
     let failure = Failure::from(&foreign);
     let _ = convert::may_retry(failure.code());
@@ -70,7 +70,7 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<v1::WalletList>(bytes);
 });
 
-/// Decodes; what decodes must survive encoding and decoding again.
+/// Decodes a message and checks that it round-trips.
 fn decode<M: Message + Default + PartialEq + Debug>(bytes: &[u8]) -> Option<M> {
     let message = M::decode(bytes).ok()?;
     let again = message.encode_to_vec();

@@ -1,5 +1,5 @@
-//! A session of several nodes over a network that reorders, repeats, holds back and invents, with one participant that lies: the
-//! decisions of a script, and what may have gone wrong by them.
+//! Runs a multi-party session under a fuzzer script. The network reorders, repeats, delays and
+//! forges messages, and one participant is malicious.
 
 use quorate_core::ecdsa::Fused;
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
@@ -11,11 +11,11 @@ use quorate_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
 use crate::batch;
 use crate::script::Script;
 
-/// A session whose names are known to whoever takes part.
+/// A session whose IDs are known to its participants.
 pub trait Named: Session {
-    /// Before round 1 is complete.
+    /// The session seed, used until round 1 is complete.
     fn first_name(&self) -> SessionId;
-    /// Afterwards.
+    /// The session ID, once round 1 is complete.
     fn name(&self) -> Option<SessionId>;
 }
 
@@ -49,33 +49,33 @@ impl Named for Fused {
     }
 }
 
-/// What has happened so far that can keep honest participants from finishing.
+/// Faults injected so far that may prevent honest participants from finishing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Damage {
-    /// The liar said something it should not have said.
+pub struct InjectedFaults {
+    /// The adversary sent a message that violates the protocol.
     pub lied: bool,
     /// A message was lost or came too late.
     pub lost: bool,
 }
 
-/// Who takes part.
+/// The participants of a session.
 #[derive(Clone, Copy, Debug)]
-pub struct Cast<'a> {
-    /// All keys.
+pub struct Participants<'a> {
+    /// Identity keys of all nodes.
     pub committee: &'a Committee,
-    /// The numbers of those that keep to the protocol.
+    /// Indices of the honest participants.
     pub honest: &'a [u16],
-    /// The number of the one that does not.
+    /// Index of the adversary.
     pub cheat: u16,
 }
 
-impl Cast<'_> {
+impl Participants<'_> {
     /// The honest participants.
     pub fn honest(&self) -> impl Iterator<Item = NodeId> {
         self.honest.iter().map(|number| self.committee.node(*number))
     }
 
-    /// The liar.
+    /// The adversary's node.
     #[must_use]
     pub fn liar(&self) -> NodeId {
         self.committee.node(self.cheat)
@@ -87,16 +87,16 @@ impl Cast<'_> {
         self.committee.node(number)
     }
 
-    /// Carries out one decision.
+    /// Executes one decision of the script.
     ///
     /// # Panics
-    /// If something that nobody signed is taken for a message.
+    /// If an unsigned message is accepted.
     pub fn step<S: Named>(
         &self,
         run: &mut Stage<S>,
         script: &mut Script<'_>,
         decision: u8,
-        damage: &mut Damage,
+        damage: &mut InjectedFaults,
     ) {
         let at = script.below(run.network.len());
         match decision % 10 {
@@ -118,7 +118,7 @@ impl Cast<'_> {
             }
             4 => damage.lost |= run.network.remove(at).is_some(),
             5 => {
-                // What was changed on the way does nothing at all.
+                // A message modified in transit must have no effect.
                 if let Some(mut flight) = run.network.get(at).cloned() {
                     let genuine = flight.bytes.clone();
                     script.change(&mut flight.bytes);
@@ -142,13 +142,13 @@ impl Cast<'_> {
         }
     }
 
-    /// The liar signs something else than it should have, for one receiver or for all.
+    /// The adversary signs a modified message, for one receiver or for all.
     fn lie<S: Named>(
         &self,
         run: &mut Stage<S>,
         script: &mut Script<'_>,
         at: usize,
-        damage: &mut Damage,
+        damage: &mut InjectedFaults,
     ) {
         let own = run
             .network
@@ -164,7 +164,7 @@ impl Cast<'_> {
         let to_all = script.byte() % 2 == 0;
         let envelope = Envelope::open(&self.committee.roster, &genuine).expect("a signed message");
         let (mut header, mut body) = (*envelope.header(), envelope.body().to_vec());
-        // The liar also forwards messages of others, and cannot sign for them.
+        // The adversary also forwards others' messages, which it cannot re-sign.
         if header.from != self.liar() {
             return;
         }
@@ -195,8 +195,13 @@ impl Cast<'_> {
         }
     }
 
-    /// The liar signs a message of its own making, in a session that exists or not.
-    fn invent<S: Named>(&self, run: &mut Stage<S>, script: &mut Script<'_>, damage: &mut Damage) {
+    /// The adversary signs an arbitrary message, for an existing or unknown session.
+    fn invent<S: Named>(
+        &self,
+        run: &mut Stage<S>,
+        script: &mut Script<'_>,
+        damage: &mut InjectedFaults,
+    ) {
         let at = script.below(self.honest.len());
         let number = self.honest.get(at).copied().unwrap_or(self.cheat);
         let to = self.committee.node(number);
@@ -220,30 +225,32 @@ impl Cast<'_> {
         let _ = run.deliver(Flight { from, to, bytes });
     }
 
-    /// Checks how the session ended at the honest participants, and gives what those that finished have.
+    /// Checks the outcome at each honest participant, and returns the outputs of those that
+    /// finished.
     ///
     /// # Panics
-    /// If one of them is blamed, or did not end, or gave up although nothing went wrong.
-    pub fn judge<'r, S: Named>(
+    /// If an honest participant is blamed, does not terminate, or aborts although no fault was
+    /// injected.
+    pub fn check_outcome<'r, S: Named>(
         &self,
         run: &'r Stage<S>,
-        damage: Damage,
+        damage: InjectedFaults,
     ) -> Vec<(NodeId, &'r S::Output)> {
         let mut outputs = Vec::new();
         for member in self.honest() {
             let session = run.sessions.get(&member);
             let waits = session.and_then(|session| session.deadline_ms());
-            assert_eq!(waits, None, "a session goes on after its time");
+            assert_eq!(waits, None, "a session is still running after its timeout");
             match run.results.get(&member).expect("every session has ended") {
                 Ok(output) => outputs.push((member, output)),
                 Err(Error::Aborted(abort)) => {
-                    assert!(damage.lied, "{abort:?} without a lie");
+                    assert!(damage.lied, "{abort:?} without misbehaviour");
                     self.accuses_the_liar(abort);
                 }
                 Err(Error::TimedOut { missing }) => {
                     assert!(
                         damage.lied || damage.lost,
-                        "{missing:?} are missed and nothing was lost"
+                        "timed out waiting for {missing:?} although nothing was lost"
                     );
                 }
                 Err(error) => panic!("{error:?}"),
@@ -266,7 +273,7 @@ impl Cast<'_> {
             assert_eq!(*culprit, self.liar(), "{abort:?}");
             if *strength == Strength::Transferable {
                 let evidence = abort.evidence.as_ref();
-                let evidence = evidence.expect("what is transferable has evidence");
+                let evidence = evidence.expect("a transferable fault has evidence");
                 let verdict = evidence::verify(&self.committee.roster, &evidence.encode());
                 assert_eq!(verdict, Ok((self.liar(), abort.fault.clone())));
             }
@@ -274,15 +281,15 @@ impl Cast<'_> {
     }
 }
 
-/// Delivers bytes that nobody signed.
+/// Delivers a message without a valid signature and checks that it is rejected.
 fn refused<S: Named>(run: &mut Stage<S>, flight: Flight) {
     let ended = run.results.contains_key(&flight.to);
     match run.deliver(flight) {
         Err(Error::Rejected(_)) => {}
         Err(_) if ended => {}
-        // The round of the receiver may have run out of time just now.
+        // The receiver's round may have just timed out.
         Err(Error::TimedOut { .. }) => {}
         Err(error) => panic!("{error:?}"),
-        Ok(()) => panic!("what nobody signed was taken"),
+        Ok(()) => panic!("an unsigned message was accepted"),
     }
 }

@@ -1,13 +1,14 @@
-//! What is understood of a transaction must be such that a person can be shown all of it and sign for it.
+//! Checks that every decoded transaction can be shown to an approver in full and signed.
 
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::intent::{Intent, MAX_NOTE};
 use quorate_policy::statement::{Common, Statement};
 
-/// Checks that the lines of a transaction fit an approval beside the longest of everything else, and survive its parser.
+/// Checks that a transaction summary fits in an approval whose other fields have maximum length,
+/// and survives parsing.
 ///
 /// # Panics
-/// If they do not.
+/// If it does not.
 pub fn fits(raw: &[u8], rendering: &[String]) {
     let longest = "z".repeat(64);
     let intent = Intent {

@@ -1,4 +1,5 @@
-//! A backup file of member 3 under a recovery key, and that member's pen: whatever a file says, its signature can be made to hold.
+//! A backup file of member 3 under a recovery key, and a helper that re-signs any modified file as
+//! that member.
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,7 +12,7 @@ use quorate_core::testing::rng;
 use quorate_policy::cluster::ClusterFile;
 use quorate_signer_node::backup::{Held, Secrets};
 
-use crate::committee::{CHEAT, Key, committee, node};
+use crate::committee::{ADVERSARY, Key, committee, node};
 
 /// The recovery key that the file is for.
 pub fn recovery() -> &'static ExchangeKey {
@@ -19,24 +20,25 @@ pub fn recovery() -> &'static ExchangeKey {
     RECOVERY.get_or_init(|| ExchangeKey::generate(&mut rng(700)))
 }
 
-/// The export key of member 3 of the cluster file. The committee of the other targets has no secret ones.
+/// Member 3's exchange key in the cluster file. The committee shared with other targets has no
+/// secret exchange keys.
 fn exchange() -> ExchangeKey {
     ExchangeKey::generate(&mut rng(701))
 }
 
-/// The cluster that the file is of.
+/// The cluster that the backup belongs to.
 pub fn cluster() -> &'static ClusterFile {
     static CLUSTER: OnceLock<ClusterFile> = OnceLock::new();
     CLUSTER.get_or_init(|| {
         let mut file = ClusterFile::parse(include_bytes!("../corpus/cluster_file/two-nodes"))
             .expect("a cluster file");
         let entry = file.nodes.first().cloned().expect("a node");
-        file.nodes = (1..=CHEAT)
+        file.nodes = (1..=ADVERSARY)
             .map(|index| {
                 let mut entry = entry.clone();
                 entry.index = index;
                 entry.identity = *committee().identity(index).public().as_bytes();
-                if index == CHEAT {
+                if index == ADVERSARY {
                     entry.exchange = exchange().public();
                 }
                 entry
@@ -46,7 +48,7 @@ pub fn cluster() -> &'static ClusterFile {
     })
 }
 
-/// What a node has stored of a key that never had another sharing.
+/// Returns the stored history of a key that has had only one sharing.
 #[must_use]
 pub fn history(purpose: Purpose) -> Vec<u8> {
     let lineage = Lineage::new(Key::of(purpose).public().clone(), true);
@@ -67,16 +69,16 @@ pub fn history(purpose: Purpose) -> Vec<u8> {
 /// A genuine file. Its secrets are sealed with fresh randomness.
 ///
 /// # Panics
-/// If the recovery key is none.
+/// If the recovery key is invalid.
 #[must_use]
 pub fn genuine(purpose: Purpose) -> BackupFile {
-    let identity: &Arc<IdentityKey> = committee().identity(CHEAT);
+    let identity: &Arc<IdentityKey> = committee().identity(ADVERSARY);
     let secrets = Secrets {
         identity: IdentityKey::from_seed(identity.dangerous_to_seed()),
         exchange: exchange(),
         keys: Vec::new(),
     };
-    let share = crate::sharings::again(Key::of(purpose).share(CHEAT));
+    let share = crate::sharings::again(Key::of(purpose).share(ADVERSARY));
     let held = Held {
         name: "hot".to_owned(),
         history: history(purpose),
@@ -84,21 +86,22 @@ pub fn genuine(purpose: Purpose) -> BackupFile {
     };
     let made = "2026-01-01T00:00:00Z".to_owned();
     let id = cluster().cluster_id.as_str();
-    BackupFile::make(id, CHEAT, &secrets, &held, &[recovery().public()], made).expect("a backup")
+    BackupFile::make(id, ADVERSARY, &secrets, &held, &[recovery().public()], made)
+        .expect("a backup")
 }
 
-/// Who made it.
+/// The node that created the backup.
 #[must_use]
 pub fn maker() -> quorate_core::id::NodeId {
-    node(CHEAT)
+    node(ADVERSARY)
 }
 
-/// The text with the signature that member 3 would have given it, if it has a signature at all.
+/// Re-signs the text as member 3. Returns `None` if it has no signature section.
 #[must_use]
 pub fn sign(text: &str) -> Option<String> {
     let (body, _) = text.rsplit_once("\n[signature]\n")?;
     let digest = signer_digest(body);
-    let signature = committee().identity(CHEAT).sign(&digest);
+    let signature = committee().identity(ADVERSARY).sign(&digest);
     let hex: String = signature.iter().map(|byte| format!("{byte:02x}")).collect();
     Some(format!("{body}\n[signature]\nby_node = \"{hex}\"\n"))
 }

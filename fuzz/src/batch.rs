@@ -14,7 +14,7 @@ use quorate_core::transcript::{self, Tag};
 
 use crate::committee::{Key, PURPOSES};
 use crate::forge;
-use crate::sharings::{CUTS, nodes, request, shares, start};
+use crate::sharings::{RESHARE_PARAMS, nodes, request, shares, start};
 
 /// The first byte of a batched envelope.
 const VERSION: u8 = 0x81;
@@ -54,8 +54,8 @@ pub fn draft(header: &Header, body: &[u8]) -> Vec<u8> {
     out.finish()
 }
 
-/// Seals a message under the root that `path` leads to. It follows the specification and shares no code with `sign_drafts`, so it also
-/// signs kinds and depths that the library must reject.
+/// Seals a message under the root that `path` leads to. It follows the specification and shares no
+/// code with `sign_drafts`, so it also signs kinds and depths that the library must reject.
 #[must_use]
 pub fn seal(identity: &IdentityKey, header: &Header, body: &[u8], path: &[[u8; 32]]) -> Vec<u8> {
     let leaf = transcript::hash(Tag::ENV)
@@ -95,7 +95,8 @@ fn is_draft(bytes: &[u8]) -> bool {
     parsed.is_some_and(|(header, body)| draft(&header, body) == bytes)
 }
 
-/// Signs the drafts in the network as their senders would, each in one batch with `fillers` other messages.
+/// Signs the drafts in the network as their senders would, each in one batch with `fillers` other
+/// messages.
 pub fn sign_pending(run: &mut Stage<Session>, fillers: u8) {
     let mut signed = BTreeMap::new();
     for flight in &mut run.network {
@@ -131,7 +132,8 @@ pub fn deliver_all(run: &mut Stage<Session>, fillers: u8) -> Vec<Vec<u8>> {
     delivered
 }
 
-/// An honest reshare in which all four participants batch. Node 1 only deals, node 3 deals and stays, nodes 2 and 4 only receive.
+/// An honest reshare in which all four participants batch. Node 1 only deals, node 3 deals and
+/// stays, nodes 2 and 4 only receive.
 #[derive(Debug)]
 pub struct BatchedReshare {
     /// The certificate, of version 2.
@@ -150,7 +152,7 @@ impl BatchedReshare {
     }
 
     fn run(purpose: Purpose) -> Self {
-        let request = request(Key::of(purpose).public(), &CUTS[1], 0);
+        let request = request(Key::of(purpose).public(), &RESHARE_PARAMS[1], 0);
         let mut run = start(&request, &shares(purpose), &[1, 2, 3, 4], 6);
         let keyed = |bytes: Vec<u8>| {
             let (header, _) = forge::parse(&bytes).ok().flatten().expect("a message");

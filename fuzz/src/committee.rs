@@ -1,4 +1,5 @@
-//! Two of three: members 1 and 2 are honest, member 3 does as the fuzzer likes. All keys come from fixed seeds.
+//! A 2-of-3 committee in which members 1 and 2 are honest and the fuzzer controls member 3. All
+//! keys come from fixed seeds.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -10,15 +11,15 @@ use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_core::testing::{Committee, Simulator, Stored, rng};
 use rand_core::Rng as _;
 
-/// How many sign.
+/// Signing threshold.
 pub const THRESHOLD: u16 = 2;
-/// How many there are.
+/// Number of members.
 pub const PARTIES: u16 = 3;
 /// The index of the adversary.
-pub const CHEAT: u16 = 3;
-/// The indices of the others.
+pub const ADVERSARY: u16 = 3;
+/// The indices of the honest members.
 pub const HONEST: [u16; 2] = [1, 2];
-/// What keys can be for.
+/// The key purposes that are fuzzed.
 pub const PURPOSES: [Purpose; 2] = [Purpose::Ed25519, Purpose::Bip340];
 
 /// The committee.
@@ -36,7 +37,7 @@ pub fn node(index: u16) -> NodeId {
 /// The adversary's node.
 #[must_use]
 pub fn cheat() -> NodeId {
-    node(CHEAT)
+    node(ADVERSARY)
 }
 
 /// A party index of the committee.
@@ -45,7 +46,7 @@ pub fn index(number: u16) -> PartyIndex {
     PartyIndex::new(number).expect("an index in range")
 }
 
-/// The request that a simulator makes of a seed.
+/// Returns the request ID that a simulator derives from a seed.
 #[must_use]
 pub fn request(seed: u64) -> RequestId {
     let mut request = [0; 32];
@@ -53,14 +54,14 @@ pub fn request(seed: u64) -> RequestId {
     RequestId::from_bytes(request)
 }
 
-/// A key with everything that was said and stored when it was made. No member cheated.
+/// An honestly generated key, with all messages and writes of its generation.
 #[derive(Debug)]
 pub struct Key {
-    /// The name of the key generation.
+    /// Request ID of the key generation.
     pub request: RequestId,
-    /// What the key is for.
+    /// The key's purpose.
     pub purpose: Purpose,
-    /// What every member broadcast, by message and sender.
+    /// Every broadcast, by message kind and sender.
     pub said: BTreeMap<(Kind, NodeId), Vec<u8>>,
     /// The writes of member 1.
     pub stored: Vec<Stored>,
@@ -68,7 +69,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Makes a key.
+    /// Generates a key.
     #[must_use]
     pub fn generate(purpose: Purpose, seed: u64) -> Self {
         let mut simulator = Simulator::start_with(committee().clone(), purpose, THRESHOLD, seed);
@@ -97,7 +98,7 @@ impl Key {
         &self.simulator.output(number).share
     }
 
-    /// What everybody knows of the key.
+    /// The public key package.
     #[must_use]
     pub fn public(&self) -> &PublicKeyPackage {
         self.share(1).public()
@@ -109,7 +110,7 @@ impl Key {
         &self.simulator.output(1).certificate
     }
 
-    /// What all members broadcast in one round, in the order of their names.
+    /// Returns all broadcasts of one round, ordered by node ID.
     #[must_use]
     pub fn round(&self, kind: Kind) -> Vec<Vec<u8>> {
         self.said
@@ -119,17 +120,17 @@ impl Key {
             .collect()
     }
 
-    /// What the adversary broadcast in one round.
+    /// Returns the adversary's broadcast in one round.
     #[must_use]
-    pub fn said_by_cheat(&self, kind: Kind) -> Vec<u8> {
+    pub fn adversary_broadcast(&self, kind: Kind) -> Vec<u8> {
         self.said.get(&(kind, cheat())).cloned().unwrap_or_default()
     }
 }
 
-/// The name of the request in [`Signing`], and its attempt.
+/// Request ID and attempt used by [`Signing`].
 pub const SIGNED: (RequestId, Attempt) = (RequestId::from_bytes([7; 32]), Attempt(0));
 
-/// What keys of this purpose sign.
+/// Builds a signing request for a key of this purpose.
 #[must_use]
 pub fn signing_request(
     purpose: Purpose,
@@ -143,14 +144,14 @@ pub fn signing_request(
     SigningRequest::new(purpose, message.to_vec(), tweak).expect("a request")
 }
 
-/// One signature under way, by members 2 and 3.
+/// A signing attempt in progress, by members 2 and 3.
 #[derive(Debug)]
 pub struct Signing {
-    /// What they sign.
+    /// The signing package.
     pub package: Package,
     /// The commitments as they were sent.
     pub commitments: Vec<Vec<u8>>,
-    /// The right share of member 3 as it would be sent.
+    /// Member 3's valid signature share, as it would be sent.
     pub share: Vec<u8>,
     /// The session of that share.
     pub session: SessionId,
@@ -160,7 +161,7 @@ impl Signing {
     fn begin(key: &Key) -> Self {
         let mut rng = rng(3);
         let (mut sent, mut commitments, mut own) = (Vec::new(), BTreeMap::new(), None);
-        for number in [2, CHEAT] {
+        for number in [2, ADVERSARY] {
             let (nonces, commitment) =
                 frost::commit(key.share(number), &mut rng).expect("round one");
             commitments.insert(index(number), commitment);
@@ -175,10 +176,10 @@ impl Signing {
         let request = signing_request(key.purpose, b"a message", None);
         let package = Package::new(key.public(), commitments, &request).expect("a package");
         let share =
-            frost::sign(own.expect("nonces"), key.share(CHEAT), &package).expect("round two");
+            frost::sign(own.expect("nonces"), key.share(ADVERSARY), &package).expect("round two");
         let (request, attempt) = SIGNED;
         let share =
-            wire::seal_share(committee().identity(CHEAT), &package, request, attempt, &share)
+            wire::seal_share(committee().identity(ADVERSARY), &package, request, attempt, &share)
                 .expect("a signer");
         let session =
             Envelope::open(&committee().roster, &share).expect("a genuine share").header().session;

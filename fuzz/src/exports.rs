@@ -1,4 +1,4 @@
-//! Genuine gifts of an export.
+//! Valid encrypted shares (gifts) of a key export.
 
 use std::sync::OnceLock;
 
@@ -9,16 +9,16 @@ use quorate_core::testing::rng;
 
 use crate::committee::{Key, PARTIES, PURPOSES};
 
-/// What was approved.
+/// Hash of the approved export.
 pub const REASON: [u8; 32] = [0x52; 32];
 
-/// Who gets the key.
+/// The recipient of the export.
 pub fn recipient() -> &'static ExchangeKey {
     static RECIPIENT: OnceLock<ExchangeKey> = OnceLock::new();
     RECIPIENT.get_or_init(|| ExchangeKey::generate(&mut rng(500)))
 }
 
-/// What a member gives, by its number. Always the same bytes.
+/// Returns a member's encrypted share. The result is deterministic.
 #[must_use]
 pub fn gift(purpose: Purpose, number: u16) -> &'static [u8] {
     static GIFTS: OnceLock<[Vec<Vec<u8>>; 2]> = OnceLock::new();

@@ -1,5 +1,5 @@
-//! The adversary's pen: whatever bytes claim to be member 3's are given member 3's signature, so that changes reach the code
-//! behind the signature check. The other members' keys sign nothing here.
+//! Signs any message that claims to come from member 3 with that member's key, so that mutations
+//! reach the code behind the signature check. Other members' keys are never used here.
 
 use quorate_core::codec::{DecodeError, Reader, Writer};
 use quorate_core::envelope::{Envelope, Header, Kind, MAX_BODY, Recipient};
@@ -7,7 +7,7 @@ use quorate_core::id::{NodeId, Purpose, SessionId};
 use quorate_core::transcript::{self, Tag};
 
 use crate::batch;
-use crate::committee::{CHEAT, Key, PARTIES, THRESHOLD, cheat, committee, node};
+use crate::committee::{ADVERSARY, Key, PARTIES, THRESHOLD, cheat, committee, node};
 
 /// Reads the header and the body of an envelope, and ignores its signature.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
@@ -25,8 +25,9 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError
     Ok(kind.map(|kind| (Header { kind, session, round, from, to }, body)))
 }
 
-/// Signs what the bytes say in the name of member 3, if they are an envelope of member 3's as far as the body goes. `share_session`
-/// replaces the session of a signature share; a commitment is given the session of its body. A batched reshare message stays batched.
+/// Re-signs the bytes as member 3, if their header and body parse as an envelope from that member.
+/// `share_session` replaces the session of a signature share; a commitment gets the session derived
+/// from its body. A batched reshare message stays batched.
 #[must_use]
 pub fn sign(bytes: &[u8], share_session: Option<SessionId>) -> Option<Vec<u8>> {
     let (mut header, body) = parse(bytes).ok().flatten()?;
@@ -40,20 +41,20 @@ pub fn sign(bytes: &[u8], share_session: Option<SessionId>) -> Option<Vec<u8>> {
         }
         Kind::FrostShare => header.session = share_session.unwrap_or(header.session),
         kind if batch::is_batched(bytes) && batch::KINDS.contains(&kind) => {
-            return Some(batch::seal(committee().identity(CHEAT), &header, body, &[]));
+            return Some(batch::seal(committee().identity(ADVERSARY), &header, body, &[]));
         }
         _ => {}
     }
-    Some(Envelope::seal(committee().identity(CHEAT), &header, body))
+    Some(Envelope::seal(committee().identity(ADVERSARY), &header, body))
 }
 
-/// The session of a share that answers to this statement.
+/// Returns the session ID of a signature share for this statement.
 #[must_use]
 pub fn share_session(statement: &[u8]) -> SessionId {
     SessionId::from_bytes(transcript::hash(Tag::FROST_SHARE).field(statement).digest())
 }
 
-/// Evidence by hand: code of the claim, context, messages.
+/// Encodes evidence from a claim code, context and messages.
 #[must_use]
 pub fn evidence(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     let mut out = Writer::default();
@@ -64,7 +65,7 @@ pub fn evidence(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     out.finish()
 }
 
-/// Takes evidence apart: code of the claim, context, messages.
+/// Splits evidence into its claim code, context and messages.
 ///
 /// # Errors
 /// The first field that is missing.

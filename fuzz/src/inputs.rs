@@ -1,4 +1,4 @@
-//! Transactions as people hand them over: those that the client's own tests read, and the ways in which they are saved.
+//! Transaction files as users supply them: the client's test inputs, in various encodings.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use quorate_proto::keys::DerivationPath;
 
 use crate::wallet::Keys;
 
-/// `name digits` lines; the file says who wrote them.
+/// Lines of `name hex`; the file records their origin.
 const FILES: &str = include_str!("../../crates/client/tests/data/inputs.txt");
 
 /// The files by name.
@@ -54,7 +54,7 @@ pub fn wallets() -> [Wallet; 3] {
     })
 }
 
-/// One transaction of each kind, each saved in another way.
+/// One transaction of each kind, each in a different encoding.
 #[must_use]
 pub fn forms() -> BTreeMap<String, Vec<u8>> {
     let files = files();

@@ -1,4 +1,5 @@
-//! What fuzz targets and the maker of their seeds share: one small committee whose third member is the adversary.
+//! Shared code of the fuzz targets and the seed generator: a small committee whose third member is
+//! the adversary.
 #![forbid(unsafe_code)]
 
 pub mod adversary;

@@ -1,10 +1,10 @@
 //! A scripted reshare with one dishonest participant, and the checks of its outcome.
 
-use crate::adversary::{Cast, Damage};
+use crate::adversary::{InjectedFaults, Participants};
 use crate::batch;
-use crate::committee::{CHEAT, Key, PURPOSES};
+use crate::committee::{ADVERSARY, Key, PURPOSES};
 use crate::script::Script;
-use crate::sharings::{CUTS, nodes, request, shares, start};
+use crate::sharings::{RESHARE_PARAMS, nodes, request, shares, start};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Learned, Lineage};
 use quorate_core::reshare::{Certificate, Prepared, Request, Session};
@@ -14,34 +14,35 @@ use quorate_core::testing::Stage;
 /// Decisions per run.
 const MAX_STEPS: usize = 96;
 
-/// Runs one reshare as the script says and checks its outcome. The nodes numbered in `batching` sign each round in a batch, together
-/// with `fillers` other messages.
+/// Runs one reshare as the script says and checks its outcome. The nodes numbered in `batching`
+/// sign each round in a batch, together with `fillers` other messages.
 ///
 /// # Panics
 /// If an honest node is blamed, honest nodes disagree, or the key changes.
 pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     let choice = script.byte();
     let purpose = PURPOSES[usize::from(choice & 1)];
-    let cut = &CUTS[usize::from(choice >> 1) % CUTS.len()];
+    let cut = &RESHARE_PARAMS[usize::from(choice >> 1) % RESHARE_PARAMS.len()];
     let mut honest = cut.participants();
-    honest.retain(|number| *number != CHEAT);
-    let cast = Cast { committee: nodes(), honest: &honest, cheat: CHEAT };
+    honest.retain(|number| *number != ADVERSARY);
+    let cast = Participants { committee: nodes(), honest: &honest, cheat: ADVERSARY };
     let old = Key::of(purpose).public();
     let request = request(old, cut, 0);
     let mut run = start(&request, &shares(purpose), batching, 5);
-    let mut damage = Damage::default();
+    let mut damage = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
         batch::sign_pending(&mut run, fillers);
         cast.step(&mut run, script, decision, &mut damage);
     }
     batch::deliver_all(&mut run, fillers);
-    // Whoever still waits gives up, and what it has left to say arrives.
+    // Time out the sessions that are still waiting, and deliver their final messages.
     run.expire();
     batch::deliver_all(&mut run, fillers);
-    judge(&cast, &run, &request, damage);
+    check_outcome(&cast, &run, &request, damage);
 
-    // Older builds cannot read version 2, so the liar must not be able to impose it on a node that does not batch.
+    // Older builds cannot read version 2, so the liar must not be able to impose it on a node that
+    // does not batch.
     let all_batch = honest.iter().all(|number| batching.contains(number));
     for node in cast.honest() {
         if let Some(Ok(output)) = run.results.get(&node) {
@@ -52,8 +53,13 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     }
 }
 
-fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damage) {
-    let outputs = cast.judge(run, damage);
+fn check_outcome(
+    cast: &Participants<'_>,
+    run: &Stage<Session>,
+    request: &Request,
+    damage: InjectedFaults,
+) {
+    let outputs = cast.check_outcome(run, damage);
     let Some((_, first)) = outputs.first() else {
         return;
     };
@@ -62,7 +68,8 @@ fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damag
         certificate.verify(request.active()).expect("it continues the sharing that was replaced");
     same_key(request.active(), &new);
     for (node, output) in &outputs {
-        // The liar may seal one vote under two roots, so batched certificates can differ in their seals.
+        // The liar may seal one vote under two roots, so batched certificates can differ in their
+        // seals.
         if certificate.encode()[0] == 1 {
             assert_eq!(output.certificate, *certificate);
         }
@@ -75,9 +82,9 @@ fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damag
         let mut stored = run.stores.get(&node).into_iter().flatten();
         let prepared = stored
             .find(|write| write.kind == WriteKind::Share)
-            .expect("what is certified is prepared everywhere");
+            .expect("every participant has prepared a certified sharing");
         let prepared =
-            Prepared::dangerous_from_bytes(&prepared.bytes).expect("what a session stores decodes");
+            Prepared::dangerous_from_bytes(&prepared.bytes).expect("stored data decodes");
         assert_eq!(prepared.holds_share(), request.is_member(&node));
         let sharing = prepared.sharing();
         let activated = prepared.activate(certificate).expect("the certificate is for it");

@@ -1,6 +1,6 @@
 //! The fuzzer's bytes as a sequence of decisions.
 
-/// Bytes that are used up decision by decision. After the last one every decision is zero.
+/// Fuzzer input, consumed one decision at a time. Once it is exhausted, every decision is zero.
 #[derive(Debug)]
 pub struct Script<'a>(&'a [u8]);
 
@@ -11,7 +11,7 @@ impl<'a> Script<'a> {
         Self(bytes)
     }
 
-    /// The next decision; nothing at the end.
+    /// The next decision, or `None` at the end.
     pub fn next(&mut self) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
         self.0 = rest;
@@ -28,7 +28,7 @@ impl<'a> Script<'a> {
         usize::from(self.byte()).checked_rem(count).unwrap_or_default()
     }
 
-    /// As many of the next bytes as the next byte says, or all that are left.
+    /// Reads a length byte and that many bytes, or all that remain.
     pub fn bytes(&mut self) -> &'a [u8] {
         let count = usize::from(self.byte()).min(self.0.len());
         let (taken, rest) = self.0.split_at(count);
@@ -36,7 +36,7 @@ impl<'a> Script<'a> {
         taken
     }
 
-    /// Changes bytes as the script says: one of them, the end, or all.
+    /// Mutates one byte, the end or all of `bytes`, as the script decides.
     pub fn change(&mut self, bytes: &mut Vec<u8>) {
         match self.byte() % 5 {
             0 | 1 => {

@@ -1,4 +1,4 @@
-//! Reshares of one small key by honest dealers, and one that the adversary takes part in.
+//! Honest reshares of one small key, and the setup of a reshare that includes the adversary.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -13,9 +13,9 @@ use quorate_core::testing::{Committee, Stage, TIMEOUT_MS, rng};
 
 use crate::committee::{Key, THRESHOLD};
 
-/// Who deals and who is to hold the new sharing, by number, and the new threshold.
+/// Reshare parameters: dealers, new members and new threshold.
 #[derive(Clone, Copy, Debug)]
-pub struct Cut {
+pub struct ReshareParams {
     /// The dealers.
     pub dealers: &'static [u16],
     /// The new committee, by index.
@@ -24,15 +24,16 @@ pub struct Cut {
     pub threshold: u16,
 }
 
-/// A refresh, a change of members, a member that leaves, and a higher threshold; member 3 takes part in all of them.
-pub const CUTS: [Cut; 4] = [
-    Cut { dealers: &[1, 3], members: &[1, 2, 3], threshold: 2 },
-    Cut { dealers: &[1, 3], members: &[2, 3, 4], threshold: 2 },
-    Cut { dealers: &[1, 2, 3], members: &[1, 2, 4], threshold: 2 },
-    Cut { dealers: &[2, 3], members: &[1, 2, 3, 4], threshold: 3 },
+/// A refresh, a change of members, a member that leaves, and a higher threshold; member 3 takes
+/// part in all of them.
+pub const RESHARE_PARAMS: [ReshareParams; 4] = [
+    ReshareParams { dealers: &[1, 3], members: &[1, 2, 3], threshold: 2 },
+    ReshareParams { dealers: &[1, 3], members: &[2, 3, 4], threshold: 2 },
+    ReshareParams { dealers: &[1, 2, 3], members: &[1, 2, 4], threshold: 2 },
+    ReshareParams { dealers: &[2, 3], members: &[1, 2, 3, 4], threshold: 3 },
 ];
 
-impl Cut {
+impl ReshareParams {
     /// The numbers of all participants.
     #[must_use]
     pub fn participants(&self) -> Vec<u16> {
@@ -43,7 +44,7 @@ impl Cut {
     }
 }
 
-/// The committee of the key and a fourth node that has nothing to do with it yet.
+/// The key's committee plus a fourth node that holds no share yet.
 pub fn nodes() -> &'static Committee {
     static NODES: OnceLock<Committee> = OnceLock::new();
     NODES.get_or_init(|| Committee::new(4, 1))
@@ -60,9 +61,10 @@ fn roster(numbers: &[u16]) -> Roster {
     Roster::new(members).expect("a roster")
 }
 
-/// A reshare request. Most first attempts of the Ed25519 key have no proofs of possession; all others have them.
+/// A reshare request. Most first attempts of the Ed25519 key have no proofs of possession; all
+/// others have them.
 #[must_use]
-pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
+pub fn request(active: &PublicKeyPackage, cut: &ReshareParams, attempt: u32) -> Request {
     let identity = |number: &u16| -> IdentityPublic { nodes().identity(*number).public() };
     let request = Request::new(Proposal {
         active: active.clone(),
@@ -82,14 +84,15 @@ pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
     }
 }
 
-/// A share once more: shares are not copied anywhere else.
+/// Copies a share through its encoding, since shares are not `Clone`.
 #[must_use]
 pub fn again(share: &KeyShare) -> Arc<KeyShare> {
     let bytes = share.dangerous_to_bytes();
     Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share"))
 }
 
-/// Starts every participant. `shares` are those of the active sharing; the nodes numbered in `batching` send drafts.
+/// Starts every participant. `shares` are those of the active sharing; the nodes numbered in
+/// `batching` send drafts.
 #[must_use]
 pub fn start(
     request: &Request,
@@ -125,14 +128,15 @@ pub fn shares(purpose: Purpose) -> BTreeMap<NodeId, Arc<KeyShare>> {
     (1..=3).map(|number| (nodes().node(number), again(key.share(number)))).collect()
 }
 
-/// A key and some sharings of it that were all certified: two of epoch 1, and one of epoch 2 on top of each.
+/// A key and some sharings of it that were all certified: two of epoch 1, and one of epoch 2 on top
+/// of each.
 #[derive(Debug)]
 pub struct Tree {
-    /// The key as it was made.
+    /// The key as generated.
     pub base: PublicKeyPackage,
-    /// Attempt 0 and attempt 1 of epoch 1, then what continues each.
+    /// Attempts 0 and 1 of epoch 1, then the successor of each.
     pub certificates: [Certificate; 4],
-    /// What members stored before they signed, one of each certificate.
+    /// One member's prepared sharing for each certificate.
     pub prepared: Vec<Vec<u8>>,
 }
 
@@ -151,11 +155,12 @@ impl Tree {
         let origin = shares(purpose);
         let mut ends = Vec::new();
         let mut tops = Vec::new();
-        for (attempt, cut) in (0..).zip([&CUTS[0], &CUTS[1]]) {
+        for (attempt, cut) in (0..).zip([&RESHARE_PARAMS[0], &RESHARE_PARAMS[1]]) {
             let (lower, held) = reshare(&base, &origin, (cut, attempt), &mut prepared);
             let active = lower.verify(&base).expect("it continues the key");
             // Members 2 and 3 are in both committees.
-            let next = Cut { dealers: &[2, 3], members: &[1, 2, 3], threshold: THRESHOLD };
+            let next =
+                ReshareParams { dealers: &[2, 3], members: &[1, 2, 3], threshold: THRESHOLD };
             let (top, _) = reshare(&active, &held, (&next, attempt), &mut prepared);
             ends.push(lower);
             tops.push(top);
@@ -168,11 +173,11 @@ impl Tree {
 
 type Held = BTreeMap<NodeId, Arc<KeyShare>>;
 
-/// A reshare without lies and losses.
+/// Runs a reshare without misbehaviour or message loss.
 fn reshare(
     active: &PublicKeyPackage,
     shares: &Held,
-    (cut, attempt): (&Cut, u32),
+    (cut, attempt): (&ReshareParams, u32),
     prepared: &mut Vec<Vec<u8>>,
 ) -> (Certificate, Held) {
     let request = request(active, cut, attempt);

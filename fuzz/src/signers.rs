@@ -1,4 +1,5 @@
-//! Threshold ECDSA among nodes of which the last is the adversary, and everything that was said in one signature that it spoilt.
+//! Threshold ECDSA with the last node as adversary, and the transcript of one signing attempt that
+//! it corrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -13,32 +14,32 @@ use quorate_core::{Abort, Error, Strength, evidence};
 
 use crate::forge;
 
-/// A committee of three that signs with two or with three, and a signature that its third member spoilt.
+/// A committee of three with two or three signers, and a signing attempt that member 3 corrupted.
 #[derive(Debug)]
 pub struct Trial {
     /// Keys and pair setups.
     pub signers: Signers,
-    /// Who signs: the third member and one or both others.
+    /// The signer set: member 3 and one or both others.
     pub set: BTreeSet<NodeId>,
-    /// What is signed.
+    /// The signing request.
     pub request: SigningRequest,
-    /// The entry that it was signed with.
+    /// The pool entry that was used.
     pub entry: SessionId,
-    /// What was said: kind, sender, receiver where it is for one.
+    /// All messages, by kind, sender and, for private messages, receiver.
     pub said: BTreeMap<(Kind, NodeId, Option<NodeId>), Vec<u8>>,
-    /// The openings of all, the responses of all.
+    /// All openings, then all responses.
     pub rounds: [Vec<Vec<u8>>; 2],
-    /// What everybody says of its response.
+    /// Each signer's explanation of its response, for blame.
     pub explanations: Vec<Vec<u8>>,
-    /// The context and the messages of the evidence that convicts the third member.
+    /// Context and messages of the evidence against member 3.
     pub proof: (Vec<u8>, Vec<Vec<u8>>),
 }
 
 /// The adversary's number.
-pub const CHEAT: u16 = 3;
+pub const ADVERSARY: u16 = 3;
 
 impl Trial {
-    /// With two signers or with three.
+    /// Returns the trial with two or three signers.
     #[must_use]
     pub fn of(three: bool) -> &'static Self {
         static TRIALS: OnceLock<[Trial; 2]> = OnceLock::new();
@@ -49,7 +50,7 @@ impl Trial {
     fn run(threshold: u16) -> Self {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, 3, 11);
         let set = signers.set(if threshold == 2 { &[2, 3] } else { &[1, 2, 3] });
-        let cheat = signers.committee.node(CHEAT);
+        let cheat = signers.committee.node(ADVERSARY);
         let path = DerivationPath::default();
         let request = signers.request(&set, &path, &Payload::DoubleSha256(b"a message"));
         let roster = &signers.committee.roster;
@@ -89,7 +90,7 @@ impl Trial {
         let verdict = blame(roster, &request, &entry, &openings, &responses, &explanations);
         let verdict = verdict.expect("a verdict");
         let [abort] = verdict.guilty.as_slice() else {
-            panic!("{} are guilty", verdict.guilty.len())
+            panic!("{} signers are blamed", verdict.guilty.len())
         };
         accuses_only(&signers, abort);
         let proof = abort.evidence.as_ref().expect("evidence").encode();
@@ -113,7 +114,7 @@ impl Trial {
     /// The adversary's node.
     #[must_use]
     pub fn cheat(&self) -> NodeId {
-        self.signers.committee.node(CHEAT)
+        self.signers.committee.node(ADVERSARY)
     }
 
     /// An honest signer.
@@ -122,7 +123,8 @@ impl Trial {
         self.signers.committee.node(2)
     }
 
-    /// A genuine message of the adversary; one for a single node is for the victim.
+    /// Returns a genuine message from the adversary; private messages are those addressed to the
+    /// victim.
     ///
     /// # Panics
     /// If no such message exists.
@@ -141,11 +143,11 @@ impl Trial {
         count.to_be_bytes().into_iter().chain(nodes).collect()
     }
 
-    /// Checks what an honest party says after something went wrong: nobody but the adversary is named, and what is said to convict does.
+    /// Checks an honest party's error: it blames only the adversary, and any evidence verifies.
     ///
     /// # Panics
-    /// If not so.
-    pub fn judge(&self, error: &Error) {
+    /// If the check fails.
+    pub fn check_outcome(&self, error: &Error) {
         match error {
             Error::Aborted(abort) => accuses_only(&self.signers, abort),
             Error::Rejected(_) | Error::Misuse(_) | Error::TimedOut { .. } => {}
@@ -153,11 +155,11 @@ impl Trial {
         }
     }
 
-    /// Checks that evidence convicts the adversary or nobody.
+    /// Checks that evidence blames the adversary or nobody.
     ///
     /// # Panics
-    /// If not so.
-    pub fn convicts_nobody_else(&self, evidence: &[u8]) {
+    /// If the check fails.
+    pub fn blames_nobody_else(&self, evidence: &[u8]) {
         let verdict = evidence::verify(&self.signers.committee.roster, evidence);
         assert!(verdict.as_ref().map_or(true, |(node, _)| *node == self.cheat()), "{verdict:?}");
     }
@@ -174,7 +176,7 @@ fn place(signers: &Signers, bytes: &[u8]) -> (Kind, NodeId, Option<NodeId>) {
 }
 
 fn accuses_only(signers: &Signers, abort: &Abort) {
-    let cheat = signers.committee.node(CHEAT);
+    let cheat = signers.committee.node(ADVERSARY);
     if let Some(peer) = abort.poisons() {
         assert_eq!(peer, cheat, "{abort:?}");
     }

@@ -1,4 +1,4 @@
-//! The node whose store is fuzzed. Its key file is no secret.
+//! The node whose store is fuzzed. Its key file is not secret.
 
 use quorate_signer_node::seal::{Owner, Secret};
 use zeroize::Zeroizing;
@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 /// A data key as that node's store would hold it.
 pub const DATA_KEY: &[u8] = include_bytes!("../seeds/data-key");
 
-/// What unlocks it.
+/// The secret that unlocks the data key.
 #[must_use]
 pub fn secret() -> Secret {
     Secret::KeyFile(Zeroizing::new([7; 32]))

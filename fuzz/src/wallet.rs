@@ -1,4 +1,4 @@
-//! A wallet's key and its children, by a library that the signing side does not use.
+//! A wallet's key and its children, derived with a library that the signing code does not use.
 
 use bitcoin::bip32::{ChildNumber, Xpub};
 use bitcoin::secp256k1::{Secp256k1, VerifyOnly};
@@ -7,7 +7,7 @@ use quorate_policy::transaction::{Scheme, WalletKeys};
 /// The wallet of the seeds: the master key of BIP 32 for 32 bytes of 7, without the secret.
 const ROOT: &str = "tpubD6NzVbkrYhZ4Y529GvCkRKDNJ6AAF8VptYbpg3GSbqTkUQnNi3cYTzzDtjPqfcoZdii14nQRPLt4A9LCHGUUzL6RC3z1ZPUdP1yCaAwR3nZ";
 
-/// Where the wallet of the Bitcoin seeds lies below its key.
+/// Derivation path of the wallet in the Bitcoin seeds.
 pub const PATH: [u32; 1] = [3];
 
 /// The keys of a wallet.
@@ -19,7 +19,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// For signatures of this kind.
+    /// Creates the keys for a signature scheme.
     #[must_use]
     pub fn new(scheme: Scheme) -> Self {
         Self {

@@ -1,7 +1,8 @@
-//! What a key generation needs on a network that nobody trusts, for crates that leave it to the caller.
+//! Authenticated, encrypted transport for key generation, for crates that leave it to the caller.
 //!
-//! It is built from this workspace's envelopes, one-time keys and identity keys, so that these cost every contestant the same. What
-//! ours does beyond is not added: the commitment before the dealing, and proofs of the higher coefficients and of the sending key.
+//! It uses this workspace's envelopes, one-time keys and identity keys, so that these cost every
+//! contestant the same. It omits Quorate's additional steps: the commitment before dealing, and
+//! proofs for the higher coefficients and the sending key.
 #![expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
 
 use std::collections::BTreeMap;
@@ -14,24 +15,24 @@ use quorate_core::transcript::ciphersuite::{sha256, sha512};
 
 use super::source::Source;
 
-/// Bytes from or for other parties, by their numbers.
+/// Messages from or to other parties, by party number.
 pub(crate) type Letters = BTreeMap<u16, Vec<u8>>;
 
 /// One party of a key generation in three parts, over bytes.
 pub(crate) trait Party {
-    /// What it tells everybody.
+    /// Returns the party's broadcast message.
     fn announce(&mut self, source: &mut Source) -> Vec<u8>;
-    /// A share for each of the others: all of one length, at most 64 bytes.
+    /// Returns a share for each other party. All have the same length, at most 64 bytes.
     fn deal(&mut self, announced: &Letters) -> Letters;
-    /// The public record of the key.
+    /// Returns the encoded public key data.
     fn finish(&mut self, shares: &Letters) -> Vec<u8>;
 }
 
-/// What one party has of a round: the bodies of the others, and the digest of all messages.
-type Heard = (Letters, [u8; 32]);
+/// One party's view of a round: the other parties' message bodies, and the digest of all messages.
+type RoundView = (Letters, [u8; 32]);
 
-/// Everybody signs its body, and verifies those of the others.
-fn broadcast(committee: &Committee, kind: Kind, round: u8, bodies: &[Vec<u8>]) -> Vec<Heard> {
+/// Each party signs its message and verifies the others'.
+fn broadcast(committee: &Committee, kind: Kind, round: u8, bodies: &[Vec<u8>]) -> Vec<RoundView> {
     let seal = |(number, body): (u16, &Vec<u8>)| {
         let header = Header {
             kind,
@@ -54,7 +55,7 @@ fn broadcast(committee: &Committee, kind: Kind, round: u8, bodies: &[Vec<u8>]) -
     (1..).take(bodies.len()).map(hear).collect()
 }
 
-/// Encrypts or decrypts a share, under an own and a foreign one-time key.
+/// Encrypts or decrypts a share with this party's and the peer's one-time keys.
 fn pad(own: &Scalar<Ristretto255>, foreign: &[u8], share: &[u8]) -> Vec<u8> {
     let shared = Point::decode("key", foreign).expect("a key") * own;
     let pad = sha512(&[shared.encode().as_slice()]);

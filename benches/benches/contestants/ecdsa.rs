@@ -1,5 +1,6 @@
-//! This workspace's threshold ECDSA, step by step. `preprocessing`, `open`, `respond` and `combine` are the work of one party, and
-//! `whole` is all of it: preprocessing, both online rounds and the verification of the result, divided by the number of signers.
+//! This workspace's threshold ECDSA, step by step. `preprocessing`, `open`, `respond` and `combine`
+//! are the work of one party, and `whole` is all of it: preprocessing, both online rounds and the
+//! verification of the result, divided by the number of signers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,13 +17,14 @@ use rand_core::Rng;
 
 use crate::life::{Life, Pairs};
 
-/// What is signed.
+/// The message to sign.
 const MESSAGE: &[u8] = b"Thirty-two bytes, as a digest is";
 
 /// Threshold and parties.
 const SIZES: [(u16, u16); 4] = [(2, 3), (3, 5), (5, 9), (10, 20)];
 
-/// Entries that are prepared together: a signature from a pool does not come right after their making.
+/// Number of pool entries prepared together, so that signing does not directly follow an entry's
+/// preprocessing.
 const POOL: usize = 8;
 
 type Part = fn(&mut Bench) -> Duration;
@@ -184,7 +186,7 @@ impl Bench {
     }
 }
 
-/// A whole signature of two signers in three messages: the work of one of them, bytes sent.
+/// Runs a two-signer signature in three messages. Returns the time and bytes sent per signer.
 fn fused(signers: &Signers, set: &BTreeSet<NodeId>, seed: u64) -> (Duration, usize) {
     let mut pool_id = [0; 32];
     rng(seed).fill_bytes(&mut pool_id);
@@ -266,7 +268,8 @@ pub(crate) fn for_each_row(mut measure: impl FnMut(String, Vec<Contestant<'_>>))
     }
 }
 
-/// What happens to a key later, the work of one party: new shares for the same parties; for two more, with a threshold one higher.
+/// Measures the per-party cost of a refresh, and of a reshare to two more parties with a threshold
+/// one higher.
 fn for_each_stage(
     threshold: u16,
     parties: u16,

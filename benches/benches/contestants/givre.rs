@@ -1,4 +1,4 @@
-//! givre, which signs Ed25519 here.
+//! Ed25519 signing with the `givre` crate.
 
 use std::time::Duration;
 

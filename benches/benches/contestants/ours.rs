@@ -160,7 +160,7 @@ impl Peer for Ours {
     }
 
     fn keygen(&mut self) -> Option<Duration> {
-        // Another key in every run: the same signatures again would find their part of the tables in the cache.
+        // Use a new key in every run; repeated signatures would benefit from cached table entries.
         let (committee, seed) = (self.simulator.committee.clone(), self.source.0.next_u64());
         let run = || {
             let mut simulator =

@@ -1,4 +1,4 @@
-//! Who is measured at what: the implementations of every suite behind one trait, and the steps they all have.
+//! The FROST contestants: every suite's implementations behind one trait, and their common steps.
 
 mod channel;
 mod givre;
@@ -10,18 +10,19 @@ use std::time::Duration;
 
 use benches::Contestant;
 
-/// What is signed.
+/// The message to sign.
 const MESSAGE: &[u8] = b"Thirty-two bytes, as a digest is";
 
-/// One implementation with the shares of one key, ready to sign. Every method does a thing once and says how long it took.
+/// One implementation with the shares of one key. Each method runs an operation once and returns
+/// its duration.
 pub(crate) trait Peer {
-    /// The crate.
+    /// The crate's name.
     fn name(&self) -> &'static str;
     /// One signer's first round.
     fn round1(&mut self) -> Duration;
     /// One signer's second round.
     fn round2(&mut self) -> Duration;
-    /// The coordinator's part.
+    /// The coordinator's aggregation.
     fn aggregate(&mut self) -> Duration;
     /// A whole signature.
     fn whole(&mut self) -> Duration;
@@ -29,15 +30,15 @@ pub(crate) trait Peer {
     fn over_bytes(&mut self) -> Duration;
     /// A whole key generation, of all parties, where the crate has one.
     fn keygen(&mut self) -> Option<Duration>;
-    /// The same over bytes: signed, encrypted, echoed and certified.
+    /// Key generation over encoded messages: signed, encrypted, echoed and certified.
     fn certified_keygen(&mut self) -> Option<Duration>;
-    /// New shares of the same key for the same parties, the work of all of them, where the crate has that.
+    /// A refresh by all parties, if the crate supports it.
     fn refresh(&mut self) -> Option<Duration>;
-    /// New shares of the same key for two parties more and a threshold one higher, where the crate has that.
+    /// A reshare to two more parties with a threshold one higher, if the crate supports it.
     fn reshare(&mut self) -> Option<Duration>;
 }
 
-/// One step of a contestant; nothing where it has no such step.
+/// Runs one step of a contestant; `None` if it does not support the step.
 type Step = fn(&mut dyn Peer) -> Option<Duration>;
 
 const STEPS: [(&str, Step); 9] = [
@@ -73,7 +74,8 @@ const SUITES: [(&str, Make); 2] = [
     }),
 ];
 
-/// Calls `measure` for every row that `admits` wants, with its name and those contestants that have its step.
+/// Calls `measure` for every row that `admits` selects, with its name and the contestants that
+/// support its step.
 pub(crate) fn for_each_row(
     admits: impl Fn(&str) -> bool,
     mut measure: impl FnMut(String, Vec<Contestant<'_>>),

@@ -21,7 +21,7 @@ macro_rules! zcash {
                 threshold: u16,
                 parties: u16,
                 shares: Vec<KeyPackage>,
-                /// Those of all parties.
+                /// Key packages of all parties.
                 all: Vec<KeyPackage>,
                 public: PublicKeyPackage,
                 source: Source,

@@ -45,7 +45,7 @@ fn contestant<'a, T>(name: &'static str, call: impl Fn() -> T + 'a) -> Contestan
     (name, Box::new(move || timed(|| black_box(call())).1))
 }
 
-/// Written without blanks, to fit the largest document.
+/// Builds a large policy, without whitespace so that it fits the size limit.
 fn large(base: &str) -> String {
     let key = "22".repeat(32);
     let wallets = (0..WALLETS).map(|number| {

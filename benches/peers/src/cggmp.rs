@@ -27,7 +27,8 @@ pub(crate) struct Cggmp {
     keys: Vec<KeyShare<Secp256k1, SecurityLevel128>>,
 }
 
-/// Blum primes where the crate would take safe ones, which need minutes: the cost of using them is the same.
+/// Generates Blum primes instead of safe primes, which would take minutes. Using them costs the
+/// same.
 fn primes() -> [Integer; 4] {
     [(); 4].map(|()| {
         loop {
@@ -72,7 +73,7 @@ impl<S: StateMachine<Msg: Serialize>> StateMachine for Counted<S> {
     }
 }
 
-/// Runs a protocol among `parties`; what comes out, and how many bytes were sent.
+/// Runs a protocol among `parties`. Returns the outputs and the bytes sent.
 fn run<'a, S, T, E>(parties: u16, mut start: impl FnMut(u16) -> S) -> (Vec<T>, usize)
 where
     S: StateMachine<Output = Result<T, E>, Msg: Serialize + Clone + 'static> + 'a,

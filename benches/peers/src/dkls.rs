@@ -70,14 +70,14 @@ impl Dkls {
             third.push(session.phase3(&mine).expect("phase 3"));
         }
         bytes += third.iter().map(size).sum::<usize>() * others;
-        // The last phase is the same for everybody: once, as by a coordinator.
+        // The last phase is the same for all parties, so run it once, as a coordinator would.
         let session = sessions.pop().expect("a signer");
         session.phase4(&third, true).expect("a signature");
         bytes
     }
 }
 
-/// A key generation; the keys, and how many bytes were sent.
+/// Runs a key generation. Returns the keys and the bytes sent.
 fn generate(threshold: u8, parties: u8) -> (Vec<Party>, usize) {
     let parameters = Parameters::new(threshold, parties).expect("parameters");
     let name = random();
@@ -125,7 +125,7 @@ fn generate(threshold: u8, parties: u8) -> (Vec<Party>, usize) {
     (keys.collect(), bytes)
 }
 
-/// What is for this party.
+/// Selects the messages addressed to one party.
 macro_rules! for_one {
     ($sent:expr, $me:expr) => {
         $sent.iter().filter(|sent| sent.parties.receiver == *$me).cloned().collect::<Vec<_>>()
@@ -144,12 +144,12 @@ impl Dkls {
         (0..rows.len()).map(place).collect()
     }
 
-    /// Bytes of a broadcast of every party.
+    /// Returns the bytes sent when every party broadcasts one of these messages.
     fn told(&self, messages: &[impl Serialize]) -> usize {
         messages.iter().map(size).sum::<usize>() * (usize::from(self.parties) - 1)
     }
 
-    /// The refresh that uses the setups on.
+    /// Runs the refresh that reuses the pair setups.
     fn refresh_shares(&self) -> usize {
         let (name, indices) = (random(), self.indices());
         let fragments = self.zeros(Party::refresh_phase1);
@@ -180,7 +180,7 @@ impl Dkls {
         bytes
     }
 
-    /// The refresh that makes all setups anew.
+    /// Runs the refresh that replaces all pair setups.
     fn refresh_all(&self) -> usize {
         let (name, indices) = (random(), self.indices());
         let fragments = self.zeros(Party::refresh_complete_phase1);

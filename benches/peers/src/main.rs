@@ -1,19 +1,26 @@
-//! Threshold ECDSA of Quorate beside its peers: `cargo run --release --manifest-path benches/peers/Cargo.toml`.
+//! Compares Quorate's threshold ECDSA with other libraries: `cargo run --release --manifest-path
+//! benches/peers/Cargo.toml`.
 //!
-//! Words on the command line select rows by name, as in `-- "2 of 3"`; `--smoke` runs everything once. All parties run in one thread,
-//! contestants take turns; a figure is the median of the processor time, divided by the number of parties. Bytes are what one party
-//! sends, counted once per receiver, in each contestant's own encoding (`postcard` where it has none).
+//! Words on the command line select rows by name, as in `-- "2 of 3"`; `--smoke` runs everything
+//! once. All parties run in one thread, contestants take turns; a figure is the median of the
+//! processor time, divided by the number of parties. Bytes are what one party sends, counted once
+//! per receiver, in each contestant's own encoding (`postcard` where it has none).
 //!
-//! * `whole`: a signature from key shares (and pair setups, or auxiliary information) to the verified result. What a coordinator can
-//!   do for all is done once; cggmp24 does it at every party.
+//! * `whole`: a signature from key shares (and pair setups, or auxiliary information) to the
+//!   verified result. What a coordinator can do for all is done once; cggmp24 does it at every
+//!   party.
 //! * `online`: what remains of it when the request is known, with everything prepared that can be.
-//! * `dkg, fresh`: a key generation with all that signing needs. For cggmp24 the primes are given: they take minutes.
+//! * `dkg, fresh`: a key generation with all that signing needs. For cggmp24 the primes are given:
+//!   they take minutes.
 //! * `dkg, reuse`: a key generation between parties that have signed together before.
-//! * `refresh, kept` and `refresh, fresh`: new shares of the same key for the same parties, with what pairs of them need for signing
-//!   used on, or made anew. For dkls23 these are its two refreshes. cggmp24 announces one but this release has none.
-//! * `reshare, kept` and `reshare, fresh`: new shares for two parties more, with a threshold one higher. No peer has it.
+//! * `refresh, kept` and `refresh, fresh`: new shares of the same key for the same parties, with
+//!   what pairs of them need for signing reused or regenerated. For dkls23 these are its two
+//!   refreshes. cggmp24 announces one but this release has none.
+//! * `reshare, kept` and `reshare, fresh`: new shares for two parties more, with a threshold one
+//!   higher. No peer has it.
 //!
-//! Ours signs every message it sends and verifies every message it receives, encodes and decodes it; the others hand values over.
+//! Ours signs every message it sends and verifies every message it receives, encodes and decodes
+//! it; the others hand values over.
 #![forbid(unsafe_code)]
 
 mod cggmp;
@@ -34,17 +41,17 @@ struct Cost {
     time: Duration,
     /// Bytes that all parties send.
     bytes: usize,
-    /// How many they are.
+    /// Number of parties.
     parties: u32,
 }
 
-/// Runs `call` and takes its time; it says how many bytes were sent.
+/// Times `call`, which returns the number of bytes sent.
 fn measure(parties: u16, call: impl FnOnce() -> usize) -> Cost {
     let (bytes, time) = timed(call);
     Cost { time, bytes, parties: parties.into() }
 }
 
-/// One implementation with a key, ready to do things once.
+/// One implementation with a key. Each method runs an operation once.
 trait Peer {
     fn name(&self) -> &'static str;
     fn whole(&mut self) -> Option<Cost>;
@@ -108,7 +115,7 @@ fn row(name: &str, smoke: bool, peers: &mut [Box<dyn Peer>], step: Step) {
 fn main() {
     let smoke = std::env::args().any(|argument| argument == "--smoke");
     let filter = Filter::from_args(std::env::args());
-    println!("per party: median processor time, how many times ours, bytes sent");
+    println!("per party: median CPU time, ratio to Quorate, bytes sent");
     for (threshold, parties) in [(2, 3), (3, 5), (5, 9), (10, 20)] {
         let names = STEPS.map(|(step, run)| (format!("{threshold} of {parties}: {step}"), run));
         let wanted: Vec<_> = names.iter().filter(|(name, _)| filter.admits(name)).collect();
@@ -116,7 +123,7 @@ fn main() {
             continue;
         }
         let mut peers: Vec<Box<dyn Peer>> = vec![Box::new(ours::Ours::new(threshold, parties))];
-        // Beyond these, one run of theirs takes minutes.
+        // At larger sizes, one run of these libraries takes minutes.
         if parties <= 9 {
             peers.push(Box::new(dkls::Dkls::new(threshold, parties)));
         }

@@ -12,10 +12,11 @@ use quorate_core::testing::{Signers, Simulator, rng};
 use crate::life::{Life, Pairs};
 use crate::{Cost, Peer, measure};
 
-/// What every node has with its peers.
+/// Each node's pair setups, by peer.
 type Setups = BTreeMap<NodeId, BTreeMap<NodeId, PairStatus>>;
 
-/// Entries that are prepared together: a signature from a pool does not come right after their making.
+/// Number of pool entries prepared together, so that signing does not directly follow an entry's
+/// preprocessing.
 const POOL: usize = 8;
 
 pub(crate) struct Ours {
@@ -49,13 +50,13 @@ impl Ours {
         }
     }
 
-    /// A key that was made and not dealt.
+    /// Returns a key from distributed key generation rather than a dealer.
     fn life(&mut self) -> &mut Life {
         let make = || Life::new(Purpose::Ecdsa, self.threshold, self.parties);
         self.life.get_or_insert_with(make)
     }
 
-    /// A key generation of all parties; the pair setups they have then, and how many bytes were sent.
+    /// Runs a key generation. Returns the resulting pair setups and the bytes sent.
     fn generate(&self, pairs: Setups) -> (Setups, usize) {
         let committee = self.signers.committee.clone();
         let mut simulator =
@@ -77,7 +78,7 @@ impl Ours {
         (statuses.collect(), bytes)
     }
 
-    /// Fills a pool with one entry at every signer; says how many bytes were sent.
+    /// Preprocesses one pool entry at every signer. Also returns the bytes sent.
     fn preprocess(&mut self) -> (BTreeMap<NodeId, PoolEntry>, usize) {
         self.seed += 1;
         let mut bytes = 0;
@@ -91,7 +92,8 @@ impl Ours {
         (entries.collect(), bytes)
     }
 
-    /// Both online rounds of all signers, and what the coordinator does with them; says how many bytes were sent.
+    /// Runs both online rounds of all signers and the coordinator's aggregation. Returns the bytes
+    /// sent.
     fn sign(&self, entries: BTreeMap<NodeId, PoolEntry>) -> usize {
         let name = entries.values().next().expect("an entry").name();
         let roster = &self.signers.committee.roster;

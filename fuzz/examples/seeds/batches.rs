@@ -6,11 +6,12 @@ use quorate_fuzz::sharings::nodes;
 
 use crate::{Seeds, reshare_session, seeds};
 
-/// The scripts of `reshare_session` with all nodes batching, and some in which one node does not or the liar switches forms.
+/// The scripts of `reshare_session` with all nodes batching, and some in which one node does not or
+/// the liar switches forms.
 pub fn session() -> Seeds {
     let all_batch = |(name, script): (String, Vec<u8>)| (name, [vec![0x40], script].concat());
     let mut out: Seeds = reshare_session().into_iter().map(all_batch).collect();
-    // The lie appends nothing to the body.
+    // The adversary appends nothing to the body.
     let switch = |unbatched: u8, delivered: usize, to_one: u8| {
         let lie = vec![8, 0, to_one, 0xC1, 3, 0];
         [vec![unbatched, 0], vec![0; 2 * delivered], lie].concat()

@@ -1,4 +1,5 @@
-//! Makes the seeds of the targets that were not made with other tools, and checks that each is worth its place.
+//! Generates the fuzz seeds that do not come from other tools, and checks that each one reaches the
+//! code it is meant for.
 //!
 //! From the root of the repository: `cargo run --manifest-path fuzz/Cargo.toml --example seeds`
 //!
@@ -29,7 +30,7 @@ use quorate_core::reshare::{Prepared, Request};
 use quorate_core::testing::{Flight, Simulator, rng};
 use quorate_fuzz::backups;
 use quorate_fuzz::committee::{
-    CHEAT, Key, PURPOSES, SIGNED, Signing, THRESHOLD, cheat, committee, node,
+    ADVERSARY, Key, PURPOSES, SIGNED, Signing, THRESHOLD, cheat, committee, node,
 };
 use quorate_fuzz::exports::gift;
 use quorate_fuzz::forge;
@@ -110,7 +111,8 @@ fn main() -> ExitCode {
     status
 }
 
-/// Whether a committed seed can stay. A backup file is sealed with fresh randomness, so it stays while it holds the same sharing.
+/// Returns whether a committed seed is up to date. A backup file is encrypted with fresh
+/// randomness, so it counts as current while it holds the same sharing.
 fn is_current(committed: &[u8], generated: &[u8]) -> bool {
     let sharing = |bytes| {
         let file = BackupFile::parse(bytes).ok()?;
@@ -123,10 +125,11 @@ fn seeds<const N: usize>(list: [(&str, Vec<u8>); N]) -> Seeds {
     list.into_iter().map(|(name, bytes)| (name.to_owned(), bytes)).collect()
 }
 
-/// What member 3 does to a message before it leaves.
+/// Member 3's modification of an outgoing message.
 type Lie<'a> = &'a dyn Fn(&Flight, Kind) -> Option<Vec<u8>>;
 
-/// Runs a key generation in which member 3 lies. Every run has its own request, so nothing of one is evidence in another.
+/// Runs a key generation in which member 3 misbehaves. Each run has its own request ID, so messages
+/// of one are not evidence in another.
 fn with_a_lie(purpose: Purpose, seed: u64, lie: Lie<'_>) -> Simulator {
     let mut run = Simulator::start_with(committee().clone(), purpose, THRESHOLD, seed);
     run.run_with(|committee, mut flight| {
@@ -174,7 +177,8 @@ fn evidences() -> Seeds {
                 (kind == Kind::DkgRound3).then(|| body(flight)[1..].to_vec())
             }),
             ("other-opening", &|flight, kind| {
-                // The nonce behind the polynomial, the receiving key and the chain code contribution.
+                // The nonce that follows the polynomial, the receiving key and the chain code
+                // contribution.
                 let at = 32 + 2 * point_bytes(purpose) + 64;
                 (kind == Kind::DkgRound2).then(|| flipped(body(flight), at))
             }),
@@ -249,17 +253,18 @@ fn peer_message() -> Seeds {
         for (kind, name) in
             [(Kind::DkgRound1, "round1"), (Kind::DkgRound2, "round2"), (Kind::DkgRound3, "round3")]
         {
-            out.insert(format!("{scheme}-{name}"), key.said_by_cheat(kind));
+            out.insert(format!("{scheme}-{name}"), key.adversary_broadcast(kind));
         }
         out.insert(format!("{scheme}-commitment"), signing.commitments[1].clone());
         out.insert(format!("{scheme}-share"), signing.share.clone());
         // With a context that does not decode, the target would never reach the checks of evidence.
-        let empty = committee().reseal(&key.said_by_cheat(Kind::DkgRound1), |_, body| body.clear());
+        let empty =
+            committee().reseal(&key.adversary_broadcast(Kind::DkgRound1), |_, body| body.clear());
         let proof = forge::evidence(2, &forge::context(key), std::slice::from_ref(&empty));
         let (culprit, _) = evidence::verify(&committee().roster, &proof).expect("valid evidence");
         assert_eq!(culprit, cheat());
         out.insert(format!("{scheme}-empty-round1"), empty);
-        let third = Envelope::open(&committee().roster, &key.said_by_cheat(Kind::DkgRound3))
+        let third = Envelope::open(&committee().roster, &key.adversary_broadcast(Kind::DkgRound3))
             .expect("a genuine message");
         let originals = |round: u8, kind, session| {
             let mut body = Writer::default();
@@ -273,9 +278,9 @@ fn peer_message() -> Seeds {
                 round,
                 ..*third.header()
             };
-            Envelope::seal(committee().identity(CHEAT), &header, &body.finish())
+            Envelope::seal(committee().identity(ADVERSARY), &header, &body.finish())
         };
-        let first = Envelope::open(&committee().roster, &key.said_by_cheat(Kind::DkgRound1))
+        let first = Envelope::open(&committee().roster, &key.adversary_broadcast(Kind::DkgRound1))
             .expect("a genuine message");
         out.insert(
             format!("{scheme}-originals1"),
@@ -300,7 +305,7 @@ fn peer_message() -> Seeds {
         body[33..65].copy_from_slice(node(1).as_bytes());
         out.insert(
             format!("{scheme}-complaint"),
-            Envelope::seal(committee().identity(CHEAT), third.header(), &body),
+            Envelope::seal(committee().identity(ADVERSARY), third.header(), &body),
         );
     }
     out.insert("honest".to_owned(), Key::of(Purpose::Ed25519).round(Kind::DkgRound1)[0].clone());
@@ -320,7 +325,7 @@ fn key_package() -> Seeds {
         let (key, signing, scheme) = (Key::of(purpose), Signing::of(purpose), purpose.as_str());
         let commitment = signing
             .package
-            .commitment(quorate_fuzz::committee::index(CHEAT))
+            .commitment(quorate_fuzz::committee::index(ADVERSARY))
             .expect("a signer")
             .encode();
         assert!(Commitment::decode(purpose, &commitment).is_ok());
@@ -339,7 +344,8 @@ fn key_package() -> Seeds {
     out
 }
 
-/// Scripts that start with `choice`, and in which the liar flips one bit of its message in one of the first `rounds` rounds.
+/// Scripts that start with `choice`, and in which the liar flips one bit of its message in one of
+/// the first `rounds` rounds.
 fn lies(choice: &[u8], rounds: usize) -> Seeds {
     let next_round: &[u8] = &[2, 0];
     let flip =
@@ -391,7 +397,7 @@ fn ecdsa_fused() -> Seeds {
     out
 }
 
-/// Which message, of two signers or of three, and its body.
+/// Seeds: a selector for message kind and signer count, then the body.
 fn ecdsa_message() -> Seeds {
     let kinds = [
         Kind::EcdsaCommit,
@@ -440,7 +446,8 @@ fn ecdsa_session() -> Seeds {
     ])
 }
 
-/// A key, a signature and a message, or a script: key, its encoding, nonce, its small-order component, its encoding, message, response.
+/// A key, a signature and a message, or a script: key, its encoding, nonce, its small-order
+/// component, its encoding, message, response.
 fn ed25519_verify() -> Seeds {
     let (identity, message) = (committee().identity(1), [7; 32]);
     let signed = [&identity.public().as_bytes()[..], &identity.sign(&message), &message].concat();
@@ -478,7 +485,8 @@ fn pair_record() -> Seeds {
     ])
 }
 
-/// A file of each curve, and a script: where the genuine file is changed (two bytes), by what, and how much of it is gone.
+/// A backup file for each curve, and scripts: the offset of a change (two bytes), the new bytes,
+/// and the number of bytes removed.
 fn backup_file() -> Seeds {
     let mut out =
         seeds([("changed-here", vec![1, 200, 1, b'x', 1]), ("cut", vec![0, 100, 0, 255])]);
@@ -493,7 +501,7 @@ fn backup_file() -> Seeds {
         let again = quorate_signer_node::fuzzing::history(&history, &backups::maker());
         assert_eq!(again.as_ref(), Some(&history));
         out.insert(format!("{scheme}-history"), history);
-        let share = Key::of(purpose).share(CHEAT);
+        let share = Key::of(purpose).share(ADVERSARY);
         let recovery = backups::recovery().public();
         let share = quorate_core::backup::create(share, &recovery, &mut rng(800));
         out.insert(format!("{scheme}-share"), share.expect("a recovery key").encode());
@@ -507,7 +515,7 @@ fn backup_file() -> Seeds {
     out
 }
 
-/// Gifts, and scripts: which one, and how it is changed.
+/// Encrypted shares, and scripts that select and mutate one.
 fn export_gift() -> Seeds {
     let mut out = seeds([
         ("changed-key", vec![0, 1, 0, 0, 5, 1]),
@@ -524,7 +532,8 @@ fn export_gift() -> Seeds {
     out
 }
 
-/// What is stored and shown of reshares, and scripts: scheme, then what a node hears, or what a lineage is put together from.
+/// Encoded reshare data, and scripts: the scheme, then the events at a node or the parts of a
+/// lineage.
 fn reshare_certificate() -> Seeds {
     let mut out = seeds([
         ("climb", vec![0, 0, 0, 2, 0, 0, 0, 2, 1, 0, 1, 0, 3, 0, 2]),
@@ -542,7 +551,8 @@ fn reshare_certificate() -> Seeds {
             out.insert(format!("{scheme}-request{number}"), request.encode());
             out.insert(format!("{scheme}-certificate{number}"), certificate.encode());
         }
-        // Up the lower attempt, over to the higher one, and a signature for an attempt that nothing came of.
+        // Advance through the lower attempt, switch to the higher one, then sign an attempt that is
+        // never certified.
         for at in [0, 1, 3] {
             let learned = lineage.learn(tree.certificates[at].clone(), &me);
             assert!(learned.is_ok(), "{learned:?}");
@@ -556,7 +566,7 @@ fn reshare_certificate() -> Seeds {
     out
 }
 
-/// Scripts: scheme and cut, then decisions as the target reads them.
+/// Scripts: scheme and reshare parameters, then decisions as the target reads them.
 fn reshare_session() -> Seeds {
     let mut out = seeds([
         ("refresh", vec![0]),
@@ -592,7 +602,7 @@ fn frost_session() -> Seeds {
     ])
 }
 
-/// Scripts: decisions as the target reads them; the lowest bit says for whom.
+/// Scripts: decisions as the target reads them; the lowest bit selects the endpoint.
 fn tunnel() -> Seeds {
     seeds([
         ("plain", vec![]),
