@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The libraries for TypeScript and Python: generated types, lints, vectors, calls to a cluster, and the examples from the packed packages.
+# Checks the TypeScript and Python clients: generated types, lints, vectors, calls to a cluster, and the examples against the built packages.
 #   .ci/clients.sh CONNECTION_FILE   checks, against `quorate demo --keep-running`; works in a copy of the tree
-#   .ci/clients.sh --generate        writes the types again, after docs/openapi.json has changed
+#   .ci/clients.sh --generate        regenerates the types after docs/openapi.json has changed
 # Needs Node 20, Python 3.11 and openssl.
 set -euo pipefail
 mode=${1:?give the connection file of a running demo, or --generate}
@@ -13,13 +13,13 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git ls-files -z --cached --others --exclude-standard clients examples vectors/client docs/openapi.json | xargs -0 cp --parents -t "$work"
 
-# Compares a generated file with that of the repository; with --generate it replaces it, and ends the language's job.
+# Compares a generated file with the committed one. With --generate, replaces it and ends this language's job.
 generated() {
   if [ "$mode" = --generate ]; then
     cp "$work/$1" "$root/$1"
     exit
   fi
-  diff -u "$root/$1" "$work/$1" || { echo "$1 is not what docs/openapi.json says: run .ci/clients.sh --generate" && exit 1; }
+  diff -u "$root/$1" "$work/$1" || { echo "$1 does not match docs/openapi.json; run .ci/clients.sh --generate" && exit 1; }
 }
 
 # Runs an example twice for one invoice: the second run must be refused.
@@ -57,7 +57,7 @@ check_python() {
   generated clients/python/src/quorate_client/schema.py
   ruff check . "$example"
   ruff format --check src tests "$example"
-  # The wheel is made from the source package, and what runs below finds only the wheel.
+  # Build the wheel from the source package. The commands below use only the wheel.
   uv build --quiet --no-build-isolation
   uv pip install --quiet dist/*.whl
   mypy --cache-dir /dev/null src tests "$example"

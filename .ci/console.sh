@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The console in Chromium with virtual authenticators, against clusters of the given program. Needs Node.js 20, npm and chromium (on the
+# Tests the console in Chromium with virtual authenticators, against clusters of the given binary. Needs Node.js 20, npm and chromium (on the
 # PATH, or in $CHROMIUM).
 #
 #   .ci/console.sh PATH_TO_QUORATE [--screenshots DIR]
 #
-# With --screenshots every page is also photographed, and checked for accessibility, in light and dark at phone and desktop width.
+# With --screenshots every page is also captured, and checked for accessibility, in light and dark at phone and desktop width.
 set -euo pipefail
 if [ $# != 1 ] && { [ $# != 3 ] || [ "$2" != --screenshots ]; }; then
   echo "usage: $0 PATH_TO_QUORATE [--screenshots DIR]" >&2

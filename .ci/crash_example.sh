@@ -50,7 +50,7 @@ crash() {
   [ "$status" = 137 ] || exit "$status"
 }
 
-# The state before each step, with the identities of one whole run.
+# The state before each step, with the identities from one complete run.
 "$example" "$work/generate" >/dev/null
 rm "$work"/generate/party-?/{key,share,replay,entry}.*
 cp -a "$work/generate" "$work/sign"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Compiles the libraries with fewer features than the workspace gives them; a warning fails. Leaves light.rs, a backend on the client without
-# any, as debug/light in the target folder. Honours CARGO_HOME and CARGO_TARGET_DIR.
+# Compiles the libraries with fewer features than the workspace gives them; a warning fails. Also builds light.rs, a backend that uses the client with
+# no features, as debug/light in the target folder. Honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
@@ -25,7 +25,7 @@ tokio = "1"
 toml = { version = "1", default-features = false }
 END
 
-# Cargo shows the warnings of our crates and of no others. Denying them by a flag would compile all others anew.
+# Cargo shows warnings only for our crates. Denying them with a flag would recompile every dependency.
 silent() {
   if ! cargo "$@" --quiet --manifest-path "$work/Cargo.toml" 2>"$work/said" || grep -q -e '-->' "$work/said"; then
     cat "$work/said"
@@ -34,6 +34,6 @@ silent() {
   echo "no warning: $* (${SECONDS}s)"
 }
 
-# With the workspace's own build, every gate in the code is compiled both ways.
+# Together with the workspace build, these compile every feature gate both on and off.
 silent build --features quorate-client/bitcoin,quorate-client/solana,quorate-proto/pki
 silent build

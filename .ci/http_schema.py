@@ -1,4 +1,4 @@
-"""Hooks for schemathesis, which sign its calls; and, as a program, the answers that random calls never get. See http_schema.sh."""
+"""Hooks that sign schemathesis calls. Run as a program, it checks the responses that random calls never reach. See http_schema.sh."""
 
 import hashlib
 import json
@@ -32,14 +32,14 @@ def sign(request: requests.PreparedRequest) -> requests.PreparedRequest:
 @schemathesis.hook
 def before_call(_context: schemathesis.HookContext, case: schemathesis.Case, kwargs: dict[str, Any]) -> None:
     kwargs["auth"] = sign
-    # The one call that changes something with no signature in its body.
+    # The only call that changes state without a signature in its body.
     if isinstance(case.body, dict) and case.body.get("drained") is True:
         case.body["drained"] = False
 
 
 @schemathesis.check
 def is_admitted(_context: schemathesis.CheckContext, response: schemathesis.Response, _case: schemathesis.Case) -> None:
-    """A run that is turned away at the door would pass every other check."""
+    """A run whose calls all fail authentication would pass every other check."""
     assert response.status_code not in (401, 429), response.text
 
 
@@ -64,7 +64,7 @@ def main() -> None:
     first = call("GET", "/v1/allowlist", params={"limit": 1})
     assert first["items"] + call("GET", "/v1/allowlist", params={"cursor": first["next_cursor"]})["items"] == whole
 
-    # Money is paid to these addresses, so a foreign library derives them too.
+    # Money is paid to these addresses, so a third-party library derives them too.
     wallet = DEMO["bitcoin_wallet"]
     key = call("GET", "/v1/wallets/{id}", wallet)["key"]
     own = bip32.HDKey(ec.PublicKey.from_string(key["public_key"]), bytes.fromhex(key["chain_code"]))

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The HTTP API against its own OpenAPI document, and the examples of docs/reference/http-api.md.
+# Tests the HTTP API against its own OpenAPI document, and the examples of docs/reference/http-api.md.
 #   .ci/http_schema.sh CONNECTION_FILE [VENV]   of `quorate demo --console --keep-running`; VENV is an environment to install into
-# Needs Python 3.11, curl, jq, openssl and xxd. Leaves the cluster as it was, but for one payment of 1 wei.
+# Needs Python 3.11, curl, jq, openssl and xxd. Leaves the cluster as it was, except for one payment of 1 wei.
 set -euo pipefail
 connection=$(realpath -e "${1:?give the connection file of a running demo}")
 root=$(realpath "$(dirname "$0")/..")
@@ -21,7 +21,7 @@ bash -euo pipefail examples.sh | tee examples.out
 grep -qx released examples.out
 "$venv/bin/python" http_schema.py
 
-# Left out: no schema can say that a signature must verify, and the hooks sign every call, also those that are to go without.
+# Excluded checks: a schema cannot require a valid signature, and the hooks sign every call, including those meant to be unauthenticated.
 origin=$(sed -n 's/^http = "\(.*\)"/\1/p' connection.toml)
 SCHEMATHESIS_HOOKS=http_schema "$venv/bin/schemathesis" run "$origin/v1/openapi.json" --phases coverage,fuzzing --max-examples 5 --rate-limit 200/s \
   --generation-deterministic --suppress-health-check all --warnings off --generation-with-security-parameters false \

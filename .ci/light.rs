@@ -1,5 +1,6 @@
-//! A backend on the client without any feature, against a demonstration that keeps running: it pays on Solana, and refuses what it
-//! cannot check. `features.sh` builds it outside the workspace, where nothing else turns a feature on.
+//! A backend that uses the client with no features, run against `quorate demo --keep-running`. It
+//! pays on Solana and rejects what it cannot verify. `features.sh` builds it outside the workspace,
+//! where no other crate enables a feature.
 
 use std::{env, error::Error, fs, path::Path, time::Duration};
 
@@ -15,7 +16,9 @@ type Outcome = Result<(), Box<dyn Error>>;
 
 #[tokio::main]
 async fn main() -> Outcome {
-    let connection = fs::read_to_string(env::args().nth(1).ok_or("name the connection file")?)?;
+    let connection = fs::read_to_string(
+        env::args().nth(1).ok_or("pass the connection file as the first argument")?,
+    )?;
     let connection = toml::de::DeTable::parse(&connection)?.into_inner();
     let get = |name: &str| connection[name].get_ref().as_str().expect("a text");
     let client = Client::connect(&Options::beside(Path::new(get("cluster")), "client")).await?;
@@ -43,7 +46,7 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Not even the good signatures that the demonstration has released pass.
+/// Checks that even valid signatures from the demo are rejected on a chain whose feature is off.
 async fn refuses_chain(client: &Client, id: &str, feature: &str) -> Outcome {
     let wallets = client.wallets().await?;
     let wallet = wallets.iter().find(|wallet| wallet.id == id).ok_or(id)?;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The alert rules: each fires on its test series, and a real Prometheus that watches the demonstration raises no false one.
-#   .ci/monitoring.sh QUORATE_BINARY [CONNECTION_FILE]   of a `quorate demo --keep-running` that runs already; otherwise it starts one
+# Tests the alert rules: each fires on its test series, and a real Prometheus that scrapes the demo raises no false alert.
+#   .ci/monitoring.sh QUORATE_BINARY [CONNECTION_FILE]   of a `quorate demo --keep-running` that is already running; otherwise it starts one
 # Needs prometheus, promtool, curl, jq and Python.
 set -euo pipefail
 quorate=$(realpath -e "${1:?give the quorate binary}")
@@ -34,7 +34,7 @@ started+=($!)
 api() { curl --noproxy '*' -sS --fail-with-body "http://127.0.0.1:$port/api/v1/$1" "${@:2}"; }
 value() { api query --data-urlencode "query=$1" 2>/dev/null | jq -r '.data.result[0].value[1]' 2>/dev/null || true; }
 stirring() { api alerts | jq -r '.data.alerts[] | [.labels.alertname, .labels.scope // .labels.instance, .state] | join(" ")'; }
-# The demonstration spends the whole limit of one wallet on purpose. Until the first scrape there are no figures, which is an alert too.
+# The demo deliberately exhausts one wallet's limit. Before the first scrape, the absence of metrics also raises an alert.
 spent="QuorateLimitNearlySpent wallet/vault/native firing"
 is_silent() {
   [ "$(value 'count(count_over_time(quorate_build_info[5m]) >= 4)')" = "$services" ] && [ "$(stirring)" = "$spent" ]
@@ -42,7 +42,7 @@ is_silent() {
 looks=0
 until is_silent; do
   if ((++looks > 120)); then
-    echo "Prometheus does not read all $services services, or has other alerts than $spent:"
+    echo "Prometheus does not scrape all $services services, or has alerts other than $spent:"
     stirring
     tail "$work/prometheus.log"
     exit 1
@@ -55,4 +55,4 @@ api rules | jq -e '[.data.groups[].rules[].health] | length > 20 and all(. == "o
 jq -r '.panels[].targets[]?.expr' "$deploy/grafana/quorate.json" | sed 's/\$job/quorate/g; s/\$__rate_interval/1m/g' | while read -r query; do
   api query --data-urlencode "query=$query" >"$work/answer" || { echo "$query"; cat "$work/answer"; exit 1; }
 done
-echo "no false alert stirs in the demonstration, and Prometheus takes every query of the dashboard"
+echo "no false alerts in the demo, and Prometheus accepts every dashboard query"

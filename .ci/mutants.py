@@ -1,7 +1,7 @@
-"""Tries the mutants of cargo-mutants with one build for all of them; see docs/internals/mutants.md.
+"""Tests all mutants from cargo-mutants with a single build; see docs/internals/mutants.md.
 
-They are compiled into a copy of the workspace behind a switch. Each test runs once unmutated, which tells what it reaches; each mutant then
-meets the tests that reach it, the likeliest first, until one fails. All times are processor time.
+They are compiled into a copy of the workspace behind a switch. Each test runs once unmutated, to record which mutants it reaches; each mutant then
+runs against the tests that reach it, the likeliest first, until one fails. All times are processor time.
 """
 
 import argparse
@@ -36,7 +36,7 @@ REPEATABLE = {
 
 @dataclass
 class Findings:
-    """What `--resume` goes on from. Mutants go by their keys, tests by their program and name."""
+    """Saved state for `--resume`. Mutants are identified by key, tests by binary and name."""
 
     only: str = ""
     stay_const: list[str] = field(default_factory=list)
@@ -61,7 +61,7 @@ def offset(lines: list[str], line: int, column: int) -> int:
 
 def list_mutants(crate: str, files: dict[str, bytes], only: str) -> list[Mutant]:
     with tempfile.TemporaryDirectory() as folder:
-        # cargo-mutants passes over methods called `new`, and ours check their arguments.
+        # cargo-mutants skips methods called `new`, but ours validate their arguments.
         write_changed(Path(folder), {name: re.sub(rb"fn new\b", b"fn NEW", content) for name, content in files.items()})
         said = subprocess.check_output(["cargo", "mutants", "--list", "--json"], cwd=Path(folder, crate))
     listed = json.loads(said.replace(b"::NEW", b"::new"))
@@ -103,7 +103,7 @@ class Trial:
         write_changed(self.copy, files)
 
     def build(self) -> None:
-        """Compiles, and drops the mutants that the compiler refuses, until it refuses nothing."""
+        """Compiles, and drops the mutants that fail to compile, until the build succeeds."""
         while True:
             self.write_copy()
             command = ["cargo", "test", "--tests", "--no-run", "--message-format=json"]
@@ -156,7 +156,7 @@ class Trial:
         self.traced.add(test)
 
     def candidates(self, mutant: Mutant) -> list[str]:
-        """The tests that reach a mutant and have not met it, by their cost over a guess of their chance."""
+        """The tests that reach a mutant and have not run against it, ordered by cost over estimated chance of catching it."""
         found = self.found
         tests = [test for test in self.programs if mutant.key in found.events[test]]
         chance = {test: 1 / len(tests) for test in tests}
@@ -207,7 +207,7 @@ def main() -> None:
     parser.add_argument("crate", choices=["mpc-core", "policy"])
     parser.add_argument("--only", default="", metavar="REGEX", help="mutants whose file or name matches")
     parser.add_argument("--tests", default="", metavar="REGEX", help="tests whose name matches")
-    parser.add_argument("--budget", type=float, default=math.inf, metavar="SECONDS", help="of tests for each mutant")
+    parser.add_argument("--budget", type=float, default=math.inf, metavar="SECONDS", help="test time per mutant")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--resume", action="store_true", help="keep earlier findings; only tests may have been added since")
     parser.add_argument("--scratch", type=Path, default=ROOT / "target/mutants")
@@ -223,7 +223,7 @@ def main() -> None:
         trial.build()
         with ThreadPoolExecutor(options.jobs) as pool:
             list(pool.map(trial.trace, [test for test in trial.programs if test not in found.events]))
-            # Whole functions last: what caught a change inside one is likely to miss its body too.
+            # Whole functions last: a test that caught a change inside one is likely to catch the removal of its body too.
             undecided = sorted((m for m in trial.mutants if m.key not in found.verdicts), key=lambda m: m.genre == "FnValue")
             list(pool.map(lambda mutant: trial.judge(mutant, options.budget), undecided))
     finally:

@@ -1,5 +1,5 @@
-//! The switch that mutants.py adds to its copy of a crate. `MUTANT` is the number of the mutant that is on; without it, what is reached is
-//! appended to the file `MUTANT_TRACE`.
+//! The switch that mutants.py adds to its copy of a crate. `MUTANT` selects the active mutant; if
+//! it is unset, the mutants that are reached are appended to the file `MUTANT_TRACE`.
 
 use std::io::Write;
 use std::iter::{Chain, Flatten};
@@ -33,7 +33,7 @@ pub fn on(mutant: usize) -> bool {
     !NOTED[mutant][2].load(Relaxed) && ask(mutant)
 }
 
-/// Notes how a condition came out: a test that sees the rare outcome is likely to catch its mutants.
+/// Records a condition's outcome: a test that sees the rare outcome is likely to catch its mutants.
 #[inline(never)]
 pub fn saw(mutants: &[usize], outcome: bool) -> bool {
     for &mutant in mutants {

@@ -1,4 +1,4 @@
-"""Puts all mutants of a Rust file into one text, each behind the switch of mutants_switch.rs."""
+"""Combines all mutants of a Rust file into one source, each behind the switch of mutants_switch.rs."""
 
 import re
 from collections import defaultdict
@@ -16,7 +16,7 @@ UNVIABLE, UNSWITCHED = "unviable", "not switched"
 
 @dataclass(frozen=True)
 class Mutant:
-    """A change that cargo-mutants proposes. `key` lasts while its function is unchanged; `start` and `end` count bytes."""
+    """A change that cargo-mutants proposes. `key` is stable while its function is unchanged; `start` and `end` count bytes."""
 
     number: int
     key: str
@@ -93,7 +93,7 @@ def switch(source: bytes, node: Node, original: str, mutants: list[Mutant]) -> s
 
 
 def weave(source: bytes, mutants: list[Mutant], stay_const: list[str]) -> tuple[bytes, dict[str, str]]:
-    """The new text, and the verdicts on mutants that have no place in it. Functions lose their `const`, except those named."""
+    """Returns the new source, and verdicts for the mutants that it cannot include. Functions lose their `const`, except those named."""
     root = PARSER.parse(source).root_node
     places, left_out = defaultdict(list), {}
     for mutant in mutants:

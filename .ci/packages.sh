@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Takes the crates as a program outside this repository does: from their packages, and by their first names from git.
-# Needs a commit: git knows nothing of what is not committed. Honours CARGO_HOME and CARGO_TARGET_DIR.
+# Uses the crates as an external program would: from their packages, and by their original names from git.
+# The git check sees only committed changes. Honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
@@ -8,7 +8,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # Checks a program with the first complete example of the core's README, where the core is called $1, and with the dependencies on standard input.
-# With our versions and profiles, what the release build has compiled of C is not compiled again.
+# Using our versions and profiles avoids recompiling the C code of the release build.
 check() {
   mkdir -p "$work/program/src"
   {
@@ -32,7 +32,7 @@ for package in "$work"/package/*.crate; do tar -xzf "$package" -C "$work"; done
 } | check quorate_core
 echo "a program compiles against the packages"
 
-# A repository of its own: this one may be a shallow clone.
+# Use a separate repository, because this one may be a shallow clone.
 git init --quiet "$work/repository"
 git archive HEAD | tar -x -C "$work/repository"
 git -C "$work/repository" add --all
@@ -40,4 +40,4 @@ git -C "$work/repository" -c user.name=gate -c user.email=gate@localhost -c comm
 for manifest in crates/aliases/*/Cargo.toml; do
   printf '%s = { git = "file://%s" }\n' "$(basename "$(dirname "$manifest")")" "$work/repository"
 done | check mpc_core
-echo "a program compiles against the first names, from git"
+echo "a program compiles against the original crate names, from git"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Clients in other languages are generated from proto/ by the real protoc, which looks names up in another way than the compiler that the
-# tests use. This has it generate Python, and a Python client call a Python server with that.
+# Clients in other languages are generated from proto/ by the real protoc, which resolves names differently from the compiler that the
+# tests use. This script generates Python code with protoc and has a Python client call a Python server.
 #
-#   .ci/protoc.sh VENV    a virtual environment of Python, into which grpcio-tools is installed
+#   .ci/protoc.sh VENV    a Python virtual environment, into which grpcio-tools is installed
 set -euo pipefail
 cd "$(dirname "$0")/.."
-python=${1:?name a virtual environment of Python}/bin/python
+python=${1:?name a Python virtual environment}/bin/python
 generated=$(mktemp -d)
 trap 'rm -rf "$generated"' EXIT
 

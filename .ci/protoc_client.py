@@ -9,7 +9,7 @@ from quorate.v1 import link_pb2 as link
 
 
 class Coordinator(services.QuorateServicer):
-    """Answers with what it was asked."""
+    """Echoes the request."""
 
     def Submit(self, request, context):
         return api.RequestStatus(signed_intent=request.signed_intent, state=api.REQUEST_STATE_ANNOUNCED)
@@ -20,7 +20,7 @@ class Coordinator(services.QuorateServicer):
 
 
 class Operators(services.OperatorServicer):
-    """The calls that are named like what they take."""
+    """The calls that have the same name as their request message."""
 
     def ImportMessage(self, request, context):
         assert isinstance(request, link.ImportMessage)

@@ -1,4 +1,4 @@
-// The page that `quorate receipt page` writes, with receipts of a real cluster. receipt_page.sh runs this.
+// Tests the page that `quorate receipt page` writes, with receipts from a real cluster. receipt_page.sh runs this.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -35,14 +35,14 @@ page.on("pageerror", (error) => faults.push(error.message));
 page.on("dialog", (dialog) => (faults.push("a dialog opened"), dialog.dismiss()));
 await page.goto(address);
 
-/** Chooses a file and gives the verdict. */
+/** Selects a file and returns the verdict. */
 async function choose(content) {
   const buffer = Buffer.isBuffer(content) ? content : Buffer.from(JSON.stringify(content));
   await page.setInputFiles("#receipt", { name: "receipt.json", mimeType: "application/json", buffer });
   return (await page.waitForSelector('#verdict:not([data-state="busy"])')).getAttribute("data-state");
 }
 
-async function photograph(name) {
+async function screenshot(name) {
   if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true });
 }
 
@@ -50,7 +50,7 @@ test("trust comes from the verifier", async () => {
   const good = vector("solana-late");
   assert.equal(await choose(good), "consistent");
   assert.match(await page.innerText("#signature"), new RegExp(fingerprint));
-  await photograph("consistent");
+  await screenshot("consistent");
   await page.setInputFiles("#cluster", CLUSTER);
   assert.equal(await choose(good), "verified");
   const other = readFileSync(CLUSTER, "utf8").replace(good.cluster.nodes[2], "11".repeat(32));
@@ -61,10 +61,10 @@ test("trust comes from the verifier", async () => {
     await page.fill("#fingerprint", typed);
     assert.equal(await choose(good), verdict, typed);
   }
-  await photograph("verified");
+  await screenshot("verified");
 });
 
-test("it says of every receipt what the command says", async () => {
+test("the page agrees with the CLI on every receipt", async () => {
   const names = readdirSync(VECTORS).filter((file) => file.endsWith(".json"));
   assert.ok(names.length >= 10);
   for (const file of names) {
@@ -75,7 +75,7 @@ test("it says of every receipt what the command says", async () => {
     const counts = await page.locator("#logs td:last-child").allTextContents();
     assert.deepEqual(counts.map((text) => Number.parseInt(text) || 0), [...told.attestations, told.release].map(({ cosigners }) => cosigners.length));
     if (file === "ethereum-typed.json") continue;
-    // Without the coordinator's entry, only the page's own arithmetic stands against another signature.
+    // Without the coordinator's entry, only the page's own verification can detect a forged signature.
     const [first, ...others] = receipt.signatures;
     const forged = first.slice(0, 100) + (first[100] === "0" ? "1" : "0") + first.slice(101);
     const signed_tx = receipt.signed_tx.replace(first.slice(80, 120), forged.slice(80, 120));
@@ -85,7 +85,7 @@ test("it says of every receipt what the command says", async () => {
   }
 });
 
-test("the word of a distrusted node counts for nothing", async () => {
+test("distrusted nodes are not counted", async () => {
   const good = vector("solana");
   const verdicts = [];
   for (const typed of ["1", "2", "3", "one", ""]) {
@@ -96,7 +96,7 @@ test("the word of a distrusted node counts for nothing", async () => {
   assert.deepEqual(verdicts.slice(3), ["refused", "verified"]);
 });
 
-/** The receipt as two nodes of our own attest it, of which the second has these details in its entry. */
+/** Re-attests the receipt with two generated nodes; the second has `details` in its log entry. */
 function attestedAnew(receipt, details) {
   const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part)));
   const sha256 = (...parts) => createHash("sha256").update(bytes(...parts)).digest();
@@ -121,7 +121,7 @@ function attestedAnew(receipt, details) {
   return { ...receipt, cluster: { ...cluster, nodes: all("identity") }, key: { ...key, confirmations: all("confirmation") }, attestations: all("proof"), release: null };
 }
 
-test("neither the risk gate nor one node makes an approver", async () => {
+test("neither the risk gate nor a single node can establish an approver", async () => {
   await page.fill("#fingerprint", "");
   const good = vector("ethereum-replacement");
   assert.equal(await choose(attestedAnew(good, {})), "consistent", await page.innerText("#meaning"));
@@ -134,7 +134,7 @@ test("neither the risk gate nor one node makes an approver", async () => {
   await page.fill("#fingerprint", fingerprint);
 });
 
-/** The value with one thing changed in it, in every field. */
+/** Yields copies of the value with one change each, covering every field. */
 function* changes(value) {
   if (typeof value === "string") {
     for (const at of new Set([value.length >> 1, value.length - 1, Math.max(0, value.length - 40)])) {
@@ -170,17 +170,17 @@ test("no field can be changed, and nothing of a refused receipt is shown", async
   }
   assert.ok(await page.isHidden("#result"));
   await choose({ ...good, lines: good.lines.with(2, "transfer 1 lamport") });
-  await photograph("refused");
+  await screenshot("refused");
 });
 
-test("what people wrote stays text, however the file was saved", async () => {
+test("user input is rendered as text, in any file encoding", async () => {
   const text = `\ufeff${JSON.stringify(vector("ethereum-text"), null, 2).replaceAll("\n", "\r\n")}`;
   for (const encoding of ["utf8", "utf16le"]) assert.equal(await choose(Buffer.from(text, encoding)), "verified");
   assert.match(await page.innerText("#lines"), /<img src=x/);
   assert.equal(await page.locator("img").count(), 0);
 });
 
-test("it has asked for nothing, and can be read by everybody", async () => {
+test("the page makes no requests and is accessible", async () => {
   assert.deepEqual(faults, []);
   await choose(vector("solana-late"));
   await page.evaluate(require("axe-core").source);
@@ -190,5 +190,5 @@ test("it has asked for nothing, and can be read by everybody", async () => {
     const { violations } = await page.evaluate("axe.run({ preload: false })");
     assert.deepEqual(violations.map(({ id }) => id), []);
   }
-  await photograph("phone");
+  await screenshot("phone");
 });

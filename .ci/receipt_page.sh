@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The page for receipts in Chromium, from file:// and in a network namespace that has no network. Needs Node.js 20, npm, unshare and chromium
+# Tests the receipt page in Chromium, from file:// and in a network namespace that has no network. Needs Node.js 20, npm, unshare and chromium
 # (on the PATH, or in $CHROMIUM).
 #
 #   .ci/receipt_page.sh PATH_TO_QUORATE [--screenshots DIR]
@@ -12,7 +12,7 @@ QUORATE=$(realpath -e "$1")
 SCREENSHOTS=${3:+$(realpath -m "$3")}
 CHROMIUM=${CHROMIUM:-$(command -v chromium)} || { echo "chromium is not on the PATH: install it, or set CHROMIUM" >&2 && exit 1; }
 export QUORATE SCREENSHOTS CHROMIUM
-# The driver is that of the console's tests.
+# Reuse the browser driver of the console tests.
 cd "$(dirname "$0")/../coordinator/tests/browser"
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --silent --ignore-scripts --no-audit --no-fund
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Upgrades a cluster from one build to another under load, one process after the other, and looks for a payment that was lost or made twice.
+# Upgrades a cluster from one build to another under load, one process after the other, and checks that no payment is lost or made twice.
 #
-#   .ci/rolling_upgrade.sh OLD NEW [SERVICE…]    two programs, of which .ci/build_released.sh builds the released one; and another order
-#                                                than that of docs/guides/operations.md
+#   .ci/rolling_upgrade.sh OLD NEW [SERVICE…]    two binaries (.ci/build_released.sh builds the released one), and optionally an upgrade
+#                                                order other than that in docs/guides/operations.md
 #
-# Four payers ask for payments all the time: with each program, of a Solana and of an Ethereum wallet. Whatever does not reach the coordinator
-# or takes too long is sent again, as a backend would. In the end each name has one released transaction, and nothing has failed.
+# Four payers submit continuously: each binary with a Solana and an Ethereum wallet. A request that does not reach the coordinator
+# or takes too long is resent, as a backend would. At the end, each idempotency key has one released transaction, and nothing has failed.
 set -euo pipefail
 old=$(realpath "${1:?name the old program}")
 new=$(realpath "${2:?name the new program}")
@@ -40,12 +40,12 @@ start() {
   pids[$2]=$!
 }
 
-# Waits until something holds: patiently SECONDS COMMAND…
+# Waits until a command succeeds: patiently SECONDS COMMAND…
 patiently() {
   local until=$((SECONDS + $1))
   shift
   until "$@"; do
-    if [ $SECONDS -ge $until ]; then fail "not in time: $*"; fi
+    if [ $SECONDS -ge $until ]; then fail "timed out: $*"; fi
     sleep 0.2
   done
 }
@@ -57,7 +57,7 @@ ethereum() {
   printf '02f0827a6982%04x843b9aca008504a817c80082520894%s843b9aca0080c0\n' "$1" "$(printf 'ee%.0s' {1..20})"
 }
 
-# Asks for one payment until there is an answer: pay PROGRAM WALLET NAME NUMBER
+# Submits one payment, retrying until it gets a response: pay PROGRAM WALLET NAME NUMBER
 pay() {
   local code try what=(--wallet "$2" --idempotency-key "$3" --initiator backend --initiator-key custody/client/initiator.key)
   if [ "$2" = sol ]; then
@@ -68,14 +68,14 @@ pay() {
   fi
   what+=(--save "asked/$3.intent")
   for try in {1..200}; do
-    # The same bytes are the same payment.
+    # Resending the same bytes cannot pay twice.
     if [ -e "asked/$3.intent" ]; then what=(--intent "asked/$3.intent"); fi
     code=0
     "$1" request submit "${what[@]}" --wait 30 --json >"asked/$3.json" 2>"asked/$3.err" || code=$?
     case $code in
       0) return 0 ;;
       5 | 6) sleep 0.2 ;;
-      # The released program takes a handshake that was broken off for a refusal.
+      # The released binary reports an interrupted handshake as a refusal.
       7) if grep -q 'Io(' "asked/$3.err"; then sleep 0.2; else break; fi ;;
       *) break ;;
     esac
@@ -84,7 +84,7 @@ pay() {
   return 1
 }
 
-# Pays until there is enough: payer PROGRAM WALLET PREFIX FIRST
+# Makes payments until told to stop: payer PROGRAM WALLET PREFIX FIRST
 payer() {
   local number=$4
   while [ ! -e enough ]; do
@@ -171,11 +171,11 @@ payers=()
 
 if [ -s lost ]; then fail "$(cat lost)"; fi
 for state in failed denied expired cancelled; do
-  "$new" request list --state $state --json | grep -q '"requests":\[\]' || fail "there are requests that were $state"
+  "$new" request list --state $state --json | grep -q '"requests":\[\]' || fail "some requests ended as $state"
 done
 transaction() { grep -o '"signed_tx":"[0-9a-f]*"' "$1"; }
 while read -r name; do
-  "$new" request submit --intent "asked/$name.intent" --wait 10 --json >again || fail "$name is not known any more"
+  "$new" request submit --intent "asked/$name.intent" --wait 10 --json >again || fail "$name is no longer known"
   [ "$(transaction again)" = "$(transaction "asked/$name.json")" ] || fail "$name has two transactions"
 done <paid
 say "$(wc -l <paid) payments, each with one transaction"

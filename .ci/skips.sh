@@ -18,7 +18,7 @@ report() {
 summary() {
   local allowed
   allowed=$(awk '/^[^#]/ && NF > 1 { printf "%s ", $1 }' "$(dirname "$0")/allowed-skips.txt")
-  # A developer may run CI without root. As root, what needs root must work.
+  # A developer may run CI without root. As root, tests that need root must not be skipped.
   if [ "$(id -u)" != 0 ]; then allowed+=root; fi
   touch "${QUORATE_SKIP_LOG:?name the log of skipped tests}"
   sort -u "$QUORATE_SKIP_LOG" | awk -F '\t' -v allowed=" $allowed " -v output="$1" '

@@ -1,8 +1,8 @@
-"""Has Solana's own runtime execute what a demonstration signs: LiteSVM, the validator's code in one process, from solders.
+"""Executes the demo's signed transactions in Solana's own runtime: LiteSVM, the validator's code in one process, from solders.
 
     .ci/solana_runtime.py QUORATE [--connection FILE] [PART...]
 
-QUORATE is the program. Without the connection file of a demonstration that keeps running, one is started and ended. The runtime takes a
+QUORATE is the binary. Without the connection file of a running demo, one is started and stopped. The runtime accepts a
 blockhash only while it is the latest one, checks every signature, and has the programs of the main network. The parts, all by default:
 """
 
@@ -34,7 +34,7 @@ SOL = 1_000_000_000
 FEE = 5_000
 USDC = 1_000_000
 ASSOCIATED = Pubkey.from_string("ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL")
-# More blocks than any blockhash lives.
+# More blocks than the lifetime of any blockhash.
 LONG = 200
 WAITING, DENIED = 5, 4
 
@@ -63,7 +63,7 @@ class Chain:
         self.tell()
 
     def send(self, signed):
-        """Executes a transaction; the reason if it was refused."""
+        """Executes a transaction. Returns the reason if it is rejected."""
         result = self.svm.send_transaction(VersionedTransaction.from_bytes(bytes.fromhex(signed)))
         return str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
 
@@ -76,7 +76,7 @@ class Chain:
 
 
 class Quorate:
-    """The command line, as a backend and two people use it."""
+    """The command line, as a backend and two approvers use it."""
 
     def __init__(self, program, demo):
         self.program, self.demo = program, demo
@@ -100,11 +100,11 @@ class Quorate:
         return ["--wallet", self.wallet, "--idempotency-key", f"runtime-{name}", *self.initiator]
 
     def sign(self, name, *words):
-        """Something that nobody has to approve."""
+        """A request that needs no approval."""
         return self.run(*words, *self.named(name), "--wait", 60)["signed_tx"]
 
     def ask(self, name, *words):
-        """A payment of 2 SOL, which two people have to approve."""
+        """A payment of 2 SOL, which needs two approvals."""
         words = ["request", "submit", "--to", self.to, "--lamports", 2 * SOL, *words]
         return self.run(*words, *self.named(name), expect=WAITING)["request_id"]
 
@@ -118,7 +118,7 @@ class Quorate:
 
 
 def durable_nonce(chain, quorate, check):
-    """a payment on a nonce account that the wallet made, approved later than any blockhash lives"""
+    """a payment on a nonce account that the wallet made, approved after any blockhash would have expired"""
     made = quorate.sign("create", "nonce-account", "create", "--blockhash", chain.blockhash())
     check("the wallet's nonce account is made", chain.send(made) is None)
     chain.go_on(1)
@@ -149,7 +149,7 @@ def durable_nonce(chain, quorate, check):
 
 
 def new_recipient(chain, quorate, check):
-    """a token for somebody who has no account for it: the same transaction makes one"""
+    """a token payment to a recipient without a token account: the same transaction creates one"""
     mint = Pubkey.from_string(quorate.demo["usdc"])
     source, target = (get_associated_token_address(owner, mint) for owner in (quorate.address, quorate.to))
     held = 1_000 * USDC
@@ -178,7 +178,7 @@ def new_recipient(chain, quorate, check):
 
 
 def expired(chain, quorate, check):
-    """the control: the same payment with an ordinary blockhash, approved as late, is worth nothing"""
+    """the control: the same payment with an ordinary blockhash, approved equally late, is rejected"""
     request = quorate.ask("expired", "--blockhash", chain.blockhash())
     chain.go_on()
     quorate.approve(request)
@@ -188,7 +188,7 @@ def expired(chain, quorate, check):
 
 
 def open_blockhash(chain, quorate, check):
-    """payments without a blockhash, which get one when everything else holds: from a program, and by hand"""
+    """payments without a blockhash, which get a late blockhash after approval: from a program, and manually"""
     none = ["--blockhash", Hash.default()]
     words = ["request", "submit", "--to", quorate.to, "--lamports", 2 * SOL, *none, *quorate.named("program")]
     command = quorate.command(*words, "--wait", 60, "--blockhash-from", chain.program)
@@ -225,17 +225,17 @@ PARTS = {
 
 
 def started(program, home):
-    """A demonstration that keeps running, and the processes that it consists of."""
+    """A running demo and its processes."""
     connection = home / "connection.toml"
     words = ["demo", "--keep-running", "--json", "--quiet", "--dir", home / "cluster", "--connection", connection]
     done = subprocess.run([program, *words], capture_output=True, text=True, stdin=subprocess.DEVNULL)
     if done.returncode != 0:
-        sys.exit(f"the demonstration failed: {done.stdout}{done.stderr}")
+        sys.exit(f"the demo failed: {done.stdout}{done.stderr}")
     return connection, [int(pid) for pid in tomllib.loads(connection.read_text())["pids"].split()]
 
 
 def end(processes):
-    """Only those, by their ids; returns when they are gone, so that their directory can be."""
+    """Stops these processes by ID and waits for them to exit, so that their directory can be removed."""
     for pid in processes:
         os.kill(pid, 15)
     deadline = time.monotonic() + 20
@@ -270,7 +270,7 @@ def main():
                     good = good and bool(holds)
 
                 PARTS[name](chain, quorate, check)
-                # The next part begins with another blockhash, so that equal messages are not taken for repeated ones.
+                # The next part begins with another blockhash, so that identical messages are not rejected as duplicates.
                 chain.go_on(1)
         finally:
             end(processes)

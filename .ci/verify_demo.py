@@ -1,8 +1,8 @@
-"""Checks what the demo, or the demo of a key's life, released with libraries that know nothing of Quorate.
+"""Verifies the transactions that `quorate demo` signed, in any mode, with independent third-party libraries.
 
 solders reads the Solana transactions, eth-account recovers the senders of the Ethereum transactions, embit reads the Bitcoin ones and
 verifies their signatures, bip-utils derives the wallets' addresses from the root keys by BIP 32. Where one transaction replaces another
-one, both are held against the rules by which nodes let it. Bitcoin's own consensus code runs the Bitcoin transactions in the end-to-end
+one, both are checked against the chain's replacement rules. Bitcoin's own consensus code runs the Bitcoin transactions in the end-to-end
 tests (bitcoinconsensus).
 """
 
@@ -24,7 +24,7 @@ from solders.token import ID as TOKEN
 from solders.token.associated import get_associated_token_address
 from solders.transaction import VersionedTransaction
 
-# What nodes ask at least for relaying a replacement, in satoshi per virtual byte, and for taking one on Ethereum, in per cent.
+# Minimum fee increase for a replacement: in satoshi per virtual byte on Bitcoin, and in per cent on Ethereum.
 RELAY_FEE = 1
 PRICE_BUMP = 10
 USDC = Pubkey.from_string("EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v")
@@ -56,7 +56,7 @@ def instructions(message):
 
 
 def late_approval(message):
-    """Lives as long as a nonce account of the wallet keeps its value, and pays 5 SOL."""
+    """Checks that the transaction uses the wallet's durable nonce and pays 5 SOL."""
     payer = message.account_keys[0]
     advance, transfer = instructions(message)
     used = system_program.decode_advance_nonce_account(advance)
@@ -124,7 +124,7 @@ def bitcoin(request, wallets):
     scripts, values = [output.script_pubkey for output in outputs], [output.value for output in outputs]
 
     def verifies(index, signature):
-        # The output holds the key that signs, behind the version and the length.
+        # The output holds the key that signs, after the version and length bytes.
         key = PublicKey.from_xonly(scripts[index].data[2:])
         return key.schnorr_verify(SchnorrSig(signature), signed.sighash_taproot(index, scripts, values))
 
@@ -138,7 +138,7 @@ def bitcoin(request, wallets):
 
 
 def replaced_on_ethereum(request, earlier):
-    """Nodes take the later one in the place of the earlier one."""
+    """Checks that Ethereum nodes would accept the request as a replacement."""
     new, old = (TypedTransaction.from_bytes(HexBytes(r["signed_tx"])).as_dict() for r in (request, earlier))
     same = ("chainId", "nonce", "to", "value", "data")
     prices = ("maxFeePerGas", "maxPriorityFeePerGas")
@@ -230,7 +230,7 @@ def main(path: str) -> int:
         else:
             report(request["name"], {"refused without a signature": not (request["signature"] or request["signed_tx"])})
     if any(check["name"] == "coordinator-1-killed" for check in demo["checks"]):
-        # The demonstration of several coordinators makes transfers on Solana and nothing else.
+        # The multi-coordinator demo makes only Solana transfers.
         counts = {"solana": counts["solana"]}
     elif not steps:
         found = {r["chain"].split(":")[0] for r in demo["requests"] if r["replaces"]}
