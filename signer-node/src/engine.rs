@@ -3,214 +3,417 @@
 //! Every call is decided here from this node's own state: its policy, its clock, its ledger, its keys. Nothing that the
 //! coordinator claims is believed unless a person, an initiator or another node signed it. A call is a short step under
 //! one lock, then, where something must survive a crash, a durable write, and only then an answer.
+//!
+//! [`Engine`] only wires the components, dispatches calls and peer messages to them, and ticks. Each
+//! component holds the components below it that it uses, and none knows the engine.
+//! `tests/structure.rs` lists the allowed imports.
+//!
+//! # Lock order
+//!
+//! A task takes locks in this order, and may skip any. It holds a synchronous lock across no `await`.
+//!
+//! | | lock | owner | guards |
+//! |---|---|---|---|
+//! | 1 | `starting` (async, two) | `SessionRunner` | the queues to start a key generation and a reshare |
+//! | 2 | key locks (async, one per key) | `SharedState` | a change of one key |
+//! | 3 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
+//! | 4 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
+//! | 5 | `archiving` (async) | `Reservations` | one run of archiving |
+//! | 6 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
+//! | 7 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
+//! | 8 | pairs (read-write) | `Pairs` | pair setups and their failures |
+//! | 9 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
+//! | 10 | `tunnels` | `Peers` | the sessions with other nodes |
+//! | 11 | `outboxes` | `Peers` | the queues to coordinators |
+//!
+//! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
+//! nonces, the archive's cache and `Resharer`'s statement cache.
 
-mod announce;
-mod authority;
+mod active_share;
+mod announcements;
+mod audit;
 pub mod backup;
-mod catch_up;
-mod checks;
+mod ceremonies;
+mod ceremony_table;
 pub mod clock;
-mod dkg;
-mod ecdsa;
+mod clone_detection;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod decoders;
+mod dialer;
 mod evidence;
 pub mod export;
-mod freeze;
 mod governance;
-mod handing_on;
 pub mod host;
-mod image;
-mod inherit;
-mod intents;
-mod keepers;
-pub(crate) mod keys;
-pub(crate) mod ledger;
-mod links;
-mod load;
+mod idempotency;
+mod identity;
+mod inbox;
+mod key_store;
 mod metrics;
-pub(crate) mod names;
-mod open;
 mod pairs;
-mod policy;
+mod peers;
 mod pools;
-mod prepare;
-mod reading;
-mod record;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod records;
-mod reshare;
+mod reservations;
 pub mod retained;
-mod retire;
-mod session;
-pub(crate) mod sharings;
-mod sign;
-mod snapshot;
+mod shared;
+mod signing;
+mod startup;
+pub(crate) mod state;
 mod status;
-mod tunnels;
-mod versions;
-mod vouch;
-mod watchdog;
-
-pub use load::OpenError;
-pub use status::SOFTWARE;
+mod time;
 
 use core::fmt;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::convert::Infallible;
+use std::sync::{Arc, RwLock};
 
 use quorate_core::id::{NodeId, PartyIndex};
-use quorate_core::identity::IdentityKey;
-use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::records::{Origin, Role};
-use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_proto::evidence_files::EvidenceFiles;
 use quorate_proto::link::hello_digest;
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame, coordinator_frame, node_frame};
+use quorate_proto::v1::{
+    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, SignedReading, Tunnel, coordinator_frame,
+    node_frame,
+};
 use quorate_proto::versions::{GREETING, Versions};
+use quorate_service::metrics::{Exporter, Scrape};
+use quorate_service::record::Recorder;
+use tokio::sync::mpsc;
 
-use crate::clock::{Clock, ClockFault, Reading, Witnesses};
-use crate::config::Limits;
+use self::announcements::Announcements;
+use self::audit::imported::left_entries_folder;
+use self::audit::{AuditLog, CallSummary};
+use self::ceremonies::dkg::KeyGenerator;
+use self::ceremonies::reshare::Resharer;
+use self::ceremonies::restore::RestoreConfirmation;
+use self::ceremonies::session::SessionRunner;
+use self::ceremony_table::wire::CEREMONY;
+use self::clock::ClockSettlements;
+use self::clone_detection::CloneDetector;
+use self::clone_detection::wire::{MARKERS, MarkerMessage};
+use self::dialer::Dialer;
+use self::evidence::EvidenceLog;
+use self::export::{ExportConsents, ShareExporter};
+use self::governance::GovernanceService;
+use self::governance::replication::Replication;
+use self::host::HostSubmissions;
+use self::idempotency::IdempotencySync;
+use self::identity::NodeIdentity;
+use self::inbox::folder;
+use self::metrics::MetricsReporter;
+use self::metrics::calls::{CallMetrics, TimedCall};
+use self::pairs::Pairs;
+use self::peers::versions::VERSIONS;
+use self::peers::{Peers, Received};
+use self::pools::Pools;
+use self::pools::wire::{BOOT, Greeting, RUN};
+use self::reservations::Reservations;
+use self::shared::{LockedState, SharedState};
+use self::signing::ecdsa::EcdsaSigner;
+use self::signing::frost::FrostSigner;
+use self::signing::preprocessing::Preprocessor;
+use self::startup::{Loaded, load};
+use self::state::governance::replication::RECORDS;
+use self::state::requests::sync::{KEY_PAGE, KEY_QUERY};
+use self::status::StatusReporter;
+use self::time::HostTime;
+use crate::config::Config;
 use crate::failure::Refusal;
-use crate::seal::Vault;
-use crate::store::{Change, Pending, Store};
+use crate::seal::Watch;
+
+pub use self::startup::OpenError;
+pub use self::time::TimeSource;
+pub use quorate_proto::versions::SOFTWARE;
+
+/// The key records under the path that store initialisation uses.
+pub(crate) mod sharings {
+    pub(crate) use super::state::keyring::record::{
+        SharingRecord as Record, append_sharing_record as append,
+    };
+}
+
+/// The idempotency keys under the path that the store migration uses.
+pub(crate) mod names {
+    pub(crate) use super::state::requests::idempotency::binding_of_announcement as of_announcement;
+}
 
 /// The version of frames that every build speaks.
 pub const FRAME_VERSION: u32 = GREETING;
 
-/// Where the time comes from: the system, or a test.
-pub type TimeSource = Arc<dyn Fn() -> Result<Reading, ClockFault> + Send + Sync>;
-
-/// Who this node is; never changes while it runs.
-pub(crate) struct Who {
-    pub(crate) cluster: ClusterFile,
-    pub(crate) roster: Roster,
-    pub(crate) node: NodeId,
-    pub(crate) index: PartyIndex,
-    pub(crate) identity: Arc<IdentityKey>,
-    pub(crate) tunnel: TunnelIdentity,
-    /// Fresh at every start; commitments of another start are dead.
-    pub(crate) boot: [u8; 16],
-}
-
-/// What changes.
-pub(crate) struct State {
-    clock: Clock,
-    image: image::Image,
-    policies: authority::Authority,
-    heard: handing_on::Heard,
-    copying: names::Copying,
-    intents: intents::Intents,
-    ledger: ledger::Ledger,
-    /// The nodes of the cluster file, and those that keep the limits, since each change of them.
-    nodes: keepers::Nodes,
-    keepers: quorate_policy::keepers::Keepers,
-    /// Active shares of the highest certified sharings, to sign with.
-    keys: BTreeMap<[u8; 32], Arc<keys::Key>>,
-    /// Every key that is known here, with or without a share.
-    sharings: sharings::Sharings,
-    /// Who changes a key waits for its turn.
-    turns: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,
-    ceremonies: dkg::Ceremonies,
-    last_order: reshare::LastOrder,
-    /// That the store came out of a backup.
-    origin: Option<sharings::Origin>,
-    /// Nodes that are lost for good, by the word of whoever restored this store.
-    lost: std::collections::BTreeSet<NodeId>,
-    /// What peers' attestations must answer; fresh at every start.
-    challenge: [u8; 32],
-    /// Pool entries that are spent, until that is on disk.
-    spent: std::collections::BTreeSet<[u8; 32]>,
-    /// What transactions say that need many signatures.
-    decoded: quorate_policy::transaction::Memory,
-}
-
-struct Inner {
-    who: Who,
-    /// The certificate of the outer channel, to say when it ends.
-    certificate: std::path::PathBuf,
-    limits: Limits,
-    /// The name and the public key whose import this node's operator has allowed; empty for none.
-    import: String,
-    /// Who lets a share out of this node.
-    export: export::Consents,
-    /// Before the store, so that the log is free by the time the store is.
-    recorder: quorate_service::record::Recorder,
-    store: Store,
-    /// Where this node's own operator hands in records.
-    orders: std::path::PathBuf,
-    /// Where commands leave entries for the audit log.
-    left_entries: std::path::PathBuf,
-    /// What convicts other nodes.
-    evidence: EvidenceFiles,
-    vault: Arc<Vault>,
-    seals: crate::seal::Watch,
-    /// Where a failed check is noted if the store takes nothing.
-    stops: pairs::Stops,
-    time: TimeSource,
-    // Locked in this order: state, pairs, pools, tunnels, witnesses.
-    state: Mutex<State>,
-    pairs: RwLock<pairs::Pairs>,
-    pools: Mutex<pools::Pools>,
-    tunnels: Mutex<tunnels::Tunnels>,
-    /// The times that other nodes have said.
-    witnesses: Mutex<Witnesses>,
-    /// Held while a policy or an order is judged and stored.
-    governance: tokio::sync::Mutex<()>,
-    /// Held by whoever is next to start a key generation, and by whoever is next to start a reshare.
-    starting: [tokio::sync::Mutex<()>; 2],
-    /// Held while a key and its pair setups become active.
-    activation: tokio::sync::Mutex<()>,
-    /// Held while requests that are over leave the ledger.
-    putting_away: tokio::sync::Mutex<()>,
-    outboxes: Mutex<links::Outboxes>,
-    figures: metrics::Figures,
+/// The components that calls, peer messages and ticks are dispatched to.
+struct Components {
+    local: Arc<NodeIdentity>,
+    seals: Watch,
+    metrics: Arc<CallMetrics>,
+    audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+    evidence: Arc<EvidenceLog>,
+    pairs: Arc<Pairs>,
+    status: Arc<StatusReporter>,
+    reporter: Arc<MetricsReporter>,
+    dialer: Arc<Dialer>,
+    announcements: Arc<Announcements>,
+    reservations: Arc<Reservations>,
+    idempotency: Arc<IdempotencySync>,
+    governance: Arc<GovernanceService>,
+    replication: Arc<Replication>,
+    submissions: Arc<HostSubmissions>,
+    settlements: Arc<ClockSettlements>,
+    frost: Arc<FrostSigner>,
+    ecdsa: Arc<EcdsaSigner>,
+    preprocessor: Arc<Preprocessor>,
+    sessions: Arc<SessionRunner>,
+    key_generator: Arc<KeyGenerator>,
+    resharer: Arc<Resharer>,
+    exporter: Arc<ShareExporter>,
+    restorer: Arc<RestoreConfirmation>,
+    /// Last, here and in every component, so that the audit log is free by the time the store is.
+    state: Arc<SharedState>,
 }
 
 /// A signer node without its connection; cheap to clone.
 #[derive(Clone)]
-pub struct Engine(Arc<Inner>);
+pub struct Engine(Arc<Components>);
 
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Engine").field("node", &self.0.who.node).finish_non_exhaustive()
+        f.debug_struct("Engine").field("node", &self.0.local.node).finish_non_exhaustive()
     }
 }
 
 impl Engine {
+    /// Opens the store and takes up where the node stopped. Nonces and sessions of an earlier start are gone.
+    ///
+    /// # Errors
+    /// [`OpenError`].
+    pub fn open(config: &Config, time: TimeSource) -> Result<Self, OpenError> {
+        let source = time;
+        let Loaded {
+            local,
+            tunnel,
+            recorder,
+            store,
+            vault,
+            seals,
+            clock,
+            detector,
+            state,
+            ceremonies,
+            pair_table,
+            failure_file,
+        } = load(config, &source)?;
+        let limits = Arc::new(config.limits.clone());
+        let consents = ExportConsents {
+            operators: config.export_operators.clone(),
+            folder: config.export_consents.clone(),
+        };
+        let metrics = Arc::new(CallMetrics::default());
+        let time = HostTime::new(source, &local);
+        let audit = AuditLog::new(recorder, left_entries_folder(&config.store), &local);
+        let peers = Arc::new(Peers::new(&local, tunnel));
+        let pools = Pools::new(&local, &limits, &peers);
+        let clones = CloneDetector::new(detector, &local, &time, &audit, &peers, &pools);
+        let locked = LockedState::new(state, clock, clones, ceremonies, &time, &audit);
+        let state = Arc::new(SharedState::new(locked, store, limits.free_bytes));
+        let evidence =
+            EvidenceLog::new(EvidenceFiles::beside(&config.store), &local, &audit, &peers);
+        let pairs = Pairs::new(
+            RwLock::new(pair_table),
+            failure_file,
+            &local,
+            &vault,
+            &audit,
+            &peers,
+            &pools,
+            &evidence,
+            &state,
+        );
+        let status = StatusReporter::new(
+            config.tls.cert.clone(),
+            &local,
+            &limits,
+            &time,
+            &audit,
+            &peers,
+            &pools,
+            &pairs,
+            &state,
+        );
+        let reporter = MetricsReporter::new(
+            &local, &limits, &metrics, &audit, &peers, &pools, &evidence, &pairs, &state,
+        );
+        let dialer = Dialer::new(&local, &peers, &pools, &pairs, &state);
+        let announcements = Announcements::new(&local, &limits, &audit, &state);
+        let reservations = Reservations::new(&local, &limits, &audit, &announcements, &state);
+        let idempotency = IdempotencySync::new(&local, &peers, &dialer, &state);
+        let governance = GovernanceService::new(&local, &audit, &status, &idempotency, &state);
+        let replication = Replication::new(&local, &time, &peers, &dialer, &governance, &state);
+        let submissions =
+            HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
+        let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
+        let frost = FrostSigner::new(&local, &limits, &time, &audit, &state);
+        let ecdsa = EcdsaSigner::new(&local, &time, &audit, &pools, &pairs, &state);
+        let preprocessor = Preprocessor::new(
+            &local, &limits, &vault, &time, &peers, &pools, &pairs, &dialer, &state,
+        );
+        let sessions =
+            SessionRunner::new(&local, &limits, &time, &peers, &evidence, &pairs, &dialer, &state);
+        let key_generator = KeyGenerator::new(
+            config.import.to_ascii_lowercase(),
+            &local,
+            &limits,
+            &vault,
+            &time,
+            &audit,
+            &peers,
+            &pairs,
+            &sessions,
+            &state,
+        );
+        let resharer = Resharer::new(
+            &local, &limits, &vault, &time, &metrics, &audit, &peers, &pools, &pairs, &status,
+            &sessions, &state,
+        );
+        let exporter = ShareExporter::new(consents, &local, &audit, &state);
+        let restorer = RestoreConfirmation::new(&local, &audit, &status, &state);
+        Ok(Self(Arc::new(Components {
+            local,
+            seals,
+            metrics,
+            audit,
+            peers,
+            pools,
+            evidence,
+            pairs,
+            status,
+            reporter,
+            dialer,
+            announcements,
+            reservations,
+            idempotency,
+            governance,
+            replication,
+            submissions,
+            settlements,
+            frost,
+            ecdsa,
+            preprocessor,
+            sessions,
+            key_generator,
+            resharer,
+            exporter,
+            restorer,
+            state,
+        })))
+    }
+
     /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {
-        self.0.who.node
+        self.0.local.node
     }
 
     /// Identifies this start of the node; 16 random bytes.
     #[must_use]
     pub fn boot(&self) -> [u8; 16] {
-        self.0.who.boot
+        self.0.local.boot
     }
 
     /// This node's party index.
     #[must_use]
     pub fn index(&self) -> PartyIndex {
-        self.0.who.index
+        self.0.local.index
     }
 
     /// The cluster this node belongs to.
     #[must_use]
     pub fn cluster(&self) -> &ClusterFile {
-        &self.0.who.cluster
+        &self.0.local.cluster
     }
 
     /// Proves to a coordinator which node dialled: 64 bytes over the coordinator's fresh nonce.
     #[must_use]
     pub fn prove(&self, nonce: &[u8; 32]) -> [u8; 64] {
-        let who = &self.0.who;
-        who.identity.sign(&hello_digest(
-            who.cluster.cluster_id.as_str(),
-            who.node.as_bytes(),
-            &who.boot,
+        let local = &self.0.local;
+        local.identity.sign(&hello_digest(
+            local.cluster.cluster_id.as_str(),
+            local.node.as_bytes(),
+            &local.boot,
             nonce,
         ))
+    }
+
+    /// The seals of the store, and how they are.
+    #[must_use]
+    pub fn seals(&self) -> &Watch {
+        &self.0.seals
+    }
+
+    /// Writes this node's audit log.
+    #[must_use]
+    pub fn recorder(&self) -> &Recorder {
+        self.0.audit.recorder()
+    }
+
+    /// The node's state; with a clock that is not believed, policy and freeze are left out and `clock_ms` is 0.
+    #[must_use]
+    pub fn status(&self) -> NodeStatus {
+        self.0.status.status()
+    }
+
+    /// Decodes a request by this node's own policy and record of the key, and signs the lines.
+    ///
+    /// # Errors
+    /// [`Refusal`] for a request that is by no initiator or for no wallet of that policy, or that does not decode.
+    pub fn read(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
+        self.0.announcements.summarize(call)
+    }
+
+    /// Connects the frames that the node sends unasked; an earlier receiver gets no more. They are in [`FRAME_VERSION`].
+    #[must_use]
+    pub fn attach(&self) -> mpsc::Receiver<NodeFrame> {
+        self.attach_in(FRAME_VERSION)
+    }
+
+    /// As [`Self::attach`], with frames in the version that was agreed on with the coordinator.
+    #[must_use]
+    pub fn attach_in(&self, version: u32) -> mpsc::Receiver<NodeFrame> {
+        self.attach_link(0, version)
+    }
+
+    /// As [`Self::attach_in`], for one of several links. Only an earlier receiver of the same link gets no more. Sessions with nodes that
+    /// have not been heard yet are tried over the links with the lowest numbers first.
+    #[must_use]
+    pub fn attach_link(&self, link: u32, version: u32) -> mpsc::Receiver<NodeFrame> {
+        let receiver = self.0.peers.attach(link, version);
+        self.0.dialer.restart_tunnels(link);
+        self.0.pools.announce_all();
+        receiver
+    }
+
+    /// Forgets a link that has ended: sessions with other nodes that travelled over it begin again over another one.
+    pub fn detach_link(&self, link: u32) {
+        self.0.peers.detach(link);
+        self.0.dialer.restart_tunnels(link);
+    }
+
+    /// The version of frames that was agreed on with the coordinator: it says what the coordinator knows. With several coordinators it is the
+    /// lowest, and [`FRAME_VERSION`] without one.
+    #[must_use]
+    pub fn version(&self) -> u32 {
+        self.0.peers.version()
+    }
+
+    /// The version that this node and another use in their session: it says what the other one knows. `None` without a session, and for
+    /// builds that have no version in common.
+    #[must_use]
+    pub fn peer_version(&self, node: &NodeId) -> Option<u32> {
+        self.0.peers.peer_version(node)
+    }
+
+    /// Returns whether a coordinator is connected.
+    pub(crate) fn is_connected(&self) -> bool {
+        !self.0.peers.links_up().is_empty()
     }
 
     /// Works on one frame; the answer, if it has one, carries the call's number and version.
@@ -222,19 +425,19 @@ impl Engine {
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
         let (call_id, asked) = (frame.call_id, frame.version);
         let spoken = Versions::OURS.include(asked);
-        let begun = metrics::Call::begin(frame.body.as_ref());
-        let called = record::Called::of(frame.body.as_ref());
+        let begun = TimedCall::begin(frame.body.as_ref());
+        let called = CallSummary::of(frame.body.as_ref());
         let outcome = match frame.body {
             _ if !spoken => Err(Refusal::version(asked)),
             Some(body) => self.dispatch(link, body).await,
             None => Err(Refusal::malformed("a frame without a body")),
         };
-        self.0.figures.end_call(begun, outcome.as_ref().err());
+        self.0.metrics.end_call(begun, outcome.as_ref().err());
         let body = match outcome {
             Ok(body) => body,
             Err(refusal) => {
                 tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
-                self.note_refusal(&called, &refusal);
+                self.0.audit.note_refusal(&called, &refusal);
                 Some(node_frame::Body::Failure(refusal.into()))
             }
         };
@@ -254,62 +457,123 @@ impl Engine {
         use node_frame::Body as Answer;
         // Boxed, or the task of every call would be as large as that of the largest one.
         Ok(Some(match body {
-            Call::Announce(call) => Answer::Receipt(Box::pin(self.announce(&call)).await?),
-            Call::Prepare(call) => Answer::Commitments(self.prepare(&call)?),
-            Call::Sign(call) => Answer::Share(Box::pin(self.sign(&call)).await?),
-            Call::StartDkg(call) => Answer::DkgProgress(Box::pin(self.start_dkg(call)).await?),
-            Call::DkgCertificate(call) => Answer::DkgProgress(Box::pin(self.certify(call)).await?),
+            Call::Announce(call) if !call.parts.is_empty() => {
+                Answer::Receipt(Box::pin(self.0.reservations.reserve_for_signers(&call)).await?)
+            }
+            Call::Announce(call) => {
+                Answer::Receipt(Box::pin(self.0.announcements.announce(&call)).await?)
+            }
+            Call::Prepare(call) => Answer::Commitments(self.0.frost.prepare(&call)?),
+            Call::Sign(call) => Answer::Share(Box::pin(self.0.frost.sign(&call)).await?),
+            Call::StartDkg(call) => {
+                Answer::DkgProgress(Box::pin(self.0.key_generator.start_dkg(call)).await?)
+            }
+            Call::DkgCertificate(call) => {
+                Answer::DkgProgress(Box::pin(self.0.key_generator.certify(call)).await?)
+            }
             Call::StartReshare(call) => {
-                Answer::ReshareProgress(Box::pin(self.start_reshare(call)).await?)
+                Answer::ReshareProgress(Box::pin(self.0.resharer.start_reshare(call)).await?)
             }
             Call::ImportMessage(call) => {
-                self.on_import(&call)?;
+                self.0.key_generator.on_import(&call)?;
                 return Ok(None);
             }
-            Call::StopReshare(call) => Answer::ReshareProgress(self.stop_reshare(&call)?),
+            Call::StopReshare(call) => {
+                Answer::ReshareProgress(self.0.resharer.stop_reshare(&call)?)
+            }
             Call::Activate(call) => {
-                Answer::ReshareProgress(Box::pin(self.activate_sharing(call)).await?)
+                Answer::ReshareProgress(Box::pin(self.0.resharer.activate_sharing(call)).await?)
             }
-            Call::ChainQuery(call) => Answer::Chain(self.chain_of(&call)?),
-            Call::Retire(call) => Answer::KeyState(Box::pin(self.retire(call)).await?),
-            Call::AttestQuery(call) => Answer::Attestation(self.attest(&call)?),
-            Call::CatchUp(call) => Answer::Status(Box::pin(self.catch_up(call)).await?),
-            Call::InstallPolicy(call) => {
-                Answer::PolicyState(Box::pin(self.install_policy(call, Origin::Coordinator)).await?)
-            }
-            Call::Order(call) => {
-                Answer::FreezeState(Box::pin(self.order(call, Origin::Coordinator)).await?)
-            }
-            Call::StatusQuery(_) => Answer::Status(self.status()),
+            Call::ChainQuery(call) => Answer::Chain(self.0.resharer.chain_of(&call)?),
+            Call::Retire(call) => Answer::KeyState(Box::pin(self.0.governance.retire(call)).await?),
+            Call::AttestQuery(call) => Answer::Attestation(self.0.restorer.attest(&call)?),
+            Call::CatchUp(call) => Answer::Status(Box::pin(self.0.restorer.catch_up(call)).await?),
+            Call::InstallPolicy(call) => Answer::PolicyState(
+                Box::pin(self.0.governance.install_policy(call, Origin::Coordinator)).await?,
+            ),
+            Call::Order(call) => Answer::FreezeState(
+                Box::pin(self.0.governance.submit_action(call, Origin::Coordinator)).await?,
+            ),
+            Call::StatusQuery(_) => Answer::Status(self.0.status.status()),
             Call::Withdraw(call) => {
-                Box::pin(self.withdraw(&call)).await?;
-                Answer::Status(self.status())
+                Box::pin(self.0.announcements.withdraw(&call)).await?;
+                Answer::Status(self.0.status.status())
             }
             Call::Tunnel(frame) => {
                 self.on_tunnel(link, &frame);
                 return Ok(None);
             }
-            Call::EcdsaOpen(call) => Answer::EcdsaRound1(Box::pin(self.ecdsa_open(&call)).await?),
-            Call::EcdsaFinish(call) => {
-                Answer::EcdsaRound2(Box::pin(self.ecdsa_finish(&call)).await?)
+            Call::EcdsaOpen(call) => {
+                Answer::EcdsaRound1(Box::pin(self.0.ecdsa.ecdsa_open(&call)).await?)
             }
-            Call::EcdsaExplain(call) => Answer::EcdsaExplanation(self.ecdsa_explain(&call)?),
+            Call::EcdsaFinish(call) => {
+                Answer::EcdsaRound2(Box::pin(self.0.ecdsa.ecdsa_finish(&call)).await?)
+            }
+            Call::EcdsaExplain(call) => {
+                Answer::EcdsaExplanation(self.0.ecdsa.ecdsa_explain(&call)?)
+            }
             Call::Evidence(call) => {
-                self.take_evidence(&call);
+                self.0.evidence.receive(&call);
                 return Ok(None);
             }
-            Call::Waive(call) => Answer::Waiver(Box::pin(self.waive(&call)).await?),
-            Call::GiveBack(call) => Answer::Kept(Box::pin(self.give_back(&call)).await?),
-            Call::RoomQuery(call) => Answer::Booked(self.booked(&call)?),
-            Call::RecordsQuery(call) => Answer::Records(self.records_for(&call)?),
-            Call::Records(call) => {
-                Box::pin(self.take_records(&call, Role::Node)).await?;
-                Answer::Status(self.status())
+            Call::Waive(call) => Answer::Waiver(Box::pin(self.0.reservations.waive(&call)).await?),
+            Call::GiveBack(call) => {
+                Answer::Kept(Box::pin(self.0.reservations.refund(&call)).await?)
             }
-            Call::FillPool(call) => Answer::PoolEntries(self.fill_pool(&call)?),
-            Call::Export(call) => Answer::Exported(Box::pin(self.export(call)).await?),
+            Call::RoomQuery(call) => Answer::Booked(self.0.reservations.usage(&call)?),
+            Call::RecordsQuery(call) => Answer::Records(self.0.replication.records_for(&call)?),
+            Call::Records(call) => {
+                Box::pin(self.0.replication.accept_records(&call, Role::Node)).await?;
+                Answer::Status(self.0.status.status())
+            }
+            Call::FillPool(call) => Answer::PoolEntries(self.0.preprocessor.fill_pool(&call)?),
+            Call::Export(call) => Answer::Exported(Box::pin(self.0.exporter.export(call)).await?),
             Call::Challenge(_) => return Err(Refusal::malformed("a challenge after the greeting")),
         }))
+    }
+
+    /// Feeds a frame of another node to its session, and dispatches the messages that it completes.
+    fn on_tunnel(&self, link: u32, frame: &Tunnel) {
+        let Some(Received { from, is_new_session, messages }) = self.0.peers.receive(link, frame)
+        else {
+            return;
+        };
+        if is_new_session {
+            self.0.dialer.resend_to(from);
+        }
+        for message in messages {
+            self.dispatch_peer_message(from, &message);
+            quorate_proto::channel::nested::discard(message);
+        }
+    }
+
+    fn dispatch_peer_message(&self, from: NodeId, message: &[u8]) {
+        let node = &self.0;
+        match message.first() {
+            Some(&CEREMONY) => node.sessions.on_message(from, message),
+            Some(&RUN) => node.preprocessor.on_run_message(from, message),
+            Some(&RECORDS) => {
+                node.state.lock().governance.note_replicating_peer(from);
+                match message {
+                    [_, KEY_QUERY, query @ ..] => node.idempotency.on_query(from, query),
+                    [_, KEY_PAGE, page @ ..] => node.idempotency.on_page(from, page),
+                    _ => node.replication.on_records(from, message),
+                }
+            }
+            Some(&BOOT) => {
+                if let Ok(greeting) = Greeting::decode(message) {
+                    node.pairs.on_greeting(from, greeting);
+                }
+            }
+            Some(&MARKERS) => match MarkerMessage::decode(message) {
+                Ok(marker) => node.state.lock().on_marker(from, marker),
+                Err(error) => tracing::debug!(peer = %from, %error, "a peer's message was dropped"),
+            },
+            Some(&VERSIONS) => node.dialer.on_versions(from, message),
+            kind => {
+                tracing::debug!(peer = %from, ?kind, "a message of a kind that this build does not know was dropped");
+            }
+        }
     }
 
     /// Stores the time, so that a restart cannot forget it. Call it every few seconds.
@@ -317,34 +581,66 @@ impl Engine {
     /// # Errors
     /// [`Refusal`] with the reason the time is not believed or not stored.
     pub async fn tick(&self) -> Result<(), Refusal> {
-        self.tend_record().await;
-        self.settle_clock().await;
+        self.0.audit.tick().await;
+        self.0.settlements.process_submissions().await;
         let pending = {
-            let mut state = self.state();
-            let now = self.now(&mut state)?;
-            self.leave_note(&mut state);
-            state.intents.expire(now.certain_ms);
-            state.ledger.compact(now.certain_ms, now.witnessed_ms);
-            self.commit(&state, snapshot::outdated(now.witnessed_ms, state.policies.names_ms(now)))
+            let mut state = self.0.state.lock();
+            let now = state.now()?;
+            state.publish_marker();
+            let effects = state.expire(now);
+            self.0.state.commit(&state, effects)
         };
         pending.durable().await?;
-        self.write_unwritten().await;
-        self.write_orders().await?;
-        self.take_from_host().await;
-        {
-            let _turn = self.0.governance.lock().await;
-            self.retire_known().await?;
-        }
-        self.compare_records();
-        self.copy_names().await?;
-        self.put_away().await
+        self.0.pairs.write_unwritten().await;
+        self.0.governance.write_unwritten().await?;
+        self.0.submissions.process_submissions().await;
+        self.0.governance.reconcile_retirements().await?;
+        self.0.replication.compare_records();
+        self.0.idempotency.sync().await?;
+        self.0.reservations.archive_finished_requests().await
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Writes the audit entries that are due, and those that CLI subcommands have left.
+    pub(crate) async fn tick_audit_log(&self) {
+        self.0.audit.tick().await;
     }
 
-    fn commit(&self, state: &State, changes: Vec<Change>) -> Pending {
-        self.0.store.commit(changes, state.clock.mark())
+    /// Starts what the pools lack and drops what is too old. Call it a few times a second, inside the runtime of the node.
+    pub fn fill_pools(&self) {
+        self.0.preprocessor.fill_pools();
+    }
+
+    /// Starts the runs that the pools lack, without dialling peers or dropping old entries.
+    pub(crate) fn refill_pools(&self) {
+        self.0.preprocessor.refill_pools();
+    }
+
+    /// Resolves when [`Self::refill_pools`] may have something to start.
+    pub(crate) async fn pools_changed(&self) {
+        self.0.pools.changed().await;
+    }
+
+    /// Gives the figures out until it is dropped.
+    pub(crate) async fn export_metrics(&self, exporter: Exporter, config: &Config) -> Infallible {
+        let (engine, config) = (self.clone(), config.clone());
+        let cluster = self.0.local.cluster.cluster_id.to_string();
+        let party = format!("node-{}", config.index);
+        let fill =
+            move |scrape: &mut Scrape| engine.0.reporter.report(&config, engine.seals(), scrape);
+        exporter.run(cluster, party, Box::new(fill)).await
+    }
+
+    /// Passes the locks and the writer that a call passes. A full disk, a wrong clock or a lost coordinator are no reason for a
+    /// restart, so only a writer that is gone makes it false.
+    pub(crate) async fn answers(self) -> bool {
+        drop(self.0.status.status());
+        let pending = self.0.state.commit(&self.0.state.lock(), Vec::new());
+        pending.answered().await
+    }
+
+    /// Writes what is under way and lets go of the store, which is one file then. The node does nothing more.
+    pub async fn close(&self) {
+        self.0.audit.recorder().close().await;
+        self.0.state.store().close().await;
     }
 }

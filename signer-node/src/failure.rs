@@ -8,16 +8,26 @@ use crate::store::StoreError;
 
 /// A refusal of one call.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Refusal(pub(crate) Box<Failure>);
+pub struct Refusal(pub(crate) Box<Failure>, Cause);
+
+/// A cause of refusal that this node distinguishes and that has no failure code of its own. It is
+/// not sent to the coordinator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Unspecified,
+    /// The request lacks approvals. Clocks may differ about a delay, but a coordinator that asks
+    /// without the approvals knows better.
+    ApprovalsMissing,
+}
 
 impl Refusal {
     pub(crate) fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {
-        Self(Box::new(Failure {
+        Self::from(Failure {
             code: code.into(),
             message: message.into(),
             hint: hint.to_owned(),
             ..Failure::default()
-        }))
+        })
     }
 
     pub(crate) fn malformed(what: impl core::fmt::Display) -> Self {
@@ -79,6 +89,15 @@ impl Refusal {
         self
     }
 
+    pub(crate) const fn with_cause(mut self, cause: Cause) -> Self {
+        self.1 = cause;
+        self
+    }
+
+    pub(crate) const fn cause(&self) -> Cause {
+        self.1
+    }
+
     /// The code the coordinator acts on.
     #[must_use]
     pub fn code(&self) -> FailureCode {
@@ -96,7 +115,7 @@ impl core::error::Error for Refusal {}
 
 impl From<Failure> for Refusal {
     fn from(failure: Failure) -> Self {
-        Self(Box::new(failure))
+        Self(Box::new(failure), Cause::Unspecified)
     }
 }
 

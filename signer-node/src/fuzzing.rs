@@ -3,8 +3,9 @@
 use quorate_core::id::NodeId;
 
 use crate::clock::Mark;
-use crate::engine::ledger::{Row, recode_totals};
-use crate::engine::records;
+use crate::engine::decoders;
+use crate::engine::state::limits::ledger::row::LedgerRow;
+use crate::engine::state::limits::ledger::totals::recode_totals;
 use crate::store;
 
 /// Decodes bytes and encodes them again; nothing where they do not decode.
@@ -12,18 +13,18 @@ pub type Recode = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// Every record, by name. Whatever decodes must encode to the same bytes.
 pub const RECORDS: [(&str, Recode); 13] = [
-    ("ceremony", records::ceremony),
-    ("check", records::check),
+    ("ceremony", decoders::ceremony),
+    ("check", decoders::check),
     ("clock mark", |bytes| Mark::decode(bytes).ok().map(|mark| mark.encode())),
     ("head", store::recode_head),
-    ("intent", records::intent),
-    ("ledger row", |bytes| Row::decode(bytes).ok().map(|row| row.encode())),
-    ("order", records::order),
-    ("pair", records::pair),
-    ("peer message", records::peer_message),
-    ("policy", records::policy),
-    ("run message", records::run_message),
-    ("sharing", records::sharing),
+    ("intent", decoders::intent),
+    ("ledger row", |bytes| LedgerRow::decode(bytes).ok().map(|row| row.encode())),
+    ("order", decoders::order),
+    ("pair", decoders::pair),
+    ("peer message", decoders::peer_message),
+    ("policy", decoders::policy),
+    ("run message", decoders::run_message),
+    ("sharing", decoders::sharing),
     ("totals", recode_totals),
 ];
 
@@ -31,7 +32,7 @@ pub const RECORDS: [(&str, Recode); 13] = [
 /// the chain, which nobody has verified.
 #[must_use]
 pub fn history(bytes: &[u8], me: &NodeId) -> Option<Vec<u8>> {
-    records::history(bytes, me)
+    decoders::history(bytes, me)
 }
 
 #[cfg(test)]

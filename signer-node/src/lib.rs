@@ -101,7 +101,7 @@ fn serve(
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
         // Seals that were changed while it was down come first.
-        engine.tend_record().await;
+        engine.tick_audit_log().await;
         engine.seals().record_start(engine.recorder());
         let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
         let _awaited = started.send(());

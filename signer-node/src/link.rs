@@ -396,9 +396,9 @@ async fn keep_pools(engine: &Engine) {
     loop {
         let fill: fn(&Engine) = tokio::select! {
             _ = ticks.tick() => Engine::fill_pools,
-            () = engine.pools_moved() => Engine::refill_pools,
+            () = engine.pools_changed() => Engine::refill_pools,
         };
-        if !engine.links_up().is_empty() {
+        if engine.is_connected() {
             fill(engine);
         }
     }

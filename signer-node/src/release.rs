@@ -19,7 +19,7 @@ use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 
 use crate::codec::Writer;
-use crate::engine::ledger;
+use crate::engine::state::limits::ledger::row::share_key;
 use crate::failure::Refusal;
 use crate::store::{Change, Receipt, Table};
 
@@ -53,7 +53,7 @@ pub(crate) fn release_share(
     attempt: Attempt,
     receipt: &Receipt,
 ) -> Result<Vec<u8>, Refusal> {
-    let row = ledger::share_key(approved.digest(), &package_digest(task, package));
+    let row = share_key(approved.digest(), &package_digest(task, package));
     if !receipt.wrote(Table::Ledger, &row) {
         return Err(Refusal::internal("the receipt is not for this share"));
     }
@@ -125,7 +125,7 @@ pub(crate) fn spend(
     share: &KeyShare,
 ) -> Result<Spend, Refusal> {
     let request = ecdsa_request(approved, task, share, entry.signers())?;
-    let ledger_row = ledger::share_key(approved.digest(), &opening_digest(&entry.name(), &request));
+    let ledger_row = share_key(approved.digest(), &opening_digest(&entry.name(), &request));
     let rng = &mut UnwrapErr(getrandom::SysRng);
     let opened = ecdsa::open(entry, share, request, identity, rng);
     let (write, held) = opened.map_err(Refusal::internal)?;

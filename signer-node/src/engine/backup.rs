@@ -5,23 +5,29 @@
 //! would roll back and which come from peers and people.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
+use quorate_audit::{Entry, Kind};
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
 use quorate_core::keys::KeyShare;
 use quorate_policy::cluster::ClusterFile;
 
-use super::dkg::sealed_digest;
-use super::load::{OpenError, read_cluster};
-pub use super::metrics::backups::note;
-use super::sharings::{self, Held as Known, Record, Stop, place_of, seal_lineage, share_label};
 use crate::clock::Reading;
 use crate::codec::Malformed;
 use crate::config::Config;
+use crate::engine::audit::imported::leave_entry;
+use crate::engine::key_store::load::load_keys;
+use crate::engine::key_store::{seal_lineage, sealed_digest, share_label};
+use crate::engine::startup::{OpenError, read_cluster};
+use crate::engine::state::keyring::known_key::{DisableReason, KnownKey, place_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::init::{open_exchange, open_identity, seal_node};
 use crate::seal::{self, Owner, SealError, Vault};
 use crate::store::{Change, Contents, Store, StoreError};
+
+pub use crate::engine::metrics::backups::note;
 
 /// A share, with what else a node keeps about its key.
 #[derive(Debug)]
@@ -100,13 +106,13 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
         exchange: open_exchange(&contents, &vault)?,
         keys: active(&contents, &vault)?,
     };
-    super::record::leave_backup(&config.store, "read", &secrets);
+    leave_backup(&config.store, "read", &secrets);
     Ok(secrets)
 }
 
 /// The active sharing of every key that this node has a share of.
 fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
-    let (known, keys) = sharings::load(contents, vault)?;
+    let (known, keys) = load_keys(contents, vault)?;
     let held = keys.into_iter().filter_map(|(key_id, key)| {
         let known = known.get(&key_id)?;
         // Nobody else has the share: it was read for this.
@@ -181,7 +187,7 @@ pub fn restore_without(
     let mut changes = seal_node(&vault, &secrets.identity, &secrets.exchange)?;
     if !lost.is_empty() {
         let nodes = lost.iter().copied().collect();
-        changes.push(sharings::append(&Record::Lost { nodes }));
+        changes.push(append_sharing_record(&SharingRecord::Lost { nodes }));
     }
     let mut seen = BTreeSet::new();
     for held in &secrets.keys {
@@ -191,7 +197,7 @@ pub fn restore_without(
         changes.extend(restored(&vault, &node, held, now_ms)?);
     }
     Store::create_with(&config.store, &vault, &wraps, &changes)?;
-    super::record::leave_backup(&config.store, "restored", secrets);
+    leave_backup(&config.store, "restored", secrets);
     Ok(())
 }
 
@@ -207,7 +213,7 @@ fn restored(
         return Err(RestoreError::OtherShare(held.name.clone()));
     }
     let history = || RestoreError::History(held.name.clone());
-    let known = Known::decode_history(&held.history, node).map_err(|_: Malformed| history())?;
+    let known = KnownKey::decode_history(&held.history, node).map_err(|_: Malformed| history())?;
     if known.lineage.active() != public || !known.lineage.holds_active() || known.name != held.name
     {
         return Err(history());
@@ -216,27 +222,43 @@ fn restored(
     let label = share_label(key, place);
     let share = vault.seal_share(&label, &held.share)?;
     let (lineage, digest) = seal_lineage(vault, &known.lineage)?;
-    let active = Record::Active {
+    let active = SharingRecord::Active {
         key,
         place,
         at_ms: known.since_ms,
         sealed: sealed_digest(&share),
         lineage: digest,
     };
-    let mark = Record::Restored { key, place, at_ms };
+    let mark = SharingRecord::Restored { key, place, at_ms };
     let (at_ms, statements) = (known.since_ms, Vec::new());
     let stopped = known.stopped.map(|stop| match stop {
-        Stop::Retired => Record::Retired { key, at_ms, statements },
-        Stop::Exported => Record::Exported { key, request: [0; 32], at_ms, statements },
-        Stop::Conflict => Record::Conflict { key, at_ms, one: Vec::new(), other: Vec::new() },
+        DisableReason::Retired => SharingRecord::Retired { key, at_ms, statements },
+        DisableReason::Exported => {
+            SharingRecord::Exported { key, request: [0; 32], at_ms, statements }
+        }
+        DisableReason::Conflict => {
+            SharingRecord::Conflict { key, at_ms, one: Vec::new(), other: Vec::new() }
+        }
     });
     let mut changes = vec![
         lineage,
         Change::Seal { label, record: share },
         known.known(digest),
-        sharings::append(&active),
-        sharings::append(&mark),
+        append_sharing_record(&active),
+        append_sharing_record(&mark),
     ];
-    changes.extend(stopped.iter().map(sharings::append));
+    changes.extend(stopped.iter().map(append_sharing_record));
     Ok(changes)
+}
+
+/// Says that secrets were read out of a store or put into one. A backup can be made of a store that is read-only, so this may fail.
+fn leave_backup(store: &Path, event: &str, secrets: &Secrets) {
+    let now_ms = Reading::take(Reading::kernel_boot()).map_or(0, |reading| reading.wall_ms);
+    let keys = secrets.keys.iter().map(|held| held.name.as_str());
+    let entry = Entry::new(Kind::BACKUP, now_ms)
+        .with("event", event)
+        .with("keys", keys.collect::<Vec<_>>());
+    if let Err(error) = leave_entry(store, &entry) {
+        tracing::warn!(%error, "the node's audit log is not told of this backup");
+    }
 }

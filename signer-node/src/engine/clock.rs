@@ -1,14 +1,19 @@
 //! The time by which this node decides, what others say about it, and the word of the operator of its host.
 
-use std::path::Path;
-use std::sync::{MutexGuard, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use quorate_core::id::NodeId;
-use quorate_proto::v1::{ClockState, FailureCode};
+use quorate_proto::v1::FailureCode;
 
-use super::{Engine, OpenError, State, backup, host};
-use crate::clock::{Clock, Now, Reading, SettleFault, Settlement, Witnesses};
+use crate::clock::{Clock, Reading, SettleFault, Settlement};
 use crate::config::Config;
+use crate::engine::audit::AuditLog;
+use crate::engine::backup::place;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::inbox::{list_files, read_file, write_answer};
+use crate::engine::shared::SharedState;
+use crate::engine::startup::OpenError;
 use crate::failure::Refusal;
 use crate::seal::{self, Owner};
 
@@ -24,7 +29,7 @@ impl From<SettleFault> for Refusal {
 /// # Errors
 /// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
 pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenError> {
-    let (cluster, node) = backup::place(config)?;
+    let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, _) = seal::look(config, &owner)?;
     let mut clock = Clock::resume(config.clock, contents.mark, reading);
@@ -33,85 +38,59 @@ pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenEr
     Ok((node, clock))
 }
 
-impl Engine {
-    /// The time, where it is believed.
-    pub(super) fn now(&self, state: &mut State) -> Result<Now, Refusal> {
-        let waited = state.clock.wait().is_some();
-        let now = self.read_clocks(state).and_then(|reading| {
-            let enough = self.0.who.cluster.threshold;
-            let others_ms = self.witnesses().time(enough, reading.boot_ms);
-            state.clock.now_among(reading, others_ms)
-        });
-        match &now {
-            Err(fault) if !waited => {
-                tracing::error!(%fault, "clock alarm: everything that depends on time is refused");
-                self.note_clock("fault", Some(fault.to_string()));
-            }
-            Ok(_) if waited => {
-                tracing::warn!("the clock is believed again");
-                self.note_clock("believed", None);
-            }
-            _ => {}
-        }
-        Ok(now?)
-    }
+/// Processes the operator's confirmations that the host's clock is right.
+pub(crate) struct ClockSettlements {
+    inbox: PathBuf,
+    local: Arc<NodeIdentity>,
+    audit: Arc<AuditLog>,
+    state: Arc<SharedState>,
+}
 
-    fn witnesses(&self) -> MutexGuard<'_, Witnesses> {
-        let witnesses = self.0.witnesses.lock();
-        witnesses.unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Takes note of the time that another node has signed, or said in a session with this one.
-    pub(super) fn heard_time(&self, node: NodeId, said_ms: u64) {
-        if node == self.0.who.node {
-            return;
-        }
-        if let Ok(boot_ms) = self.boot_ms() {
-            self.witnesses().hear(*node.as_bytes(), said_ms, boot_ms);
-        }
-    }
-
-    /// Why this node waits for its clock, for its status.
-    pub(super) fn clock_state(state: &State, refusal: &Refusal) -> ClockState {
-        let wait = state.clock.wait();
-        ClockState {
-            fault: refusal.to_string(),
-            since_ms: wait.map_or(0, |wait| wait.since_ms),
-            until_ms: wait.map_or(0, |wait| wait.until_ms),
-        }
+impl ClockSettlements {
+    pub(crate) fn new(
+        inbox: PathBuf,
+        local: &Arc<NodeIdentity>,
+        audit: &Arc<AuditLog>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            inbox,
+            local: Arc::clone(local),
+            audit: Arc::clone(audit),
+            state: Arc::clone(state),
+        })
     }
 
     /// Takes up what the operator of this host has said about its clock.
-    pub(super) async fn settle_clock(&self) {
-        for path in host::files(&self.0.orders, Settlement::ENDING) {
-            let line = match self.settle_by(&path).await {
+    pub(crate) async fn process_submissions(&self) {
+        for path in list_files(&self.inbox, Settlement::ENDING) {
+            let line = match self.apply(&path).await {
                 Ok(()) => "taken: the clock of this host is right".to_owned(),
                 Err(refusal) => format!("refused: {refusal}"),
             };
             tracing::warn!(file = %path.display(), line, "word of this host's operator about its clock");
-            host::answer(&path, &[line]);
+            write_answer(&path, &[line]);
         }
     }
 
-    async fn settle_by(&self, path: &Path) -> Result<(), Refusal> {
+    async fn apply(&self, path: &Path) -> Result<(), Refusal> {
         let bad = |message| {
             let hint = "settle it with `quorate node clock` and this node's configuration";
             Refusal::new(FailureCode::Malformed, message, hint)
         };
-        let bytes = host::read(path).map_err(bad)?;
+        let bytes = read_file(path).map_err(bad)?;
         let said = Settlement::decode(&bytes).map_err(|error| bad(error.to_string()))?;
-        if said.node != self.0.who.node {
+        if said.node != self.local.node {
             let message = format!("it is about the clock of node {}", said.node);
             return Err(bad(message));
         }
         let pending = {
-            let mut state = self.state();
-            let reading = (self.0.time)()?;
-            state.clock.settle(said.reading, reading)?;
-            self.commit(&state, Vec::new())
+            let mut state = self.state.lock();
+            state.settle_clock(said.reading)?;
+            self.state.commit(&state, Vec::new())
         };
         pending.durable().await?;
-        self.note_clock("settled", None);
+        self.audit.note_clock("settled", None);
         Ok(())
     }
 }

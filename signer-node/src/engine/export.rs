@@ -6,6 +6,7 @@
 //! marked here as handed out, and this node signs with it no more.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use quorate_core::export;
 use quorate_core::identity::IdentityPublic;
@@ -16,23 +17,26 @@ use quorate_proto::settings::read_text;
 use quorate_proto::v1::{Export, Exported, Failure, FailureCode};
 use rand_core::UnwrapErr;
 
-use super::retire::read_order;
-use super::sharings::{self, Record, Stop, sharing_of};
-use super::{Engine, State};
 use crate::clock::Now;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::shared::{LockedState, SharedState};
+use crate::engine::state::keyring::known_key::{DisableReason, sharing_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::keyring::retirement::read_key_action;
 use crate::failure::Refusal;
 
 /// How many of a node's operators must consent.
 const OPERATORS: usize = 2;
 
 /// Who lets this node hand a share out.
-pub(super) struct Consents {
-    pub(super) operators: Vec<IdentityPublic>,
+pub(crate) struct ExportConsents {
+    pub(crate) operators: Vec<IdentityPublic>,
     /// The folder with their signatures.
-    pub(super) folder: PathBuf,
+    pub(crate) folder: PathBuf,
 }
 
-impl Consents {
+impl ExportConsents {
     /// How many different operators have signed this.
     fn given(&self, order: &[u8; 32], digest: &[u8; 32]) -> usize {
         let signed = |operator: &&IdentityPublic| {
@@ -52,52 +56,72 @@ pub fn consent_file(order: &[u8; 32], operator: &[u8; 32]) -> String {
     format!("{}-{}.consent", hex::encode(order), hex::encode(operator))
 }
 
-impl Engine {
-    pub(super) async fn export(&self, call: Export) -> Result<Exported, Refusal> {
-        let (statements, matter) = read_order(&call.statements)?;
+/// Exports this node's share of a key.
+pub(crate) struct ShareExporter {
+    /// Who lets a share out of this node.
+    consents: ExportConsents,
+    local: Arc<NodeIdentity>,
+    audit: Arc<AuditLog>,
+    state: Arc<SharedState>,
+}
+
+impl ShareExporter {
+    pub(crate) fn new(
+        consents: ExportConsents,
+        local: &Arc<NodeIdentity>,
+        audit: &Arc<AuditLog>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            consents,
+            local: Arc::clone(local),
+            audit: Arc::clone(audit),
+            state: Arc::clone(state),
+        })
+    }
+
+    pub(crate) async fn export(&self, call: Export) -> Result<Exported, Refusal> {
+        let (statements, matter) = read_key_action(&call.statements)?;
         let Some(Matter::Export(order)) = matter else {
             return Err(Refusal::malformed("the order hands no key out"));
         };
         let key = order.key.key;
-        if !self.state().sharings.contains_key(&key) {
+        if !self.state.lock().keyring.contains_key(&key) {
             return Err(Refusal::unknown("the key"));
         }
-        self.check_log().await?;
-        let turn = self.turn_of(&key);
+        self.audit.ensure_writable().await?;
+        let turn = self.state.key_lock(&key);
         let _turn = turn.lock().await;
-        let who = &self.0.who;
+        let local = &self.local;
         let (share, pending) = {
-            let mut state = self.state();
-            let now = self.now(&mut state)?;
+            let mut state = self.state.lock();
+            let now = state.now()?;
             self.allow_export(&state, now, &order, &statements)?;
-            let share = state.keys.get(&key).ok_or_else(|| {
+            let share = state.keyring.share(&key).ok_or_else(|| {
                 Refusal::new(
                     FailureCode::ShareLost,
                     "this node has no share of the active sharing",
                     "the other members have theirs",
                 )
             })?;
-            let record = Record::Exported {
+            let record = SharingRecord::Exported {
                 key,
                 request: order.request,
                 at_ms: now.wall_ms,
                 statements: statements.iter().map(SignedStatement::encode).collect(),
             };
-            let marked = state.sharings.get(&key).and_then(|held| held.stopped);
-            let pending = (marked != Some(Stop::Exported))
-                .then(|| self.commit(&state, vec![sharings::append(&record)]));
-            (std::sync::Arc::clone(&share.share), pending)
+            let marked = state.keyring.get(&key).and_then(|held| held.stopped);
+            let pending = (marked != Some(DisableReason::Exported))
+                .then(|| self.state.commit(&state, vec![append_sharing_record(&record)]));
+            (Arc::clone(&share.share), pending)
         };
-        let entry = self.attest_export(&order, &statements);
+        let entry = self.audit.attest_export(&order, &statements);
         if let Some(pending) = pending {
             pending.durable().await?;
-            let mut state = self.state();
-            if let Some(held) = state.sharings.get_mut(&key) {
-                held.stop(Stop::Exported);
-            }
+            self.state.lock().keyring.disable(&key, DisableReason::Exported);
         }
-        Self::attested(entry).await?;
-        let digest = order.digest(who.cluster.cluster_id.as_str());
+        AuditLog::wait_until_durable(entry).await?;
+        let digest = order.digest(local.cluster.cluster_id.as_str());
         let rng = &mut UnwrapErr(getrandom::SysRng);
         let sealed = export::seal(&share, &order.recipient, &digest, rng);
         let sealed = sealed.map_err(Refusal::malformed)?;
@@ -116,22 +140,22 @@ impl Engine {
     /// Whether everybody has consented whom it takes at this node. A key that was handed out before may be so again.
     fn allow_export(
         &self,
-        state: &State,
+        state: &LockedState,
         now: Now,
         order: &Exportation,
         statements: &[SignedStatement],
     ) -> Result<(), Refusal> {
-        let who = &self.0.who;
+        let local = &self.local;
         let refuse = |message: String, hint: &str| {
             Err(Refusal::new(FailureCode::NotAuthorised, message, hint))
         };
-        let held = state.sharings.get(&order.key.key);
+        let held = state.keyring.get(&order.key.key);
         let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
         // A key with two certified sharings signs nothing more; handing it out may be all that is left.
-        if !matches!(held.stopped, Some(Stop::Exported | Stop::Conflict)) {
+        if !matches!(held.stopped, Some(DisableReason::Exported | DisableReason::Conflict)) {
             held.in_use()?;
         }
-        if state.policies.frozen(now) {
+        if state.governance.frozen(now) {
             let hint = "it takes a signed unfreeze";
             return Err(Refusal::new(FailureCode::Frozen, "this node is stopped", hint));
         }
@@ -142,14 +166,15 @@ impl Engine {
                 "have the other nodes attest their state to this one",
             ));
         }
-        let document = state.policies.active(&now).ok();
+        let document = state.governance.active(&now).ok();
         let document = document.map(governance::Installed::document);
-        if let Err(error) = governance::authorise(document, &who.cluster, statements, now.wall_ms) {
+        if let Err(error) = governance::authorise(document, &local.cluster, statements, now.wall_ms)
+        {
             let hint = "have the order signed by the people whom the policy names";
             return refuse(error.to_string(), hint);
         }
         check_key(&order.key, &held.name, held.lineage.active()).map_err(Failure::from)?;
-        let consents = &self.0.export;
+        let consents = &self.consents;
         if consents.operators.len() < OPERATORS {
             return refuse(
                 "this node hands no share out: its configuration names no operators who may let it"
@@ -157,8 +182,8 @@ impl Engine {
                 "only its own operators can change that, with `export_operators` in node.toml and a restart",
             );
         }
-        let cluster = who.cluster.cluster_id.as_str();
-        let digest = order.consent_digest(cluster, who.node.as_bytes());
+        let cluster = local.cluster.cluster_id.as_str();
+        let digest = order.consent_digest(cluster, local.node.as_bytes());
         let given = consents.given(&order.request, &digest);
         if given < OPERATORS {
             return refuse(

@@ -1,112 +1,147 @@
 //! Evaluates governance records, stores the decisions and applies them. Every change of the node's
 //! [`Book`] passes through here.
 
+pub(crate) mod replication;
+mod retirement;
+
 use std::sync::Arc;
 
-use quorate_policy::digest::{self, Tag};
+use quorate_policy::governance::SignedDocument;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
-use quorate_policy::statement::StatementKind;
-use quorate_proto::v1::FailureCode;
+use quorate_policy::statement::{SignedStatement, StatementKind};
+use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, Order, PolicyState};
 
-use super::{Engine, State, freeze, keepers, policy as documents};
+use crate::engine::audit::AuditLog;
+use crate::engine::idempotency::IdempotencySync;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::shared::SharedState;
+use crate::engine::state::governance::decision::{Decision, RecordSource};
+use crate::engine::state::governance::freezes::evaluate_action;
+use crate::engine::state::governance::policies::with_document;
+use crate::engine::status::StatusReporter;
 use crate::failure::Refusal;
-use crate::store::{Change, Table};
 
-/// The source of accepted records, for the audit log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
-    FirstHand(Origin),
-    /// Attestations of other nodes, or the word of the node's operator.
-    Replicated,
+/// The most signatures under one document.
+const MAX_SIGNATURES: usize = 64;
+
+/// The most statements of one order.
+const MAX_STATEMENTS: usize = 64;
+
+/// Accepts policies and governance actions, and makes each decision durable.
+pub(crate) struct GovernanceService {
+    /// Held while a policy or an order is judged and stored.
+    deciding: tokio::sync::Mutex<()>,
+    local: Arc<NodeIdentity>,
+    audit: Arc<AuditLog>,
+    status: Arc<StatusReporter>,
+    idempotency: Arc<IdempotencySync>,
+    state: Arc<SharedState>,
 }
 
-/// The result of an evaluation.
-pub(super) struct Decision {
-    pub(super) book: Book,
-    /// The records to store, in this order.
-    pub(super) accepted: Vec<RecordId>,
-}
-
-impl Decision {
-    /// The book after one record at first hand. Nothing is stored if it was accepted before.
-    pub(super) fn of(before: &Book, after: Book, record: RecordId) -> Self {
-        let accepted = Vec::from_iter((!before.follows(&record)).then_some(record));
-        Self { book: after, accepted }
+impl GovernanceService {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        audit: &Arc<AuditLog>,
+        status: &Arc<StatusReporter>,
+        idempotency: &Arc<IdempotencySync>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            deciding: tokio::sync::Mutex::new(()),
+            local: Arc::clone(local),
+            audit: Arc::clone(audit),
+            status: Arc::clone(status),
+            idempotency: Arc::clone(idempotency),
+            state: Arc::clone(state),
+        })
     }
 
-    fn records(&self) -> impl Iterator<Item = &Record> {
-        let accepted = self.accepted.iter().filter_map(|id| self.book.accepted(id));
-        accepted.map(|(record, _)| record)
-    }
-
-    /// Whether it holds before it is on disk, and also if the disk fails: a freeze, a suspension, or
-    /// a veto, whose target could come into force during the write.
-    fn is_urgent(&self, before: &Book) -> bool {
-        self.records().any(Record::only_stops) || self.book.vetoed() != before.vetoed()
-    }
-
-    fn apply(&self, state: &mut State) {
-        state.policies.replace(self.book.clone());
-        state.heard.forget_refused();
-        keepers::follow(state);
-    }
-
-    fn rows(&self, before: &Book) -> Vec<Change> {
-        let row = |id: &RecordId| {
-            let (record, acceptance) = self.book.accepted(id)?;
-            let (at, decision) = (acceptance.at(), acceptance.encode());
-            // Keys are unique, and a record is stored again when attestations change its decision.
-            let key = match before.contains(id) {
-                true => digest::hash(Tag::RECORD, &[id.as_bytes(), &decision]).to_vec(),
-                false => id.as_bytes().to_vec(),
-            };
-            let (table, body) = match record {
-                Record::Policy(signed) => {
-                    (Table::Policies, documents::encode(signed, at, &decision))
-                }
-                Record::Order(order) => (Table::Freezes, freeze::encode(order, at, &decision)),
-            };
-            Some(Change::Append { table, key, body })
+    pub(crate) async fn install_policy(
+        &self,
+        call: InstallPolicy,
+        origin: Origin,
+    ) -> Result<PolicyState, Refusal> {
+        if call.signatures.len() > MAX_SIGNATURES {
+            return Err(Refusal::malformed("too many signatures"));
+        }
+        let signatures = call
+            .signatures
+            .iter()
+            .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
+        let signatures = signatures.collect::<Result<_, _>>()?;
+        let signed = SignedDocument { document: call.document.into(), signatures };
+        let cluster = self.local.cluster.clone();
+        let evaluate = move |book: &Book, now| {
+            let after = with_document(book, &cluster, &signed, origin, now)?;
+            let id = RecordId::of_text(&signed.document);
+            Ok((Decision::of(book, after, id), ()))
         };
-        self.accepted.iter().filter_map(row).collect()
+        self.decide(RecordSource::FirstHand(origin), evaluate).await?;
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        Ok(state.governance.policy_state(now))
     }
-}
 
-impl Engine {
+    pub(crate) async fn submit_action(
+        &self,
+        call: Order,
+        origin: Origin,
+    ) -> Result<FreezeState, Refusal> {
+        if call.statements.is_empty() || call.statements.len() > MAX_STATEMENTS {
+            return Err(Refusal::malformed("an order has 1 to 64 statements"));
+        }
+        let statements = call
+            .statements
+            .iter()
+            .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
+        let statements: Vec<_> = statements.collect::<Result<_, _>>()?;
+        let record = Record::order(statements).ok_or_else(|| {
+            Refusal::malformed(
+                "an order is one freeze, one suspension, or the unfreezes of a quorum",
+            )
+        })?;
+        let evaluate =
+            move |book: &Book, now| Ok((evaluate_action(book, &record, origin, now)?, ()));
+        self.decide(RecordSource::FirstHand(origin), evaluate).await?;
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        Ok(state.governance.freeze_state(now))
+    }
+
     /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside it.
     ///
     /// Parsing and comparing large documents takes long, so `evaluate` runs on a blocking thread and
     /// without the lock of the state: heartbeats and signing go on.
-    pub(super) async fn govern<T: Send + 'static>(
+    async fn decide<T: Send + 'static>(
         &self,
-        source: Source,
+        source: RecordSource,
         evaluate: impl Fn(&Book, Moment) -> Result<(Decision, T), Refusal> + Send + Sync + 'static,
     ) -> Result<T, Refusal> {
-        let _turn = self.0.governance.lock().await;
+        let _turn = self.deciding.lock().await;
         let evaluate = Arc::new(evaluate);
         let (before, decision, output, rows, is_urgent, pending) = loop {
             let (before, now) = {
-                let mut state = self.state();
-                let now = Moment::from(self.now(&mut state)?);
-                (state.policies.shared(), now)
+                let mut state = self.state.lock();
+                let now = Moment::from(state.now()?);
+                (state.governance.shared(), now)
             };
             let (evaluate, book) = (Arc::clone(&evaluate), Arc::clone(&before));
             let evaluated = tokio::task::spawn_blocking(move || evaluate(&book, now)).await;
             let (decision, output) = evaluated.map_err(|_| stopping())??;
             let (rows, is_urgent) = (decision.rows(&before), decision.is_urgent(&before));
-            let mut state = self.state();
-            let later = Moment::from(self.now(&mut state)?);
+            let mut state = self.state.lock();
+            let later = Moment::from(state.now()?);
             // A version that came into force meanwhile is applied, and no veto may undo that.
             if before.pending(&now).is_some() && before.pending(&later).is_none() {
                 continue;
             }
-            let all = [state.policies.unwritten.as_slice(), &rows].concat();
+            let all = state.governance.with_unwritten(&rows);
             if all.is_empty() {
                 return Ok(output);
             }
-            let pending = self.commit(&state, all);
+            let pending = self.state.commit(&state, all);
             if is_urgent {
-                decision.apply(&mut state);
+                state.apply_decision(&decision);
             }
             break (before, decision, output, rows, is_urgent, pending);
         };
@@ -114,40 +149,47 @@ impl Engine {
         if is_urgent || stored.is_ok() {
             for record in decision.records().filter(|it| !before.follows(&it.id())) {
                 tracing::warn!(kind = ?record.kind(), record = %record.id(), ?source, "governance record accepted");
-                self.note_decision(record, source);
+                self.audit.note_decision(record, source);
             }
         }
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if let Err(error) = stored {
                 if is_urgent {
-                    state.policies.unwritten.extend(rows);
+                    state.governance.keep_unwritten(rows);
                 }
                 return Err(error.into());
             }
-            state.policies.unwritten.clear();
-            decision.apply(&mut state);
+            state.governance.mark_written();
+            state.apply_decision(&decision);
         }
         if decision.records().any(|record| record.kind() == StatementKind::Retire) {
-            self.retire_known().await?;
+            self.apply_retirements().await?;
         }
-        self.decisions_changed();
+        self.announce_change();
         Ok(output)
     }
 
     /// Writes the urgent records that the disk has not taken before.
-    pub(super) async fn write_orders(&self) -> Result<(), Refusal> {
-        if self.state().policies.unwritten.is_empty() {
+    pub(crate) async fn write_unwritten(&self) -> Result<(), Refusal> {
+        if !self.state.lock().governance.has_unwritten() {
             return Ok(());
         }
-        let _turn = self.0.governance.lock().await;
+        let _turn = self.deciding.lock().await;
         let pending = {
-            let state = self.state();
-            self.commit(&state, state.policies.unwritten.clone())
+            let state = self.state.lock();
+            self.state.commit(&state, state.governance.with_unwritten(&[]))
         };
         pending.durable().await?;
-        self.state().policies.unwritten.clear();
+        self.state.lock().governance.mark_written();
         Ok(())
+    }
+
+    /// After people's decisions have changed what holds here: the coordinator is told at once, and who keeps the limits since then asks for the
+    /// names of before while those that know them are there.
+    fn announce_change(&self) {
+        self.status.broadcast();
+        self.idempotency.sync_in_background();
     }
 }
 

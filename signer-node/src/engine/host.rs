@@ -5,68 +5,88 @@
 //! answer beside it and removes it. The file's ending says how it is evaluated; a `.clock` is a
 //! [`Settlement`](crate::clock::Settlement). Whoever can write there can change the cluster file as well.
 
-mod inbox;
-
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_policy::records::{Origin, Record, Role};
 use quorate_proto::convert::records::testimonies;
 use quorate_proto::v1::{self, InstallPolicy, Order, Records};
 
-pub use self::inbox::Submission;
-pub(super) use self::inbox::{answer, files, open_folder, put, read};
-use super::Engine;
-pub use super::record::leave_entry;
+use crate::engine::governance::GovernanceService;
+use crate::engine::governance::replication::Replication;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::inbox::{list_files, read_file, write_answer};
+use crate::engine::shared::SharedState;
 use crate::failure::Refusal;
+
+pub use crate::engine::audit::imported::leave_entry;
+pub use crate::engine::inbox::{ANSWER, Submission, folder};
 
 /// The ending of a file with records that are judged.
 pub const JUDGED: &str = "records";
+
 /// The ending of a file with records for which the operator answers.
 pub const VOUCHED: &str = "vouched";
+
 /// The ending of a file with one freeze, suspension or policy version that is evaluated with suspensions ignored.
 pub const DESPITE_SUSPENSION: &str = "despite-suspension";
-/// The ending of the node's answer, one line for each thing that was handed in.
-pub const ANSWER: &str = "answer";
 
-/// The folder of a node with this store.
-#[must_use]
-pub fn folder(store: &Path) -> PathBuf {
-    let mut name = OsString::from(store);
-    name.push(".orders");
-    name.into()
+/// Processes the governance records that the host's operator submits.
+pub(crate) struct HostSubmissions {
+    /// Where this node's own operator hands in records.
+    inbox: PathBuf,
+    local: Arc<NodeIdentity>,
+    governance: Arc<GovernanceService>,
+    replication: Arc<Replication>,
+    state: Arc<SharedState>,
 }
 
-impl Engine {
+impl HostSubmissions {
+    pub(crate) fn new(
+        inbox: PathBuf,
+        local: &Arc<NodeIdentity>,
+        governance: &Arc<GovernanceService>,
+        replication: &Arc<Replication>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            inbox,
+            local: Arc::clone(local),
+            governance: Arc::clone(governance),
+            replication: Arc::clone(replication),
+            state: Arc::clone(state),
+        })
+    }
+
     /// Carries out what lies in the folder.
-    pub(super) async fn take_from_host(&self) {
+    pub(crate) async fn process_submissions(&self) {
         for ending in [JUDGED, DESPITE_SUSPENSION, VOUCHED] {
-            for path in files(&self.0.orders, ending) {
+            for path in list_files(&self.inbox, ending) {
                 let outcome = match (records(&path), ending) {
-                    (Ok(records), JUDGED) => self.judged(&records).await,
-                    (Ok(records), VOUCHED) => self.vouched(&records).await,
+                    (Ok(records), JUDGED) => self.accept_evaluated(&records).await,
+                    (Ok(records), VOUCHED) => self.accept_on_operator_authority(&records).await,
                     (Ok(records), _) => self.despite_suspension(&records).await,
                     (Err(reason), _) => Err(reason),
                 };
                 let lines = outcome.unwrap_or_else(|reason| vec![format!("refused: {reason}")]);
                 tracing::warn!(file = %path.display(), ?lines, "records of this node's own host");
-                answer(&path, &lines);
+                write_answer(&path, &lines);
             }
         }
     }
 
     /// Accepts what enough other nodes attest, and evaluates the rest at first hand.
-    async fn judged(&self, call: &Records) -> Result<Vec<String>, String> {
+    async fn accept_evaluated(&self, call: &Records) -> Result<Vec<String>, String> {
         let decoded = decode(call)?;
-        let replicated = self.take_records(call, Role::Node).await;
+        let replicated = self.replication.accept_records(call, Role::Node).await;
         replicated.map_err(|refusal| refusal.to_string())?;
         let is_unattested = self.unattested(call);
         let mut lines = Vec::new();
         for (record, sent) in decoded.iter().zip(&call.records) {
             let outcome = match self.knows(record) {
                 true => Ok(()),
-                false => self.hand_in(sent.clone(), Origin::Host).await,
+                false => self.submit(sent.clone(), Origin::Host).await,
             };
             lines.push(line(record, outcome.err(), is_unattested(record)));
         }
@@ -80,7 +100,7 @@ impl Engine {
         };
         match (decode(call)?.as_slice(), call.records.first()) {
             ([record], Some(sent)) if may_override(record) => {
-                let outcome = self.hand_in(sent.clone(), Origin::HostDespiteSuspension).await;
+                let outcome = self.submit(sent.clone(), Origin::HostDespiteSuspension).await;
                 Ok(vec![line(record, outcome.err(), false)])
             }
             _ => Err("--despite-suspension takes one freeze, suspension or policy version; to unfreeze, first install a policy that reinstates or replaces the keys".to_owned()),
@@ -88,9 +108,9 @@ impl Engine {
     }
 
     /// Accepts records on the operator's word; see [`Role::Operator`].
-    async fn vouched(&self, call: &Records) -> Result<Vec<String>, String> {
+    async fn accept_on_operator_authority(&self, call: &Records) -> Result<Vec<String>, String> {
         let decoded = decode(call)?;
-        let refused = self.take_records(call, Role::Operator).await;
+        let refused = self.replication.accept_records(call, Role::Operator).await;
         let refused = refused.map_err(|refusal| refusal.to_string())?;
         let is_unattested = self.unattested(call);
         let lines = decoded.iter().map(|record| {
@@ -103,25 +123,25 @@ impl Engine {
 
     /// Tells the records of an export that none of its attestations lists, such as a vetoed version.
     fn unattested(&self, call: &Records) -> impl Fn(&Record) -> bool + use<> {
-        let said = testimonies(call, &self.0.who.cluster);
+        let said = testimonies(call, &self.local.cluster);
         move |record| {
             let id = record.id();
             !said.is_empty() && !said.values().any(|one| one.mentions(&id))
         }
     }
 
-    async fn hand_in(&self, record: v1::Record, origin: Origin) -> Result<(), Refusal> {
+    async fn submit(&self, record: v1::Record, origin: Origin) -> Result<(), Refusal> {
         if record.document.is_empty() {
             let statements = record.statements;
-            self.order(Order { statements }, origin).await.map(|_| ())
+            self.governance.submit_action(Order { statements }, origin).await.map(|_| ())
         } else {
             let policy = InstallPolicy { document: record.document, signatures: record.statements };
-            self.install_policy(policy, origin).await.map(|_| ())
+            self.governance.install_policy(policy, origin).await.map(|_| ())
         }
     }
 
     fn knows(&self, record: &Record) -> bool {
-        self.state().policies.book().follows(&record.id())
+        self.state.lock().governance.book().follows(&record.id())
     }
 }
 
@@ -143,5 +163,5 @@ fn line(record: &Record, refusal: Option<impl core::fmt::Display>, is_unattested
 }
 
 fn records(path: &Path) -> Result<Records, String> {
-    Records::decode(&*read(path)?).map_err(|error| format!("no file with records: {error}"))
+    Records::decode(&*read_file(path)?).map_err(|error| format!("no file with records: {error}"))
 }

@@ -8,15 +8,17 @@ use quorate_core::known::Known;
 use quorate_core::lineage::{self, Lineage, Sharing};
 use quorate_core::reshare::Certificate;
 
-use super::backup;
-use super::dkg::sealed_digest;
-use super::load::OpenError;
-use super::record::leave_entry;
-use super::sharings::{
-    self, Held, Record, erasures, place_in_order, prepared_label, seal_lineage, share_label,
-};
 use crate::clock::{Clock, Reading};
 use crate::config::Config;
+use crate::engine::audit::imported::leave_entry;
+use crate::engine::backup::place;
+use crate::engine::key_store::load::load_keys;
+use crate::engine::key_store::{
+    erasures, prepared_label, seal_lineage, sealed_digest, share_label,
+};
+use crate::engine::startup::OpenError;
+use crate::engine::state::keyring::known_key::{KnownKey, place_in_order};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::seal::{self, Owner, SealError, Vault};
 use crate::store::{Change, Contents, StoreError, Table};
 
@@ -103,11 +105,11 @@ impl From<SealError> for ShareError {
 /// # Errors
 /// [`OpenError`] if the store cannot be read.
 pub fn list(config: &Config) -> Result<Vec<KeySharings>, OpenError> {
-    let (cluster, node) = backup::place(config)?;
+    let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, vault) = seal::look(config, &owner)?;
-    let (keys, _) = sharings::load(&contents, &vault)?;
-    let describe = |held: &Held| KeySharings {
+    let (keys, _) = load_keys(&contents, &vault)?;
+    let describe = |held: &KnownKey| KeySharings {
         name: held.name.clone(),
         state: held.word(&node),
         requires_proofs: held.lineage.requires_possession_proofs(),
@@ -153,7 +155,7 @@ struct StoredShare<'a> {
     contents: &'a Contents,
     vault: &'a Vault,
     key: [u8; 32],
-    held: &'a Held,
+    held: &'a KnownKey,
     sharing: Sharing,
     now_ms: u64,
 }
@@ -167,12 +169,12 @@ async fn change(
     event: &str,
     plan: Planner,
 ) -> Result<ShareChange, ShareError> {
-    let (cluster, node) = backup::place(config)?;
+    let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let reading = Reading::take(Reading::kernel_boot()).map_err(OpenError::from)?;
     let ((store, contents, vault), _) = seal::start(config, &owner)?;
     let written = async {
-        let (keys, _) = sharings::load(&contents, &vault)?;
+        let (keys, _) = load_keys(&contents, &vault)?;
         let found = keys.iter().find_map(|(key, held)| {
             let mut shares = held.lineage.held().iter();
             let sharing = shares.find(|sharing| sharing.id.as_bytes() == sharing_id)?;
@@ -214,7 +216,7 @@ fn plan_erasure(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     }
     lineage.lose(&share.sharing);
     let (seal, lineage) = seal_lineage(share.vault, &lineage)?;
-    let row = sharings::append(&Record::Noted { key, place, lineage });
+    let row = append_sharing_record(&SharingRecord::Noted { key, place, lineage });
     Ok([seal, row].into_iter().chain(erasures(key, place)).collect())
 }
 
@@ -240,7 +242,7 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     let label = share_label(key, place);
     let record = share.vault.seal_share(&label, &open_share(share, &lineage)?)?;
     let (seal, digest) = seal_lineage(share.vault, &lineage)?;
-    let row = share.held.append_recurring(&Record::Resumed {
+    let row = share.held.append_recurring(&SharingRecord::Resumed {
         key,
         place,
         at_ms: share.now_ms,
@@ -254,8 +256,8 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
 /// The chain to a sharing whose certificate came after a forgery for the same place, and so is stored only with the conflict.
 fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
     let mut rows = share.contents.rows(Table::Sharings).iter();
-    let last = rows.find_map(|row| match Record::decode(&row.body).ok()? {
-        Record::Conflict { key, other, .. } if key == share.key => {
+    let last = rows.find_map(|row| match SharingRecord::decode(&row.body).ok()? {
+        SharingRecord::Conflict { key, other, .. } if key == share.key => {
             let certificate = Certificate::decode(&other).ok();
             certificate.filter(|certificate| certificate.sharing() == share.sharing)
         }
@@ -297,11 +299,11 @@ fn has_proven_conflict(share: &StoredShare<'_>) -> bool {
         Err(_) => share.held.lineage.requires_possession_proofs(),
     };
     let mut rows = share.contents.rows(Table::Sharings).iter().rev();
-    let last = rows.find_map(|row| match Record::decode(&row.body).ok()? {
-        Record::Conflict { key, one, other, .. } if key == share.key => {
+    let last = rows.find_map(|row| match SharingRecord::decode(&row.body).ok()? {
+        SharingRecord::Conflict { key, one, other, .. } if key == share.key => {
             Some(is_proven(&one) && is_proven(&other))
         }
-        Record::Resumed { key, .. } if key == share.key => Some(false),
+        SharingRecord::Resumed { key, .. } if key == share.key => Some(false),
         _ => None,
     });
     last.unwrap_or(false)

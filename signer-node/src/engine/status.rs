@@ -1,14 +1,64 @@
 //! What the node says about itself.
 
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::limits;
-use quorate_proto::v1::{FreezeState, NodeFrame, NodeStatus, PolicyState, node_frame};
+use quorate_proto::v1::{FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, node_frame};
+use quorate_proto::versions::SOFTWARE;
 use quorate_service::metrics::host;
 
-use super::Engine;
+use crate::config::Limits;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::pairs::Pairs;
+use crate::engine::peers::Peers;
+use crate::engine::pools::Pools;
+use crate::engine::shared::{LockedState, SharedState};
+use crate::engine::state::keyring::known_key::KnownKey;
+use crate::engine::time::HostTime;
 
-pub use quorate_proto::versions::SOFTWARE;
+/// Builds the node's status.
+pub(crate) struct StatusReporter {
+    /// The certificate of the outer channel, to say when it ends.
+    certificate: PathBuf,
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    time: Arc<HostTime>,
+    audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+    pairs: Arc<Pairs>,
+    state: Arc<SharedState>,
+}
+
+impl StatusReporter {
+    #[expect(clippy::too_many_arguments, reason = "one argument for each dependency")]
+    pub(crate) fn new(
+        certificate: PathBuf,
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        time: &Arc<HostTime>,
+        audit: &Arc<AuditLog>,
+        peers: &Arc<Peers>,
+        pools: &Arc<Pools>,
+        pairs: &Arc<Pairs>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            certificate,
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            time: Arc::clone(time),
+            audit: Arc::clone(audit),
+            peers: Arc::clone(peers),
+            pools: Arc::clone(pools),
+            pairs: Arc::clone(pairs),
+            state: Arc::clone(state),
+        })
+    }
+}
 
 /// A failed write to the store counts for this long. Without a bound it would count for ever once
 /// load balancers stop sending the payments whose writes could clear it.
@@ -22,22 +72,9 @@ fn fits(status: &NodeStatus) -> bool {
     .is_ok()
 }
 
-impl Engine {
-    /// After people's decisions have changed what holds here: the coordinator is told at once, and who keeps the limits since then asks for the
-    /// names of before while those that know them are there.
-    pub(super) fn decisions_changed(&self) {
-        self.send(&node_frame::Body::Status(self.status()));
-        let engine = self.clone();
-        tokio::spawn(async move {
-            if let Err(refusal) = engine.copy_names().await {
-                tracing::warn!(%refusal, "the names of earlier requests were not asked for");
-            }
-        });
-    }
-
-    /// The node's state; with a clock that is not believed, policy and freeze are left out and `clock_ms` is 0.
-    #[must_use]
-    pub fn status(&self) -> NodeStatus {
+impl StatusReporter {
+    /// Returns the status, shortened until it fits into one frame.
+    pub(crate) fn status(&self) -> NodeStatus {
         let mut status = self.full_status();
         if fits(&status) {
             return status;
@@ -60,46 +97,61 @@ impl Engine {
         status
     }
 
+    /// Sends the status to every coordinator.
+    pub(crate) fn broadcast(&self) {
+        self.peers.broadcast(&node_frame::Body::Status(self.status()));
+    }
+
+    /// What this node says about its keys.
+    pub(crate) fn key_states(&self, state: &LockedState) -> Vec<KeyState> {
+        let one = |(key, held): (&[u8; 32], &KnownKey)| {
+            let running = state.ceremonies.reshares_of(key);
+            held.state(&self.local, &running)
+        };
+        let pending = state.ceremonies.key_states();
+        state.keyring.iter().map(one).chain(pending).collect()
+    }
+
     /// The free bytes of the store's disk, and the minimum for signing. A node that cannot write
     /// its store or audit log reports none free, which every release reads as unable to sign.
     fn writable_space(&self) -> (u64, u64) {
-        let (recorder, least) = (self.recorder(), self.0.limits.free_bytes);
+        let (recorder, least) = (self.audit.recorder(), self.limits.free_bytes);
         let log_space = recorder.log().and_then(|log| host::free_bytes(log.dir()));
-        let store_fails = self.0.store.writes().failed_within(STORE_FAILURE_HOLD);
+        let store_fails = self.state.store().writes().failed_within(STORE_FAILURE_HOLD);
         if recorder.is_failing() || log_space == Some(0) || store_fails {
             return (0, least.max(1));
         }
-        (self.0.store.free_bytes(), least)
+        (self.state.store().free_bytes(), least)
     }
 
     fn full_status(&self) -> NodeStatus {
         let (free_bytes, free_bytes_least) = self.writable_space();
-        let mut state = self.state();
-        let now = self.now(&mut state);
+        let mut state = self.state.lock();
+        let now = state.now();
         let refusal = now.as_ref().err();
-        let clock = refusal.map(|refusal| Self::clock_state(&state, refusal));
+        let clock = refusal.map(|refusal| state.clock_state(refusal));
         let now = now.ok();
         let keys = self.key_states(&state);
         NodeStatus {
-            index: self.0.who.index.get().into(),
+            index: self.local.index.get().into(),
             clock_ms: now.map_or(0, |now| now.wall_ms),
             policy: Some(
-                now.map_or_else(PolicyState::default, |now| state.policies.policy_state(now)),
+                now.map_or_else(PolicyState::default, |now| state.governance.policy_state(now)),
             ),
             freeze: Some(
-                now.map_or_else(FreezeState::default, |now| state.policies.freeze_state(now)),
+                now.map_or_else(FreezeState::default, |now| state.governance.freeze_state(now)),
             ),
             keys,
             software: SOFTWARE.to_owned(),
-            ledger_entries: state.ledger.shares(),
-            pairs: self.pairs().states(&self.0.who),
-            pools: self.pool_states(),
-            catching_up: Self::open_challenge(&state).into(),
+            ledger_entries: state.limits.ledger().shares(),
+            pairs: self.pairs.read().states(&self.local),
+            pools: self.pools.states(),
+            catching_up: state.keyring.open_challenge().into(),
             free_bytes,
             free_bytes_least,
             certificate_days: self.certificate_days(),
-            records: state.policies.digest(now).to_vec().into(),
-            suspended: now.map_or_else(Vec::new, |now| state.policies.suspended(now)),
+            records: state.governance.digest(now).to_vec().into(),
+            suspended: now.map_or_else(Vec::new, |now| state.governance.suspended(now)),
             clock,
             ..NodeStatus::default()
         }
@@ -107,9 +159,9 @@ impl Engine {
 
     /// Whole days until the certificate of the outer channel ends; negative once it has ended, 0 if it cannot be read.
     fn certificate_days(&self) -> i64 {
-        let (who, path) = (&self.0.who, &self.0.certificate);
-        let leaf = quorate_proto::channel::config::read_leaf(path, &who.cluster.cluster_id).ok();
-        let reading = (self.0.time)().ok();
+        let (local, path) = (&self.local, &self.certificate);
+        let leaf = quorate_proto::channel::config::read_leaf(path, &local.cluster.cluster_id).ok();
+        let reading = self.time.read().ok();
         let (Some(leaf), Some(reading)) = (leaf, reading) else {
             return 0;
         };

@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 use quorate_core::keys::PublicKeyPackage;
 use rustix::fs::{Mode, OFlags};
 
-use crate::engine::sharings::place_of;
+use crate::engine::state::keyring::known_key::place_of;
 
 /// Room for a line about each of far more keys than a node may have, in bytes.
 const MOST_BYTES: u64 = 4 << 20;
 
 /// By key: epoch and attempt of the share in its last backup, and when that was made, Unix milliseconds.
 #[derive(Debug, Default)]
-pub(super) struct Backups(BTreeMap<[u8; 32], ((u32, u32), u64)>);
+pub(super) struct BackupTimes(BTreeMap<[u8; 32], ((u32, u32), u64)>);
 
 fn beside(store: &Path, ending: &str) -> PathBuf {
     let mut name = OsString::from(store);
@@ -27,7 +27,7 @@ fn beside(store: &Path, ending: &str) -> PathBuf {
     name.into()
 }
 
-impl Backups {
+impl BackupTimes {
     pub(super) fn read(store: &Path) -> Self {
         let mut bytes = Vec::new();
         // Root reads it too: a link must not have it copy from another file, nor a pipe hold it.
@@ -59,7 +59,7 @@ impl Backups {
 /// # Errors
 /// The folder of the store cannot be written.
 pub fn note(store: &Path, sharings: &[PublicKeyPackage], at_ms: u64) -> io::Result<()> {
-    let mut known = Backups::read(store).0;
+    let mut known = BackupTimes::read(store).0;
     for public in sharings {
         known.insert(*public.key_id().as_bytes(), (place_of(public), at_ms));
     }

@@ -7,7 +7,7 @@ use crate::seal::{Kind, Label};
 
 /// A failed check: why this node never uses its setups with a peer again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Poison {
+pub(crate) struct PairFailure {
     pub(crate) peer: NodeId,
     pub(crate) generation: u32,
     /// What failed, in words.
@@ -22,7 +22,7 @@ pub(crate) struct Poison {
 
 /// A row of the log of pairs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Record {
+pub(crate) enum PairLogRecord {
     /// A setup was stored together with a share that has no certificate yet.
     Prepared { peer: NodeId, generation: u32, name: [u8; 32], request: [u8; 32], attempt: u32 },
     /// The certificate is there. The digest ties the row to the sealed record that was written with it.
@@ -30,15 +30,15 @@ pub(crate) enum Record {
     /// The peer holds another setup than this node, perhaps after one of the two was restored: another one is needed.
     Rekeying { peer: NodeId, generation: u32 },
     /// A check failed.
-    Poisoned(Poison),
+    Poisoned(PairFailure),
 }
 
 /// The place of a setup's sealed record.
-pub(crate) const fn label(peer: &NodeId, generation: u32) -> Label {
+pub(super) const fn pair_label(peer: &NodeId, generation: u32) -> Label {
     Label::new(Kind::Pair, *peer.as_bytes(), generation, 0)
 }
 
-impl Record {
+impl PairLogRecord {
     pub(crate) fn key(&self) -> Vec<u8> {
         match self {
             Self::Prepared { peer, generation, request, attempt, .. } => {
@@ -83,7 +83,7 @@ impl Record {
             },
             2 => Self::Active { peer, generation, name: reader.array()?, sealed: reader.array()? },
             3 => Self::Rekeying { peer, generation },
-            4 => Self::Poisoned(Poison {
+            4 => Self::Poisoned(PairFailure {
                 peer,
                 generation,
                 session: reader.array()?,
@@ -110,10 +110,16 @@ mod tests {
     fn every_row_has_one_encoding_and_a_key_of_its_own() {
         let peer = NodeId::from_bytes([1; 32]);
         let rows = [
-            Record::Prepared { peer, generation: 2, name: [3; 32], request: [4; 32], attempt: 5 },
-            Record::Active { peer, generation: 2, name: [3; 32], sealed: [6; 32] },
-            Record::Rekeying { peer, generation: 2 },
-            Record::Poisoned(Poison {
+            PairLogRecord::Prepared {
+                peer,
+                generation: 2,
+                name: [3; 32],
+                request: [4; 32],
+                attempt: 5,
+            },
+            PairLogRecord::Active { peer, generation: 2, name: [3; 32], sealed: [6; 32] },
+            PairLogRecord::Rekeying { peer, generation: 2 },
+            PairLogRecord::Poisoned(PairFailure {
                 peer,
                 generation: 2,
                 why: "a check".to_owned(),
@@ -125,9 +131,9 @@ mod tests {
         let mut keys = std::collections::BTreeSet::new();
         for row in rows {
             let bytes = row.encode();
-            assert_eq!(Record::decode(&bytes).as_ref(), Ok(&row));
+            assert_eq!(PairLogRecord::decode(&bytes).as_ref(), Ok(&row));
             for end in 0..bytes.len() {
-                assert!(Record::decode(&bytes[..end]).is_err());
+                assert!(PairLogRecord::decode(&bytes[..end]).is_err());
             }
             assert!(keys.insert(row.key()));
         }

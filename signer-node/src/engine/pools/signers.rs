@@ -2,31 +2,37 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::id::{NodeId, Purpose};
+use quorate_core::id::{NodeId, PartyIndex, Purpose};
 
-use crate::engine::{State, Who};
+use crate::engine::identity::NodeIdentity;
+use crate::engine::state::keyring::Keyring;
+use crate::failure::Refusal;
 
 /// More sets than this are served on demand only.
 const MAX_SETS: usize = 64;
 
 /// Whether this node starts the runs of a set: the lowest index does.
-pub(super) fn leads(who: &Who, signers: &BTreeSet<NodeId>) -> bool {
-    leader(who, signers) == Some(who.node)
+pub(super) fn leads(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> bool {
+    leader(local, signers) == Some(local.node)
 }
 
-pub(super) fn leader(who: &Who, signers: &BTreeSet<NodeId>) -> Option<NodeId> {
-    let mut by_index = who.roster.by_index();
+pub(super) fn leader(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> Option<NodeId> {
+    let mut by_index = local.roster.by_index();
     by_index.find(|(_, node)| signers.contains(node)).map(|(_, node)| node)
 }
 
 /// The nodes of a key and how many of them sign.
-pub(super) type Committee = (BTreeSet<NodeId>, usize);
+pub(crate) type Committee = (BTreeSet<NodeId>, usize);
 
 /// Every set of signers of a committee with this node; none if there are too many.
-pub(super) fn sets(who: &Who, (committee, size): &Committee) -> Vec<BTreeSet<NodeId>> {
+pub(crate) fn signer_sets(
+    local: &NodeIdentity,
+    (committee, size): &Committee,
+) -> Vec<BTreeSet<NodeId>> {
     let size = *size;
-    let others: Vec<NodeId> = committee.iter().copied().filter(|node| *node != who.node).collect();
-    let mut found = vec![BTreeSet::from([who.node])];
+    let others: Vec<NodeId> =
+        committee.iter().copied().filter(|node| *node != local.node).collect();
+    let mut found = vec![BTreeSet::from([local.node])];
     for (position, node) in others.iter().enumerate() {
         let left = others.len().saturating_sub(position);
         let mut grown = Vec::new();
@@ -52,8 +58,8 @@ pub(super) fn sets(who: &Who, (committee, size): &Committee) -> Vec<BTreeSet<Nod
 }
 
 /// The committees of the active ECDSA keys.
-pub(super) fn committees(state: &State) -> BTreeSet<Committee> {
-    let keys = state.keys.values().map(|key| key.share.public());
+pub(crate) fn committees(keyring: &Keyring) -> BTreeSet<Committee> {
+    let keys = keyring.shares().map(|key| key.share.public());
     keys.filter(|public| matches!(public.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw))
         .map(|public| {
             let nodes = public.nodes().values().copied().collect();
@@ -63,6 +69,23 @@ pub(super) fn committees(state: &State) -> BTreeSet<Committee> {
 }
 
 /// Whether a set of nodes signs for one of the committees.
-pub(super) fn is_quorum(committees: &BTreeSet<Committee>, signers: &BTreeSet<NodeId>) -> bool {
+pub(crate) fn is_quorum(committees: &BTreeSet<Committee>, signers: &BTreeSet<NodeId>) -> bool {
     committees.iter().any(|(nodes, size)| signers.len() == *size && signers.is_subset(nodes))
+}
+
+/// The node ids of a call's list of indices: ascending, this node among them, and as many as a key here has as threshold.
+pub(crate) fn signer_set(
+    local: &NodeIdentity,
+    indices: &[u32],
+) -> Result<BTreeSet<NodeId>, Refusal> {
+    if !indices.is_sorted_by(|one, next| one < next) {
+        return Err(Refusal::malformed("signers must be listed in ascending order"));
+    }
+    let node = |index: &u32| {
+        let index = PartyIndex::new(u16::try_from(*index).ok()?).ok()?;
+        local.roster.node_id(index)
+    };
+    let set: Option<BTreeSet<NodeId>> = indices.iter().map(node).collect();
+    set.filter(|set| set.contains(&local.node))
+        .ok_or_else(|| Refusal::malformed("the signers must be nodes, this one among them"))
 }

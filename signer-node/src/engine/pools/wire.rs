@@ -14,6 +14,7 @@ use crate::codec::{Malformed, Reader, Writer};
 
 /// First byte of a message of a run.
 pub(crate) const RUN: u8 = 2;
+
 /// First byte of a greeting.
 pub(crate) const BOOT: u8 = 3;
 
@@ -73,7 +74,7 @@ impl Greeting {
 }
 
 /// A set of signers as bits.
-pub(crate) fn mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
+pub(crate) fn signer_mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
     let bits = signers.iter().filter_map(|node| roster.index(node));
     bits.fold(0, |mask, index| {
         mask | 1_u32.checked_shl(u32::from(index.get()).saturating_sub(1)).unwrap_or(0)
@@ -81,7 +82,7 @@ pub(crate) fn mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
 }
 
 /// The set of signers of some bits, if all of them are nodes.
-pub(crate) fn unmask(roster: &Roster, mask: u32) -> Option<BTreeSet<NodeId>> {
+pub(crate) fn signers_of_mask(roster: &Roster, mask: u32) -> Option<BTreeSet<NodeId>> {
     let set: BTreeSet<NodeId> = roster
         .by_index()
         .filter(|(index, _)| {

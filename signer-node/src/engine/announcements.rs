@@ -1,0 +1,137 @@
+//! Announcements: the node remembers when it first saw an intent, durably, and signs that it did.
+
+use std::sync::Arc;
+
+use quorate_audit::Kind;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::reading::{Lines, Reading};
+use quorate_policy::transaction;
+use quorate_proto::convert::array;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::link::Receipt;
+use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};
+use tonic::codegen::Bytes;
+
+use crate::config::Limits;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::shared::SharedState;
+use crate::engine::state::effects::Capacity;
+use crate::engine::state::governance::wallet_of;
+use crate::engine::state::requests::intents::SeenIntent;
+use crate::failure::Refusal;
+
+/// Handles the announcement, withdrawal and decoding of requests.
+pub(crate) struct Announcements {
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    audit: Arc<AuditLog>,
+    state: Arc<SharedState>,
+}
+
+impl Announcements {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        audit: &Arc<AuditLog>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            audit: Arc::clone(audit),
+            state: Arc::clone(state),
+        })
+    }
+
+    pub(crate) async fn announce(&self, call: &Announce) -> Result<ReceiptFrame, Refusal> {
+        let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+        let (seen, pending) = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let capacity = Capacity {
+                live_intents: self.limits.live_intents,
+                check_space: &|| self.state.check_space(),
+            };
+            let (seen, effects) = state.admit(&signed, now, &capacity)?;
+            let is_new = !effects.is_empty();
+            let pending = self.state.commit(&state, effects);
+            if is_new {
+                self.audit.note_announced(&signed);
+            }
+            (seen, pending)
+        };
+        // Also for an intent that was there before: its row may still be on its way to the disk.
+        if let Err(error) = pending.durable().await {
+            // Not on disk: the next announcement must write it.
+            self.state.lock().requests.forget(&seen.intent);
+            return Err(error.into());
+        }
+        Ok(ReceiptFrame { signed_receipt: self.receipt(&seen), ..ReceiptFrame::default() })
+    }
+
+    pub(crate) async fn withdraw(&self, call: &Withdraw) -> Result<(), Refusal> {
+        let digest = array("intent digest", &call.intent_digest).map_err(Refusal::malformed)?;
+        let pending = {
+            let mut state = self.state.lock();
+            let effects = state.withdraw(digest)?;
+            if effects.is_empty() {
+                return Ok(());
+            }
+            self.state.commit(&state, effects)
+        };
+        pending.durable().await?;
+        self.audit.note_request(Kind::REQUEST, "withdrawn", digest);
+        Ok(())
+    }
+
+    /// This node's word of when it first saw a request, and whether nobody else can have its name as far as the node knows.
+    pub(crate) fn receipt(&self, seen: &SeenIntent) -> Bytes {
+        let local = &self.local;
+        let cluster = local.cluster.cluster_id.as_str();
+        let mut receipt = Receipt {
+            intent: seen.intent,
+            node_id: *local.node.as_bytes(),
+            first_seen_ms: seen.first_seen_ms,
+            signature: [0; 64],
+        };
+        let knows_names = {
+            let mut state = self.state.lock();
+            let now = state.now();
+            now.is_ok_and(|now| state.knows_all_keys(now))
+        };
+        if knows_names {
+            receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
+            receipt.encode().into()
+        } else {
+            receipt.signature = local.identity.sign(&receipt.time_digest(cluster));
+            receipt.encode_time().into()
+        }
+    }
+
+    /// Decodes a request under this node's own policy, and signs the transaction summary. Nothing is
+    /// stored for it, and nothing is allowed by it.
+    pub(crate) fn summarize(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
+        let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+        let intent = signed.intent();
+        // Copies, so that no signature waits while a large batch is decoded.
+        let (document, policy, public) = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            state.governance.check_origin(&self.local, now, &signed)?;
+            let public = state.keyring.public_key_of(&signed, None, call.key.as_ref())?;
+            let active = state.governance.active(&now)?;
+            (active.document().clone(), *active.hash(), public)
+        };
+        let wallet = wallet_of(&document, intent)?;
+        let decoded =
+            transaction::decode(wallet.chain, &intent.raw_tx, &PackageKeys(&public), &wallet.path);
+        let lines = Lines::new(&document, intent, &decoded.map_err(Refusal::malformed)?);
+        let local = &self.local;
+        let reading = Reading::new(local.index.get(), intent, policy, lines);
+        Ok(SignedReading {
+            text: String::from_utf8_lossy(&reading.render()).into_owned(),
+            signature: local.identity.sign(&reading.digest()).to_vec().into(),
+        })
+    }
+}

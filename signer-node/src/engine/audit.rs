@@ -1,0 +1,186 @@
+//! What this node writes into its audit log.
+
+mod decisions;
+pub(crate) mod imported;
+mod shares;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quorate_audit::{Entry, Kind, LogKey, Trust};
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::coordinator_frame::Body;
+use quorate_service::record::{OpenError, Recorder, Start};
+use tonic::codegen::Bytes;
+
+use crate::config::Config;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::time::TimeSource;
+use crate::failure::Refusal;
+
+/// Writes this node's audit entries.
+pub(crate) struct AuditLog {
+    recorder: Recorder,
+    /// Where commands leave entries for the audit log.
+    left_entries: PathBuf,
+    local: Arc<NodeIdentity>,
+}
+
+impl AuditLog {
+    pub(crate) fn new(
+        recorder: Recorder,
+        left_entries: PathBuf,
+        local: &Arc<NodeIdentity>,
+    ) -> Arc<Self> {
+        Arc::new(Self { recorder, left_entries, local: Arc::clone(local) })
+    }
+}
+
+/// Opens the node's log. Its key follows from the identity, so a node that comes back from a backup signs as before.
+pub(crate) fn open_recorder(
+    config: &Config,
+    local: &NodeIdentity,
+    time: &TimeSource,
+) -> Result<Recorder, OpenError> {
+    let cluster = local.cluster.cluster_id.as_str();
+    let seed = local.identity.dangerous_to_seed();
+    let endorse = |digest: &[u8; 32]| local.identity.sign(digest);
+    let key = LogKey::node(&seed, cluster, local.index.get(), endorse);
+    let nodes = local.cluster.nodes.iter();
+    let start = Start {
+        settings: &config.audit,
+        store: &config.store,
+        key: key.map_err(|error| OpenError::Key(error.to_string()))?,
+        trust: Trust::new(cluster, nodes.map(|node| (node.index, node.identity))),
+        cluster_file: &local.cluster.render(),
+        configuration: &format!("{config:?}"),
+        secret: &seed,
+    };
+    let time = Arc::clone(time);
+    // What the host says, believed or not: a fault of the clock has an entry of its own.
+    let now = move || time().map_or(0, |reading| reading.wall_ms);
+    Recorder::open(&start, Box::new(now))
+}
+
+/// What a call is, for the entry of its refusal.
+pub(crate) struct CallSummary {
+    name: &'static str,
+    signed_intent: Option<Bytes>,
+}
+
+impl CallSummary {
+    pub(crate) fn of(body: Option<&Body>) -> Self {
+        let (name, signed_intent) = match body {
+            Some(Body::Announce(call)) => ("announce", Some(&call.signed_intent)),
+            Some(Body::Sign(call)) => ("sign", Some(&call.signed_intent)),
+            Some(Body::EcdsaOpen(call)) => ("sign", Some(&call.signed_intent)),
+            Some(Body::Waive(call)) => ("waive", Some(&call.signed_intent)),
+            Some(Body::EcdsaFinish(_) | Body::EcdsaExplain(_)) => ("sign", None),
+            Some(Body::InstallPolicy(_)) => ("policy", None),
+            Some(Body::Order(_) | Body::Retire(_)) => ("order", None),
+            Some(Body::Export(_)) => ("export", None),
+            Some(Body::StartDkg(_) | Body::DkgCertificate(_) | Body::ImportMessage(_)) => {
+                ("key-generation", None)
+            }
+            Some(Body::StartReshare(_) | Body::StopReshare(_) | Body::Activate(_)) => {
+                ("reshare", None)
+            }
+            _ => ("other", None),
+        };
+        Self { name, signed_intent: signed_intent.cloned() }
+    }
+}
+
+impl AuditLog {
+    pub(crate) const fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    pub(crate) fn note_refusal(&self, called: &CallSummary, refusal: &Refusal) {
+        let mut entry = self.recorder().refusal(&refusal.0);
+        let signed = called.signed_intent.as_deref();
+        let signed = signed.and_then(|bytes| SignedIntent::decode(bytes).ok());
+        entry.request = signed.map(|signed| signed.digest());
+        self.recorder().note_folded(entry.with("call", called.name));
+    }
+
+    /// Notes a step in the life of a request.
+    pub(crate) fn note_request(&self, kind: Kind, event: &str, request: [u8; 32]) {
+        let entry = self.recorder().entry(kind, event);
+        self.recorder().note(entry.request(request));
+    }
+
+    /// Notes a step in the life of a key; `place` is the epoch and the attempt of the sharing.
+    pub(crate) fn note_key(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) {
+        self.recorder().note(self.key_entry(kind, event, key, place));
+    }
+
+    fn key_entry(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) -> Entry {
+        self.recorder()
+            .entry(kind, event)
+            .with("key", hex::encode(key))
+            .with("epoch", place.map(|(epoch, _)| epoch))
+            .with("attempt", place.map(|(_, attempt)| attempt))
+    }
+
+    /// Notes a refused reshare certificate. A coordinator may show it every second, so repetitions are folded.
+    pub(crate) fn note_certificate_refused(&self, key: &[u8], place: (u32, u32), reason: &str) {
+        let entry = self.key_entry(Kind::EVIDENCE, "certificate-refused", key, Some(place));
+        self.recorder().note_folded(entry.with("reason", reason));
+    }
+
+    pub(crate) fn note_reshare_failed(&self, key: &[u8], place: (u32, u32), why: &Refusal) {
+        let entry = self.key_entry(Kind::CEREMONY, "reshare-failed", key, Some(place));
+        self.recorder().note(failed(entry, why));
+    }
+
+    fn generation_entry(&self, event: &str, request: &[u8], name: &str) -> Entry {
+        self.recorder()
+            .entry(Kind::CEREMONY, event)
+            .with("generation", hex::encode(request))
+            .with("name", name)
+    }
+
+    /// Notes that a key generation has begun or, with the key, that it is done.
+    pub(crate) fn note_generation(&self, request: &[u8], name: &str, key: Option<&[u8]>) {
+        let event = key.map_or("key-start", |_| "key-active");
+        let entry = self.generation_entry(event, request, name);
+        self.recorder().note(entry.with("key", key.map(hex::encode)));
+    }
+
+    pub(crate) fn note_generation_failed(&self, request: &[u8], name: &str, why: &Refusal) {
+        let entry = self.generation_entry("key-aborted", request, name);
+        self.recorder().note(failed(entry, why));
+    }
+
+    /// Notes a sign of foul play, with the node that it is about.
+    pub(crate) fn note_evidence(&self, event: &str, node: Option<&NodeId>, reason: &str) {
+        let number = node.and_then(|node| self.local.roster.index(node));
+        let entry = self
+            .recorder()
+            .entry(Kind::EVIDENCE, event)
+            .with("node", number.map(|number| number.get()))
+            .with("reason", reason);
+        self.recorder().note_folded(entry);
+    }
+
+    pub(crate) fn note_clock(&self, event: &str, reason: Option<String>) {
+        let entry = self.recorder().entry(Kind::CLOCK, event);
+        self.recorder().note_folded(entry.with("reason", reason));
+    }
+
+    /// Writes counts that are due, and what commands have left.
+    pub(crate) async fn tick(&self) {
+        self.recorder().tick();
+        self.import_left_entries().await;
+    }
+}
+
+fn failed(entry: Entry, why: &Refusal) -> Entry {
+    let culprits = &why.0.culprits;
+    entry
+        .with("outcome", "failed")
+        .with("reason", why.to_string())
+        .with("accused", (!culprits.is_empty()).then(|| culprits.clone()))
+}

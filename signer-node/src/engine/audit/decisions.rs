@@ -1,0 +1,68 @@
+//! Entries about what people have decided.
+
+use quorate_audit::{Entry, Kind};
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::records::{Origin, Record};
+use quorate_policy::statement::{SignedStatement, StatementKind};
+
+use super::AuditLog;
+use crate::engine::state::governance::decision::RecordSource;
+
+pub(super) fn people(statements: &[SignedStatement]) -> Vec<&str> {
+    statements.iter().map(SignedStatement::person).collect()
+}
+
+impl AuditLog {
+    /// Logs a governance record that this node has accepted.
+    pub(crate) fn note_decision(&self, record: &Record, source: RecordSource) {
+        let entry = match record {
+            Record::Policy(signed) if Restriction::is_one(&signed.document) => {
+                let read = Restriction::parse(&signed.document).ok();
+                let kind = match read.as_ref().and_then(Restriction::block_list) {
+                    Some(_) => Kind::BLOCK_LIST,
+                    None => Kind::POLICY,
+                };
+                self.recorder()
+                    .entry(kind, "restriction")
+                    .with("record", record.id().to_string())
+                    .with("measure", read.as_ref().map(|it| it.measure.to_string()))
+                    .with("reason", read.and_then(|it| it.reason))
+                    .with("people", people(&signed.signatures))
+            }
+            Record::Policy(signed) => {
+                let document = Document::parse(&signed.document).ok();
+                self.recorder()
+                    .entry(Kind::POLICY, "policy")
+                    .with("hash", PolicyHash::of(&signed.document).to_string())
+                    .with("version", document.map(|document| document.version()))
+                    .with("people", people(&signed.signatures))
+            }
+            Record::Order(statements) => {
+                self.order_entry(record.kind(), statements).with("record", record.id().to_string())
+            }
+        };
+        let is_override = source == RecordSource::FirstHand(Origin::HostDespiteSuspension);
+        let entry = entry
+            .with("learnt", (source == RecordSource::Replicated).then_some(true))
+            .with("despite_suspension", is_override.then_some(true));
+        self.recorder().note(entry);
+    }
+
+    pub(crate) fn note_retired(&self, key: &[u8; 32], statements: &[SignedStatement]) {
+        let entry = self.order_entry(StatementKind::Retire, statements);
+        self.recorder().note(entry.with("key", hex::encode(key)));
+    }
+
+    fn order_entry(&self, kind: StatementKind, statements: &[SignedStatement]) -> Entry {
+        let (kind, event) = match kind {
+            StatementKind::Freeze => (Kind::FREEZE, "freeze"),
+            StatementKind::Suspend => (Kind::FREEZE, "suspend"),
+            StatementKind::Unfreeze | StatementKind::Lift => (Kind::FREEZE, "unfreeze"),
+            _ => (Kind::ORDER, "retire"),
+        };
+        let mut entry = self.recorder().entry(kind, event);
+        entry.actor = statements.first().map(|first| first.person().to_owned());
+        entry.with("people", people(statements))
+    }
+}

@@ -1,0 +1,139 @@
+//! This node's attestation of a share: what it read, under which policy, and on whose word.
+
+use quorate_audit::{Entry, Kind};
+use quorate_core::id::NodeId;
+use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::Debit;
+use quorate_policy::statement::{Exportation, SignedStatement};
+use quorate_service::record::Promise;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::AuditLog;
+use super::decisions::people;
+use crate::engine::state::authorize::AuditContext;
+use crate::failure::Refusal;
+
+fn unwritable(error: &quorate_audit::Error) -> Refusal {
+    Refusal::unavailable(
+        format!("this node's audit log cannot be written: {error}"),
+        "look at the disk of its audit folder; no share leaves it until the log takes entries again",
+    )
+}
+
+fn debit(debit: &Debit) -> Value {
+    json!({
+        "asset": debit.asset.to_string(),
+        "amount": debit.amount.to_string(),
+        "to": debit.destination.map(|to| to.to_string()),
+    })
+}
+
+fn words<'a, T: ToString + 'a>(items: impl IntoIterator<Item = &'a T>) -> Vec<String> {
+    items.into_iter().map(T::to_string).collect()
+}
+
+impl AuditLog {
+    /// Refuses before anything is booked if the log is known to fail, and still does.
+    pub(crate) async fn ensure_writable(&self) -> Result<(), Refusal> {
+        if !self.recorder().is_failing() {
+            return Ok(());
+        }
+        let flushed = self.recorder().flush().await;
+        flushed.map_err(|error| unwritable(&error))
+    }
+
+    /// Waits until the entry of a share is durable.
+    pub(crate) async fn wait_until_durable(entry: Promise) -> Result<(), Refusal> {
+        entry.kept().await.map_err(|error| unwritable(&error))
+    }
+
+    pub(crate) fn note_announced(&self, signed: &SignedIntent) {
+        let entry = self.request_entry(Kind::REQUEST, "announced", signed);
+        let intent = signed.intent();
+        let entry = entry
+            .with("idempotency_key", intent.idempotency_key.as_str())
+            .with("expires_ms", intent.expires_ms);
+        self.recorder().note(entry);
+    }
+
+    pub(crate) fn note_vouched(&self, approved: &Approved, audit_context: AuditContext) {
+        let entry = self.verdict_entry((Kind::BOOKING, "vouched"), approved, audit_context);
+        self.recorder().note(with_summary(entry, approved));
+    }
+
+    /// Appends the entry of a share; `scheme` is its event.
+    pub(crate) fn attest_share(
+        &self,
+        scheme: &str,
+        (approved, audit_context): (&Approved, AuditContext),
+        (task, attempt): (u32, u32),
+        signers: &[NodeId],
+    ) -> Promise {
+        let mut signers = self.local.indices(signers);
+        signers.sort_unstable();
+        let mut entry = self
+            .verdict_entry((Kind::SHARE, scheme), approved, audit_context)
+            .with("task", task)
+            .with("tasks", approved.tasks().len())
+            .with("attempt", attempt)
+            .with("signers", signers);
+        // A transaction with hundreds of inputs has as many shares, and is not spelt out in each.
+        if task == 0 || audit_context.is_first {
+            entry = with_summary(entry, approved);
+        }
+        self.recorder().promise(entry)
+    }
+
+    /// Appends the entry of a share that is handed out whole.
+    pub(crate) fn attest_export(
+        &self,
+        order: &Exportation,
+        statements: &[SignedStatement],
+    ) -> Promise {
+        let entry = self
+            .key_entry(Kind::SHARE, "exported", &order.key.key, None)
+            .with("order", hex::encode(order.request))
+            .with("recipient", hex::encode(order.recipient))
+            .with("reason", order.reason.as_str())
+            .with("people", people(statements));
+        self.recorder().promise(entry)
+    }
+
+    fn request_entry(&self, kind: Kind, event: &str, signed: &SignedIntent) -> Entry {
+        let intent = signed.intent();
+        self.key_entry(kind, event, &intent.key_id, None)
+            .request(signed.digest())
+            .actor(intent.initiator.as_str())
+            .with("wallet", intent.wallet.as_str())
+            .with("chain", intent.chain.as_str())
+    }
+
+    fn verdict_entry(
+        &self,
+        (kind, event): (Kind, &str),
+        approved: &Approved,
+        audit_context: AuditContext,
+    ) -> Entry {
+        let outline = approved.outline();
+        let lines = outline
+            .lines
+            .iter()
+            .fold(Sha256::new(), |hash, line| hash.chain_update(line).chain_update("\n"));
+        self.request_entry(kind, event, approved.signed_intent())
+            .with("epoch", audit_context.epoch)
+            .with("policy", approved.policy().to_string())
+            .with("policy_version", audit_context.policy_version)
+            .with("rules", words(&outline.rules))
+            .with("approvers", words(&outline.approvers))
+            .with("replaces", approved.replaced().map(hex::encode))
+            .with("transaction", hex::encode(approved.raw_digest()))
+            .with("lines_sha256", hex::encode(lines.finalize()))
+    }
+}
+
+fn with_summary(entry: Entry, approved: &Approved) -> Entry {
+    let debits: Vec<Value> = approved.debits().iter().map(debit).collect();
+    entry.with("lines", approved.outline().lines.clone()).with("debits", debits)
+}

@@ -1,0 +1,294 @@
+//! Key generation: drives the protocol's session, writes before it sends, and never drops a share that may be needed.
+//!
+//! A session lives in memory only. Its first id goes into the replay log before its first message leaves, so a session
+//! that does not survive a crash is never run again. A share is sealed and stored before this node signs for it, and stays
+//! until the certificate is there, however late.
+
+mod driver;
+mod import;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::dkg::{Session, Setup};
+use quorate_core::id::{Attempt, Params, PartyIndex, Purpose, RequestId};
+use quorate_core::roster::{Member, Roster};
+use quorate_proto::convert::array;
+use quorate_proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg};
+use rand_core::UnwrapErr;
+
+use super::is_valid_key_name;
+use super::session::SessionRunner;
+use crate::config::Limits;
+use crate::engine::audit::AuditLog;
+use crate::engine::ceremony_table::SessionSlot;
+use crate::engine::ceremony_table::record::DkgRequest;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::pairs::Pairs;
+use crate::engine::pairs::table::PairTable;
+use crate::engine::peers::Peers;
+use crate::engine::shared::SharedState;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::seal::Vault;
+
+/// Generates and imports keys.
+pub(crate) struct KeyGenerator {
+    /// The name and the public key whose import this node's operator has allowed; empty for none.
+    import: String,
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    vault: Arc<Vault>,
+    time: Arc<HostTime>,
+    audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
+    pairs: Arc<Pairs>,
+    sessions: Arc<SessionRunner>,
+    state: Arc<SharedState>,
+}
+
+impl KeyGenerator {
+    #[expect(clippy::too_many_arguments, reason = "one argument for each dependency")]
+    pub(crate) fn new(
+        import: String,
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        vault: &Arc<Vault>,
+        time: &Arc<HostTime>,
+        audit: &Arc<AuditLog>,
+        peers: &Arc<Peers>,
+        pairs: &Arc<Pairs>,
+        sessions: &Arc<SessionRunner>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            import,
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            vault: Arc::clone(vault),
+            time: Arc::clone(time),
+            audit: Arc::clone(audit),
+            peers: Arc::clone(peers),
+            pairs: Arc::clone(pairs),
+            sessions: Arc::clone(sessions),
+            state: Arc::clone(state),
+        })
+    }
+}
+
+/// How far ahead of this node's clock a request may have been made, in milliseconds.
+const AHEAD_MS: u64 = 10 * 60_000;
+
+fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
+    DkgProgress {
+        request_id: order.request.to_vec().into(),
+        stage: stage.to_owned(),
+        ..DkgProgress::default()
+    }
+}
+
+impl KeyGenerator {
+    pub(crate) async fn start_dkg(
+        self: &Arc<Self>,
+        call: StartDkg,
+    ) -> Result<DkgProgress, Refusal> {
+        let order = self.read_request(&call)?;
+        if let Some(answer) = self.existing_progress(&order) {
+            return Ok(answer);
+        }
+        let timeout = call.deadline_ms.min(self.limits.dkg_deadline_ms).max(1_000);
+        let local = &self.local;
+        let roster = self.committee(&order.nodes)?;
+        let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
+        let room = self.sessions.wait_for_capacity(false, order.purpose.needs_pairs()).await;
+        let pairs = if order.purpose.needs_pairs() {
+            self.pairs.pair_statuses(&roster)?
+        } else {
+            BTreeMap::new()
+        };
+        let setups = PairTable::names(&pairs);
+        let params = Params::new(order.threshold, parties).map_err(Refusal::malformed)?;
+        let peers = roster.nodes().collect();
+        let import = call.import.as_ref().map(|import| self.allowed_import(&order.name, import));
+        let import = import.transpose()?;
+        let dealer = import.as_ref().map(|import| import.dealer.node_id());
+        let setup = Setup {
+            roster,
+            me: local.node,
+            purpose: order.purpose,
+            params,
+            request_id: RequestId::from_bytes(order.request).named(&order.name),
+            attempt: Attempt(order.attempt),
+            pairs,
+        };
+        let now_ms = self.time.boot_ms()?;
+        let rng = &mut UnwrapErr(getrandom::SysRng);
+        let identity = Arc::clone(&local.identity);
+        let started = match import {
+            None => Session::start(setup, identity, rng, now_ms, timeout),
+            Some(import) => Session::import(setup, import, identity, rng, now_ms, timeout),
+        };
+        let (mut session, step) = started.map_err(Refusal::malformed)?;
+        self.check_new_key(&order)?;
+        let inbox = self.sessions.open_slot(SessionSlot {
+            request: order.request,
+            attempt: order.attempt,
+            name: order.name.clone(),
+            reshare: None,
+            pairs: order.purpose.needs_pairs(),
+            peers,
+            dealer,
+        })?;
+        drop(room);
+        let effects = match self.sessions.begin(&**self, &order, &mut session, step).await {
+            Ok(effects) => effects,
+            Err(refusal) => {
+                self.sessions.close_slot(&order.request);
+                return Err(refusal);
+            }
+        };
+        tracing::info!(request = %hex::encode(order.request), name = %order.name, "key generation started");
+        self.audit.note_generation(&order.request, &order.name, None);
+        let answer = progress(&order, "round1");
+        tokio::spawn(Arc::clone(&self.sessions).drive(
+            Arc::clone(self),
+            session,
+            order,
+            setups,
+            inbox,
+            effects,
+        ));
+        Ok(answer)
+    }
+
+    fn read_request(&self, call: &StartDkg) -> Result<DkgRequest, Refusal> {
+        let purpose = Purpose::parse(&call.scheme).ok_or_else(|| {
+            Refusal::malformed("the scheme must be bip340, ecdsa, ecdsa-raw or ed25519")
+        })?;
+        if !is_valid_key_name(&call.name) {
+            return Err(Refusal::malformed("a key's name has 1 to 64 of a-z 0-9 . _ : -"));
+        }
+        let threshold = u16::try_from(call.threshold).unwrap_or(u16::MAX);
+        let least = self.local.cluster.threshold;
+        if threshold < least {
+            let message = format!("threshold {threshold} is below the cluster's {least}");
+            return Err(Refusal::new(
+                FailureCode::NotAuthorised,
+                message,
+                "the cluster file sets the lowest threshold",
+            ));
+        }
+        let request = array("request id", &call.request_id).map_err(Refusal::malformed)?;
+        let number = |node: &u32| u16::try_from(*node).unwrap_or(u16::MAX);
+        let mut nodes: Vec<u16> = call.nodes.iter().map(number).collect();
+        if nodes.is_empty() {
+            nodes = self.local.cluster.nodes.iter().map(|node| node.index).collect();
+        }
+        Ok(DkgRequest {
+            name: call.name.clone(),
+            request,
+            attempt: call.attempt,
+            purpose,
+            threshold,
+            nodes,
+            imported: call.import.is_some(),
+        })
+    }
+
+    /// The committee of a key: nodes of the cluster file in ascending order, this one among them.
+    fn committee(&self, nodes: &[u16]) -> Result<Roster, Refusal> {
+        let local = &self.local;
+        let member = |(index, number): (u16, &u16)| {
+            let node = local.roster.node_id(PartyIndex::new(*number).ok()?)?;
+            let member = local.roster.get(&node)?;
+            Some(Member {
+                index: PartyIndex::new(index).ok()?,
+                identity: member.identity,
+                exchange: member.exchange,
+            })
+        };
+        let members: Option<Vec<Member>> = (1..).zip(nodes).map(member).collect();
+        let members = members
+            .ok_or_else(|| Refusal::malformed("the committee names a node that is not there"))?;
+        let roster = Roster::new(members).map_err(Refusal::malformed)?;
+        if !nodes.is_sorted() || roster.get(&local.node).is_none() {
+            return Err(Refusal::malformed(
+                "a committee is listed in ascending order, this node among it",
+            ));
+        }
+        Ok(roster)
+    }
+
+    /// The answer for an order that is being carried out or has been.
+    fn existing_progress(&self, order: &DkgRequest) -> Option<DkgProgress> {
+        let state = self.state.lock();
+        let mut held = state.keyring.values();
+        if let Some(held) = held.find(|held| held.request == order.request) {
+            return Some(Self::active_progress(held));
+        }
+        state
+            .ceremonies
+            .is_running_attempt(&order.request, order.attempt)
+            .then(|| progress(order, "round1"))
+    }
+
+    /// The time in a request's name is part of what the nodes agree on. A node that came out of a backup has lost its log of sessions:
+    /// to begin one of before again would be to say two things in it.
+    fn check_age(&self, request: &[u8; 32]) -> Result<(), Refusal> {
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        let stamp = request.first_chunk().copied().unwrap_or_default();
+        let ordered_ms = u64::from_be_bytes(stamp);
+        if ordered_ms > now.wall_ms.saturating_add(AHEAD_MS) {
+            return Err(Refusal::malformed(
+                "the time in the request id lies ahead of this node's clock",
+            ));
+        }
+        match state.keyring.origin() {
+            Some(origin) if ordered_ms <= origin.restored_ms => Err(Refusal::new(
+                FailureCode::Stale,
+                "this node came out of a backup after the key was asked for",
+                "use a fresh request id",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether there is room for one more key, nothing of this request is left over, and the name is free: this node confirms to people
+    /// which key has which name, so no name may have two.
+    fn check_new_key(&self, order: &DkgRequest) -> Result<(), Refusal> {
+        self.check_age(&order.request)?;
+        let state = self.state.lock();
+        let keys = state.keyring.len().saturating_add(state.ceremonies.uncertified_count());
+        if u64::try_from(keys).unwrap_or(u64::MAX) >= self.limits.keys {
+            return Err(Refusal::unavailable("too many keys", "retire some, or raise limits.keys"));
+        }
+        let mut held = state.keyring.values();
+        if held.any(|held| held.name == order.name) || state.ceremonies.is_generating(&order.name) {
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                "this node has a key of this name, or is making one",
+                "choose another name",
+            ));
+        }
+        // The share may be part of a key by now; only its certificate is still missing.
+        if state.ceremonies.uncertified(&order.request).is_some() {
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                "a share of this request waits for its certificate",
+                "hand over the certificate, or use a fresh request id",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn certify(&self, call: DkgCertificate) -> Result<DkgProgress, Refusal> {
+        let request: [u8; 32] =
+            array("request id", &call.request_id).map_err(Refusal::malformed)?;
+        let parts: Vec<Vec<u8>> = call.parts.iter().map(|part| part.to_vec()).collect();
+        let done = self.finish(&request, &parts).await?;
+        // A session that still waits for a part has nothing left to do.
+        self.sessions.close_slot(&request);
+        Ok(done)
+    }
+}

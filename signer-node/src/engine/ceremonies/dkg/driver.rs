@@ -1,0 +1,212 @@
+//! What a key generation does with the results of its session.
+
+use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
+use quorate_core::lineage::Lineage;
+use quorate_core::pair::PairRecord;
+use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
+
+use super::{KeyGenerator, progress};
+use crate::engine::ceremonies::session::{Ceremony, CeremonyError};
+use crate::engine::ceremony_table::record::{
+    CertifiedKey, DkgRecord, DkgRequest, UncertifiedShare,
+};
+use crate::engine::key_store::{seal_lineage, sealed_digest, share_label};
+use crate::engine::pairs::table::{append_pair_record, prepared_pair_records};
+use crate::engine::state::keyring::known_key::{KnownKey, place_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::failure::Refusal;
+use crate::store::{Change, StoreError, Table};
+
+impl Ceremony for DkgRequest {
+    type Owner = KeyGenerator;
+    type Session = DkgSession;
+    type Output = DkgOutput;
+    const NAME: &'static str = "key generation";
+
+    fn name(&self) -> &[u8; 32] {
+        &self.request
+    }
+
+    fn is_in_round_1(session: &Self::Session) -> bool {
+        session.name().is_none()
+    }
+
+    async fn write(
+        &self,
+        generator: &KeyGenerator,
+        _: &mut DkgSession,
+        write: &Write,
+    ) -> Result<(), Refusal> {
+        match write.kind() {
+            WriteKind::Share => generator.store_pending(self, write.bytes()).await,
+            WriteKind::Certificate => {
+                let roster = generator.committee(&self.nodes)?;
+                let certificate =
+                    DkgCertificate::decode(&roster, write.bytes()).map_err(Refusal::internal)?;
+                let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
+                generator.finish(&self.request, &parts).await.map(|_| ())
+            }
+            _ => {
+                Err(Refusal::internal("a key generation asked for a write this node does not know"))
+            }
+        }
+    }
+
+    /// The write of the certificate has made the key active when the session ends.
+    async fn take(
+        &self,
+        generator: &KeyGenerator,
+        _: &mut DkgSession,
+        effects: Effects<DkgOutput>,
+    ) -> bool {
+        if !effects.send.is_empty() {
+            let mut update = progress(self, "round2");
+            if let Some(pending) = generator.state.lock().ceremonies.uncertified(&self.request) {
+                "round3".clone_into(&mut update.stage);
+                update.certificate_part = pending.part.clone().into();
+            }
+            for outbound in &effects.send {
+                generator.sessions.send_messages([(&self.request, self.attempt, outbound)]);
+            }
+            generator.peers.broadcast(&node_frame::Body::DkgProgress(update));
+        }
+        if effects.output.is_none() {
+            return false;
+        }
+        let state = generator.state.lock();
+        let mut held = state.keyring.values();
+        let active =
+            held.find(|held| held.request == self.request).map(KeyGenerator::active_progress);
+        drop(state);
+        if let Some(active) = active {
+            generator.peers.broadcast(&node_frame::Body::DkgProgress(active));
+        }
+        true
+    }
+
+    fn report(&self, generator: &KeyGenerator, end: CeremonyError) {
+        let (failure, evidence) = generator.sessions.explain_end(end);
+        tracing::error!(request = %hex::encode(self.request), reason = %failure, "key generation aborted");
+        generator.audit.note_generation_failed(&self.request, &self.name, &failure);
+        let mut update = progress(self, "aborted");
+        update.evidence = evidence.into();
+        update.failure = Some(failure.into());
+        generator.peers.broadcast(&node_frame::Body::DkgProgress(update));
+    }
+}
+
+impl KeyGenerator {
+    /// Stores the new share, sealed, and its setups, all of them waiting for the certificate.
+    async fn store_pending(&self, order: &DkgRequest, bytes: &[u8]) -> Result<(), Refusal> {
+        let label = order.pending_label();
+        let sealed = self.vault.seal(&label, bytes).map_err(StoreError::from)?;
+        let pending = self.vault.open_pending(&label, &sealed).map_err(StoreError::from)?;
+        let part = pending.own_part().to_vec();
+        let uncertified = UncertifiedShare { order: order.clone(), part, sealed: sealed.clone() };
+        let pairs = prepared_pair_records(&order.request, order.attempt, pending.pairs());
+        let row = DkgRecord::Stored(uncertified.clone());
+        let append =
+            Change::Append { table: Table::Ceremonies, key: row.key(), body: row.encode() };
+        let seal = Change::Seal { label, record: sealed };
+        let mut changes = vec![seal, append];
+        changes.extend(pairs.iter().map(append_pair_record));
+        self.state.commit_now(changes).await?;
+        let mut known = self.pairs.write();
+        pairs.iter().for_each(|row| known.follow(row));
+        drop(known);
+        self.state.lock().ceremonies.restore(uncertified);
+        Ok(())
+    }
+
+    /// Completes a stored share with the parts of its certificate, whoever brought them.
+    pub(super) async fn finish(
+        &self,
+        request: &[u8; 32],
+        parts: &[Vec<u8>],
+    ) -> Result<DkgProgress, Refusal> {
+        let (order, record) = {
+            let state = self.state.lock();
+            let mut held = state.keyring.values();
+            if let Some(held) = held.find(|held| held.request == *request) {
+                return Ok(Self::active_progress(held));
+            }
+            let pending = state.ceremonies.uncertified(request);
+            let pending =
+                pending.ok_or_else(|| Refusal::unknown("a pending share of this request"))?;
+            (pending.order.clone(), pending.sealed.clone())
+        };
+        let pending =
+            self.vault.open_pending(&order.pending_label(), &record).map_err(Refusal::internal)?;
+        let made = pending.finish(parts).map_err(Refusal::malformed)?;
+        self.activate(&order, made).await
+    }
+
+    /// Stores a certified share and takes it into use.
+    async fn activate(&self, order: &DkgRequest, made: DkgOutput) -> Result<DkgProgress, Refusal> {
+        let DkgOutput { share, certificate, pairs } = made;
+        let _one_at_a_time = self.sessions.lock_activation().await;
+        let (key_id, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
+        let vault = &self.vault;
+        let label = share_label(key_id, place);
+        let sealed = vault.seal_share(&label, &share).map_err(StoreError::from)?;
+        let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
+        let part = certificate.parts().get(&self.local.node).cloned().unwrap_or_default();
+        let at_ms = self.state.lock().mark().wall_ms;
+        let lineage = Lineage::new(share.public().clone(), true);
+        let (lineage_seal, lineage_digest) =
+            seal_lineage(vault, &lineage).map_err(StoreError::from)?;
+        let held = KnownKey::new(order.name.clone(), order.request, (part, parts), lineage, at_ms);
+        let answer = Self::active_progress(&held);
+        let certified = CertifiedKey { order: order.clone(), key_id };
+        let row = DkgRecord::Active(certified, sealed_digest(&sealed));
+        let active = SharingRecord::Active {
+            key: key_id,
+            place,
+            at_ms,
+            sealed: sealed_digest(&sealed),
+            lineage: lineage_digest,
+        };
+        let (mut changes, pairs) = self.pairs.activate_pairs(pairs)?;
+        changes.extend([
+            Change::Seal { label, record: sealed },
+            Change::Append { table: Table::Ceremonies, key: row.key(), body: row.encode() },
+            lineage_seal,
+            held.known(lineage_digest),
+            append_sharing_record(&active),
+            Change::Erase { label: order.pending_label() },
+        ]);
+        match self.state.commit_now(changes).await {
+            Ok(()) => {
+                let mut state = self.state.lock();
+                state.keyring.insert(key_id, held, share);
+                state.ceremonies.certified(order);
+                drop(state);
+                let peers: Vec<_> = pairs.iter().map(PairRecord::peer).collect();
+                let mut known = self.pairs.write();
+                pairs.into_iter().for_each(|pair| known.install(pair));
+                drop(known);
+                peers.iter().for_each(|peer| self.pairs.greet(peer));
+                tracing::info!(key = %hex::encode(key_id), name = %order.name, "key active");
+                self.audit.note_generation(&order.request, &order.name, Some(&key_id));
+                Ok(answer)
+            }
+            // The session and the coordinator's certificate may finish the same key at the same time.
+            Err(refusal) if refusal.code() == FailureCode::Replayed => Ok(answer),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    pub(super) fn active_progress(held: &KnownKey) -> DkgProgress {
+        let public = held.lineage.active();
+        DkgProgress {
+            request_id: held.request.to_vec().into(),
+            stage: "active".to_owned(),
+            key_id: public.key_id().as_bytes().to_vec().into(),
+            certificate_part: held.part.clone().into(),
+            public_key: public.public_key().into(),
+            public_package: public.encode().into(),
+            ..DkgProgress::default()
+        }
+    }
+}

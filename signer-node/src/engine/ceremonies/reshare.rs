@@ -1,0 +1,506 @@
+//! Reshares: new shares of a key that exists, for the same committee or another one.
+//!
+//! Nothing that a coordinator says decides who holds a key. This node rebuilds the request from its own record of the key and its own
+//! cluster file, and goes on only if the digest is the one that enough people have signed, or if it is a mere refresh that the policy
+//! has come to ask for.
+
+mod activate;
+mod driver;
+mod gates;
+mod permit;
+mod statement_cache;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use quorate_audit::Kind;
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::known::Known;
+use quorate_core::lineage::Lineage;
+use quorate_core::reshare::{Certificate, Request, Session, Setup};
+use quorate_policy::governance::MAX_STATEMENTS;
+use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_proto::convert::array;
+use quorate_proto::limits;
+use quorate_proto::v1::{
+    Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
+    node_frame,
+};
+use quorate_proto::versions::{BATCHES, POSSESSION_PROOFS};
+use rand_core::UnwrapErr;
+
+use self::statement_cache::StatementCache;
+use super::is_valid_key_name;
+use super::session::SessionRunner;
+use crate::config::Limits;
+use crate::engine::audit::AuditLog;
+use crate::engine::ceremony_table::SessionSlot;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::metrics::calls::CallMetrics;
+use crate::engine::pairs::Pairs;
+use crate::engine::pairs::table::PairTable;
+use crate::engine::peers::Peers;
+use crate::engine::pools::Pools;
+use crate::engine::shared::SharedState;
+use crate::engine::state::keyring::known_key::{KnownKey, place_of, sharing_of};
+use crate::engine::state::keyring::record::SharingPosition;
+use crate::engine::status::StatusReporter;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::seal::Vault;
+
+/// Reshares keys, and activates certified sharings.
+pub(crate) struct Resharer {
+    last_order: Mutex<StatementCache>,
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    vault: Arc<Vault>,
+    time: Arc<HostTime>,
+    metrics: Arc<CallMetrics>,
+    audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+    pairs: Arc<Pairs>,
+    status: Arc<StatusReporter>,
+    sessions: Arc<SessionRunner>,
+    state: Arc<SharedState>,
+}
+
+impl Resharer {
+    #[expect(clippy::too_many_arguments, reason = "one argument for each dependency")]
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        vault: &Arc<Vault>,
+        time: &Arc<HostTime>,
+        metrics: &Arc<CallMetrics>,
+        audit: &Arc<AuditLog>,
+        peers: &Arc<Peers>,
+        pools: &Arc<Pools>,
+        pairs: &Arc<Pairs>,
+        status: &Arc<StatusReporter>,
+        sessions: &Arc<SessionRunner>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            last_order: Mutex::default(),
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            vault: Arc::clone(vault),
+            time: Arc::clone(time),
+            metrics: Arc::clone(metrics),
+            audit: Arc::clone(audit),
+            peers: Arc::clone(peers),
+            pools: Arc::clone(pools),
+            pairs: Arc::clone(pairs),
+            status: Arc::clone(status),
+            sessions: Arc::clone(sessions),
+            state: Arc::clone(state),
+        })
+    }
+}
+
+/// The longest chain of certificates that a call may carry.
+const MAX_CHAIN: usize = 4_096;
+
+/// A reshare that this node has approved.
+struct ApprovedReshare {
+    request: Request,
+    digest: [u8; 32],
+    key: [u8; 32],
+    place: SharingPosition,
+    /// How often each peer of the new committee has failed, when it was approved.
+    strikes: BTreeMap<NodeId, u32>,
+    /// The key as it is to be known here once this node has signed; none if it is known already.
+    newcomer: Option<KnownKey>,
+    /// How long a round may take.
+    timeout_ms: u64,
+    /// Whether it is one of many, and goes through its rounds with them.
+    together: bool,
+}
+
+/// How a reshare is named in what nodes and coordinators say.
+fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
+    ReshareProgress {
+        request_id: approved.digest.to_vec().into(),
+        key_id: approved.key.to_vec().into(),
+        epoch: approved.place.0,
+        attempt: approved.place.1,
+        stage: stage.to_owned(),
+        ..ReshareProgress::default()
+    }
+}
+
+/// The place of what a request makes.
+fn place_of_request(request: &Request) -> SharingPosition {
+    (request.epoch().0, request.attempt().0)
+}
+
+impl Resharer {
+    pub(crate) async fn start_reshare(
+        self: &Arc<Self>,
+        call: StartReshare,
+    ) -> Result<ReshareProgress, Refusal> {
+        let request = self.read_request(&call.request)?;
+        let key = *request.key_id().as_bytes();
+        if let Some(answer) = self.existing_progress(&request) {
+            return Ok(answer);
+        }
+        self.state.check_space()?;
+        let needs_pairs = request.active().purpose().needs_pairs();
+        let makes_pairs = needs_pairs && self.makes_pairs(&request);
+        let room = self.sessions.wait_for_capacity(true, makes_pairs).await;
+        let approved = self.approve(&call, &request)?;
+        let me = self.local.node;
+        let makes_pairs = needs_pairs && self.makes_pairs(&approved.request);
+        let pairs = if needs_pairs && approved.request.is_member(&me) {
+            self.statuses_among(&approved.request)
+        } else {
+            BTreeMap::new()
+        };
+        let setups = PairTable::names(&pairs);
+        let setup = Setup {
+            request: approved.request.clone(),
+            me,
+            share: self.dealt_share(&key, &approved.request, !call.statements.is_empty())?,
+            pairs,
+        };
+        let now_ms = self.time.boot_ms()?;
+        let identity = Arc::clone(&self.local.identity);
+        let rng = &mut UnwrapErr(getrandom::SysRng);
+        let start = if approved.together && self.may_batch() {
+            Session::start_batched
+        } else {
+            Session::start
+        };
+        let started = start(setup, identity, rng, now_ms, approved.timeout_ms);
+        let (mut session, step) = started.map_err(Refusal::malformed)?;
+        let slot = SessionSlot {
+            request: approved.digest,
+            attempt: approved.place.1,
+            name: String::new(),
+            reshare: Some((key, approved.place)),
+            pairs: makes_pairs,
+            peers: approved.request.participants(),
+            dealer: None,
+        };
+        let inbox = self.sessions.open_slot(slot)?;
+        self.join_lockstep(&approved);
+        drop(room);
+        let answer = progress(&approved, "round1");
+        let begun = self.sessions.begin(&**self, &approved, &mut session, step).await;
+        let effects = match begun {
+            Ok(effects) => effects,
+            Err(refusal) => {
+                self.sessions.close_slot(&approved.digest);
+                return Err(refusal);
+            }
+        };
+        tracing::info!(
+            key = %hex::encode(key), epoch = approved.place.0, attempt = approved.place.1, "reshare started"
+        );
+        if !approved.request.has_possession_proofs() {
+            tracing::warn!(key = %hex::encode(key), "resharing without proofs of possession; upgrade every host, then refresh the key again");
+        }
+        self.audit.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.place));
+        let drive = Arc::clone(&self.sessions).drive(
+            Arc::clone(self),
+            session,
+            approved,
+            setups,
+            inbox,
+            effects,
+        );
+        tokio::spawn(Box::pin(drive));
+        Ok(answer)
+    }
+
+    fn may_batch(&self) -> bool {
+        self.limits.reshare_batches && self.cluster_speaks(BATCHES)
+    }
+
+    /// Whether every node of the cluster file and every coordinator has said that it speaks this version. Those that take no part count
+    /// too: a certificate stays in the key's chain, and they may have to follow that.
+    fn cluster_speaks(&self, version: u32) -> bool {
+        let local = &self.local;
+        let mut peers = local.roster.nodes().filter(|node| *node != local.node);
+        self.peers.links_up().len() >= local.cluster.coordinator.addresses().count()
+            && self.peers.version() >= version
+            && peers.all(|peer| self.peers.peer_version(&peer) >= Some(version))
+    }
+
+    /// Refuses a request that omits proofs of possession without need, and a key's first request with proofs while a connected
+    /// coordinator could not read its certificate. Coordinators do not know each other's versions, so the nodes check this.
+    fn check_possession_proofs(&self, request: &Request) -> Result<(), Refusal> {
+        let required = {
+            let state = self.state.lock();
+            let held = state.keyring.get(request.key_id().as_bytes());
+            held.is_some_and(|held| held.lineage.requires_possession_proofs())
+        };
+        if request.has_possession_proofs() {
+            if !required && self.peers.version() < POSSESSION_PROOFS {
+                return Err(Refusal::new(
+                    FailureCode::Version,
+                    "a connected coordinator cannot read certificates with proofs of possession",
+                    "upgrade every coordinator, then order the reshare again",
+                ));
+            }
+        } else if required || self.cluster_speaks(POSSESSION_PROOFS) {
+            return Err(Refusal::new(
+                FailureCode::Version,
+                "this node requires proofs of possession, and the reshare request has none",
+                "upgrade the coordinators and every node that takes part, then order the reshare again",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Decodes a request. What this node knows of the key and of its peers is not checked again.
+    fn read_request(&self, bytes: &[u8]) -> Result<Request, Refusal> {
+        let key = Request::key_of(bytes).map_err(Refusal::malformed)?;
+        let active = {
+            let state = self.state.lock();
+            let held = state.keyring.get(key.as_bytes());
+            held.map(|held| held.lineage.active().clone())
+        };
+        let known = Known::NOTHING.roster(&self.local.roster);
+        let known = active.iter().fold(known, Known::package);
+        Request::decode_known(bytes, &known).map_err(Refusal::malformed)
+    }
+
+    /// The answer for a reshare that runs, is prepared or has been carried out.
+    fn existing_progress(&self, request: &Request) -> Option<ReshareProgress> {
+        let (key, place, digest) =
+            (*request.key_id().as_bytes(), place_of_request(request), request.digest());
+        let state = self.state.lock();
+        let said = |stage: &str| ReshareProgress {
+            request_id: digest.to_vec().into(),
+            key_id: key.to_vec().into(),
+            epoch: place.0,
+            attempt: place.1,
+            stage: stage.to_owned(),
+            ..ReshareProgress::default()
+        };
+        if let Some(held) = state.keyring.get(&key) {
+            if place_of(held.lineage.active()) >= place {
+                return Some(self.active_reshare(held));
+            }
+            let stored = held.prepared.get(&place);
+            if let Some(stored) = stored.filter(|stored| stored.request == digest) {
+                return Some(ReshareProgress {
+                    part: stored.signed_part(&self.local).into(),
+                    holds: stored.holds,
+                    sharing: Some(quorate_proto::v1::Sharing {
+                        epoch: place.0,
+                        attempt: place.1,
+                        id: stored.sharing.to_vec().into(),
+                    }),
+                    ..said("prepared")
+                });
+            }
+        }
+        state.ceremonies.is_running(&digest).then(|| said("round1"))
+    }
+
+    /// What is said of a key whose certificate is durable here.
+    fn active_reshare(&self, held: &KnownKey) -> ReshareProgress {
+        let public = held.lineage.active();
+        let certificate = held.lineage.chain().last().map(Certificate::encode);
+        ReshareProgress {
+            key_id: public.key_id().as_bytes().to_vec().into(),
+            epoch: public.epoch().0,
+            attempt: public.attempt().0,
+            stage: "active".to_owned(),
+            sharing: Some(sharing_of(public)),
+            holds: held.lineage.holds_active(),
+            certificate: certificate.unwrap_or_default().into(),
+            ..ReshareProgress::default()
+        }
+    }
+
+    /// Judges a request from what this node knows itself.
+    fn approve(&self, call: &StartReshare, request: &Request) -> Result<ApprovedReshare, Refusal> {
+        let local = &self.local;
+        if !request.participants().contains(&local.node) {
+            return Err(Refusal::malformed("this node takes no part in the reshare"));
+        }
+        if call.statements.len() > MAX_STATEMENTS {
+            return Err(Refusal::malformed("an order has at most 64 statements"));
+        }
+        self.check_possession_proofs(request)?;
+        let statements =
+            self.last_order.lock().unwrap_or_else(PoisonError::into_inner).read(&call.statements);
+        let statements = statements.map_err(Refusal::malformed)?;
+        let key = *request.key_id().as_bytes();
+        let newcomer = {
+            let known = self.state.lock().keyring.contains_key(&key);
+            if known { None } else { Some(self.newcomer(call, &statements)?) }
+        };
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        let held = match (&newcomer, state.keyring.get(&key)) {
+            (_, Some(held)) => held,
+            (Some(held), None) => held,
+            (None, None) => return Err(Refusal::unknown("the key")),
+        };
+        held.in_use()?;
+        let lineage = &held.lineage;
+        self.check_active(lineage.active(), request)?;
+        let rebuilt = self.permit(&state, now, held, request, &statements)?;
+        lineage
+            .admit(&rebuilt, &local.node)
+            .map_err(|refusal| Refusal::denied(refusal.to_string()))?;
+        let strikes = self.pairs.read().strikes();
+        let together = match statements.first().map(SignedStatement::statement) {
+            Some(Statement::Reshare(order)) => order.plan.keys.len() > 1,
+            // A policy asks for each key by itself.
+            _ => state.ceremonies.has_reshares(),
+        };
+        let most_ms = self.limits.dkg_deadline_ms;
+        Ok(ApprovedReshare {
+            digest: rebuilt.digest(),
+            key,
+            place: place_of_request(&rebuilt),
+            request: rebuilt,
+            strikes,
+            newcomer,
+            timeout_ms: call.deadline_ms.min(most_ms).max(1_000),
+            together,
+        })
+    }
+
+    /// Says which certificates are missing where, if the request starts from another sharing than the active one.
+    fn check_active(&self, active: &PublicKeyPackage, request: &Request) -> Result<(), Refusal> {
+        let (own, asked) = (place_of(active), place_of(request.active()));
+        if asked == own {
+            return Ok(());
+        }
+        let (code, message) = if asked > own {
+            (
+                FailureCode::NeedCertificate,
+                "the reshare starts from a sharing that this node does not know",
+            )
+        } else {
+            (
+                FailureCode::StaleSharing,
+                "the reshare starts from a sharing that is not the active one",
+            )
+        };
+        let hint = "bring all participants to the same sharing first";
+        Err(Refusal::new(code, message, hint).with_sharing(sharing_of(active)))
+    }
+
+    /// The key as a node knows it that has had nothing to do with it: from the chain in the call, which people's order vouches for.
+    fn newcomer(
+        &self,
+        call: &StartReshare,
+        statements: &[SignedStatement],
+    ) -> Result<KnownKey, Refusal> {
+        let chain = call.chain.as_ref();
+        let chain = chain.ok_or_else(|| Refusal::unknown("the key"))?;
+        // Nobody but the people of an order makes this node verify a long chain.
+        self.check_order(statements)?;
+        if statements.is_empty() {
+            return Err(Refusal::new(
+                FailureCode::NotAuthorised,
+                "this node has no record of the key; only people's order makes it a member",
+                "have the order signed",
+            ));
+        }
+        if !is_valid_key_name(&call.name) || chain.certificates.len() > MAX_CHAIN {
+            return Err(Refusal::malformed("the name or the chain of the key"));
+        }
+        let base = PublicKeyPackage::decode(&chain.base).map_err(Refusal::malformed)?;
+        let certificates = chain
+            .certificates
+            .iter()
+            .map(|bytes| Certificate::decode(bytes).map_err(Refusal::malformed));
+        let certificates: Vec<_> = certificates.collect::<Result<_, _>>()?;
+        let lineage = Lineage::adopt(base, certificates, &self.local.node)
+            .map_err(|refusal| Refusal::denied(refusal.to_string()))?;
+        let request = array("key request", &call.key_request).map_err(Refusal::malformed)?;
+        let parts = chain.base_parts.iter().map(|part| part.to_vec()).collect();
+        let now_ms = self.state.lock().mark().wall_ms;
+        Ok(KnownKey::new(call.name.clone(), request, (Vec::new(), parts), lineage, now_ms))
+    }
+
+    /// This node's share of the active sharing, if it deals. One out of a backup that peers have not confirmed is dealt only on people's
+    /// order, which names the sharing: all dealers must agree on it, or nothing comes of it.
+    fn dealt_share(
+        &self,
+        key: &[u8; 32],
+        request: &Request,
+        ordered: bool,
+    ) -> Result<Option<Arc<quorate_core::keys::KeyShare>>, Refusal> {
+        if !request.is_dealer(&self.local.node) {
+            return Ok(None);
+        }
+        let state = self.state.lock();
+        let unconfirmed = state.keyring.get(key).is_some_and(|held| held.unconfirmed);
+        let share = state.keyring.share(key).filter(|_| ordered || !unconfirmed);
+        let share = share.ok_or_else(|| {
+            Refusal::new(
+                FailureCode::ShareLost,
+                "this node has no confirmed share of the active sharing to deal from",
+                "choose other dealers",
+            )
+        })?;
+        Ok(Some(Arc::clone(&share.share)))
+    }
+
+    /// Whether setups between members are made, of which there is to be one at a time.
+    fn makes_pairs(&self, request: &Request) -> bool {
+        let (me, pairs) = (self.local.node, self.pairs.read());
+        let mut peers = request.roster().nodes().filter(|node| *node != me);
+        request.is_member(&me)
+            && (request.fresh_pairs() || peers.any(|peer| pairs.reusable(&peer).is_none()))
+    }
+
+    fn statuses_among(&self, request: &Request) -> BTreeMap<NodeId, PairStatus> {
+        let mut statuses = self.pairs.read().statuses();
+        statuses.retain(|peer, _| request.is_member(peer));
+        statuses
+    }
+
+    /// Ends an attempt that is still running. What is prepared stays.
+    pub(crate) fn stop_reshare(&self, call: &StopReshare) -> Result<ReshareProgress, Refusal> {
+        let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
+        let place = (call.epoch, call.attempt);
+        let mut state = self.state.lock();
+        state.ceremonies.stop_reshare(&key, place);
+        let held = state.keyring.get(&key);
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        Ok(self.active_reshare(held))
+    }
+
+    /// The public history of a key.
+    pub(crate) fn chain_of(&self, call: &ChainQuery) -> Result<Chain, Refusal> {
+        let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
+        let state = self.state.lock();
+        let held = state.keyring.get(&key);
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        let certificates = held.lineage.chain().iter();
+        let chain = Chain {
+            key_id: call.key_id.clone(),
+            base: held.lineage.base().encode().into(),
+            base_parts: held.parts.iter().map(|part| part.clone().into()).collect(),
+            certificates: certificates.map(|certificate| certificate.encode().into()).collect(),
+            name: held.name.clone(),
+            key_request: held.request.to_vec().into(),
+            imported: state.ceremonies.is_imported(&held.request),
+        };
+        let frame = NodeFrame {
+            body: Some(node_frame::Body::Chain(chain.clone())),
+            ..NodeFrame::default()
+        };
+        limits::node_frame(&frame).map_err(|error| {
+            Refusal::unavailable(
+                format!("the chain of the key does not fit into one answer: {error}"),
+                "move what the key holds to a new key",
+            )
+        })?;
+        Ok(chain)
+    }
+}

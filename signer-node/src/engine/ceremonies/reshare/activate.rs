@@ -1,0 +1,457 @@
+//! Activation: a certificate, whoever brings it, moves this node up to a higher sharing. Only an operator moves it down, with
+//! [`crate::engine::retained`].
+
+use quorate_audit::Kind;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::known::Known;
+use quorate_core::lineage::{Activation, Learned, Lineage, Sharing};
+use quorate_core::pair::PairRecord;
+use quorate_core::reshare::{Certificate, Prepared};
+use quorate_proto::convert::array;
+use quorate_proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
+
+use super::{ApprovedReshare, Resharer};
+use crate::engine::ceremony_table::lockstep::Gate;
+use crate::engine::key_store::{
+    erasures, prepared_label, seal_lineage, sealed_digest, share_label,
+};
+use crate::engine::metrics::calls::CertificateRefusal;
+use crate::engine::state::keyring::known_key::{
+    DisableReason, FORK_HINT, KnownKey, place_in_order, place_of, sharing_of,
+};
+use crate::engine::state::keyring::record::{
+    SharingPosition, SharingRecord, append_sharing_record,
+};
+use crate::failure::Refusal;
+use crate::store::{Change, StoreError};
+
+/// What a certificate changes at this node.
+struct SharingChange {
+    lineage: Lineage,
+    now: Sharing,
+    erase: Vec<Sharing>,
+    lost: bool,
+    /// The new share and the setups that were made with it.
+    gained: Option<(KeyShare, Vec<PairRecord>)>,
+}
+
+/// What follows from a certificate.
+enum CertificateOutcome {
+    Nothing,
+    Noted(Box<Lineage>),
+    Move(Box<SharingChange>),
+    /// Another sharing is certified here for the same place: its certificate, and what to say.
+    Conflict(Vec<u8>, Refusal),
+}
+
+impl Resharer {
+    pub(crate) async fn activate_sharing(
+        &self,
+        call: Activate,
+    ) -> Result<ReshareProgress, Refusal> {
+        let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
+        let certificate = if call.certificate.is_empty() {
+            match self.complete(&key, (call.epoch, call.attempt), &call.parts)? {
+                Some(certificate) => certificate,
+                None => return self.answer_active(&key),
+            }
+        } else if self.is_active(&key, &call.certificate) {
+            return self.answer_active(&key);
+        } else {
+            let read = self.read_certificate(&key, &call.certificate);
+            read.map_err(Refusal::malformed)?
+        };
+        if *certificate.request().key_id().as_bytes() != key {
+            return Err(Refusal::malformed("the certificate is for another key"));
+        }
+        self.accept_certificate(&key, certificate, None).await
+    }
+
+    /// Whether these are the bytes of the certificate that is in force.
+    fn is_active(&self, key: &[u8; 32], bytes: &[u8]) -> bool {
+        let state = self.state.lock();
+        let held = state.keyring.get(key);
+        let last = held.and_then(|held| held.lineage.chain().last());
+        last.is_some_and(|last| last.encode() == bytes)
+    }
+
+    /// Decodes a certificate. What this node knows of the key is not checked again; the signatures are.
+    pub(super) fn read_certificate(
+        &self,
+        key: &[u8; 32],
+        bytes: &[u8],
+    ) -> Result<Certificate, quorate_core::Rejection> {
+        let packages: Vec<PublicKeyPackage> = {
+            let state = self.state.lock();
+            let held = state.keyring.get(key).into_iter();
+            let of_key = |held: &KnownKey| -> Vec<PublicKeyPackage> {
+                let prepared = held.prepared.values();
+                let prepared = prepared.filter_map(|stored| stored.package.clone());
+                prepared.chain([held.lineage.active().clone()]).collect()
+            };
+            held.flat_map(of_key).collect()
+        };
+        let known = Known::NOTHING.roster(&self.local.roster);
+        let known = packages.iter().fold(known, Known::package);
+        Certificate::decode_known(bytes, &known)
+    }
+
+    fn answer_active(&self, key: &[u8; 32]) -> Result<ReshareProgress, Refusal> {
+        let state = self.state.lock();
+        let held = state.keyring.get(key);
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        Ok(self.active_reshare(held))
+    }
+
+    /// Makes the certificate of a prepared sharing out of its parts. None if a sharing as high is active already.
+    fn complete(
+        &self,
+        key: &[u8; 32],
+        at: SharingPosition,
+        parts: &[tonic::codegen::Bytes],
+    ) -> Result<Option<Certificate>, Refusal> {
+        let (sealed, own) = {
+            let state = self.state.lock();
+            let held = state.keyring.get(key);
+            let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+            if place_of(held.lineage.active()) >= at {
+                return Ok(None);
+            }
+            let stored = held.prepared.get(&at);
+            let stored =
+                stored.ok_or_else(|| Refusal::unknown("a prepared sharing of that number"))?;
+            (stored.sealed.clone(), stored.signed_part(&self.local))
+        };
+        let known = Known::NOTHING.roster(&self.local.roster);
+        let prepared = self.open_prepared(key, at, &sealed, &known)?;
+        let parts = core::iter::once(&own[..]).chain(parts.iter().map(AsRef::as_ref));
+        let made = prepared.finish(parts).map_err(Refusal::malformed)?;
+        Ok(Some(made.certificate))
+    }
+
+    fn open_prepared(
+        &self,
+        key: &[u8; 32],
+        at: SharingPosition,
+        sealed: &[u8],
+        known: &Known<'_>,
+    ) -> Result<Prepared, Refusal> {
+        let label = prepared_label(*key, at);
+        let opened = self.vault.open_prepared(&label, sealed, known);
+        opened.map_err(Refusal::internal)
+    }
+
+    /// Takes a certificate: checked, stored, and only then in force. The same one again changes nothing. `made_by` is the session of this
+    /// node that brings it.
+    pub(super) async fn accept_certificate(
+        &self,
+        key: &[u8; 32],
+        certificate: Certificate,
+        made_by: Option<&ApprovedReshare>,
+    ) -> Result<ReshareProgress, Refusal> {
+        let turn = self.state.key_lock(key);
+        let _turn = turn.lock().await;
+        let change = match self.evaluate_certificate(key, &certificate)? {
+            CertificateOutcome::Nothing => return self.answer_active(key),
+            CertificateOutcome::Noted(lineage) => {
+                return self.store_side_certificate(key, &certificate, *lineage).await;
+            }
+            CertificateOutcome::Conflict(one, refusal) => {
+                return Err(self.disable_for_conflict(key, one, &certificate, refusal).await?);
+            }
+            CertificateOutcome::Move(change) => *change,
+        };
+        let makes_pairs = change.gained.as_ref().is_some_and(|(_, pairs)| !pairs.is_empty());
+        // Setups of one pair become active one after the other, and only the first activation after a restore may note that it is the first.
+        let goes_alone = makes_pairs || self.state.lock().keyring.is_unsettled();
+        if !goes_alone {
+            return self.store_activation(key, change, made_by).await;
+        }
+        if let Some(approved) = made_by {
+            self.pass_gate(approved, Gate::Commit, Vec::new()).await;
+        }
+        let _alone = self.sessions.lock_activation().await;
+        self.store_activation(key, change, None).await
+    }
+
+    fn evaluate_certificate(
+        &self,
+        key: &[u8; 32],
+        certificate: &Certificate,
+    ) -> Result<CertificateOutcome, Refusal> {
+        let (mut lineage, sealed, active) = {
+            let state = self.state.lock();
+            let held = state.keyring.get(key);
+            let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+            let at = place_in_order(&certificate.sharing());
+            let stored = held.prepared.get(&at);
+            (
+                held.lineage.clone(),
+                stored.map(|stored| stored.sealed.clone()),
+                sharing_of(held.lineage.active()),
+            )
+        };
+        let learned = lineage.learn(certificate.clone(), &self.local.node);
+        let learned = match learned {
+            Ok(learned) => learned,
+            Err(refusal) => {
+                let said = refused(&refusal).with_sharing(active);
+                self.alert_refused(key, &certificate.sharing(), &refusal);
+                let quorate_core::lineage::Refusal::Conflict { one, .. } = refusal else {
+                    return Err(said);
+                };
+                let one = lineage.certificate_of(&one).map(Certificate::encode);
+                return Ok(CertificateOutcome::Conflict(one.unwrap_or_default(), said));
+            }
+        };
+        let activation = match learned {
+            Learned::Activated(activation) => activation,
+            Learned::Noted => return Ok(CertificateOutcome::Noted(Box::new(lineage))),
+            Learned::Known | Learned::Behind => return Ok(CertificateOutcome::Nothing),
+        };
+        let Activation { now, erase, member, share_lost } = activation;
+        let gained = if member && !share_lost {
+            let sealed = sealed.ok_or_else(|| {
+                Refusal::internal("the prepared share of that sharing is missing")
+            })?;
+            let known = Known::NOTHING
+                .roster(&self.local.roster)
+                .package(certificate.request().active())
+                .package(lineage.active());
+            let prepared = self.open_prepared(key, place_in_order(&now), &sealed, &known)?;
+            let made = prepared.activate(certificate).map_err(Refusal::internal)?;
+            let share = made.share.ok_or_else(|| {
+                Refusal::internal("what is prepared for that sharing has no share")
+            })?;
+            Some((share, made.pairs))
+        } else {
+            None
+        };
+        Ok(CertificateOutcome::Move(Box::new(SharingChange {
+            lineage,
+            now,
+            erase,
+            lost: share_lost,
+            gained,
+        })))
+    }
+
+    /// Raises an alert if the refused certificate continues the key's history and so was signed by holders of the key, present or former.
+    fn alert_refused(
+        &self,
+        key: &[u8; 32],
+        shown: &Sharing,
+        refusal: &quorate_core::lineage::Refusal,
+    ) {
+        let reason = match refusal {
+            quorate_core::lineage::Refusal::Fork { .. } => CertificateRefusal::Fork,
+            quorate_core::lineage::Refusal::Unproven { .. } => CertificateRefusal::Unproven,
+            _ => return,
+        };
+        tracing::error!(key = %hex::encode(key), sharing = %shown, %refusal, "alert: reshare certificate refused; follow docs/runbooks/key-fork.md");
+        self.metrics.count_refused_certificate(reason);
+        self.audit.note_certificate_refused(key, place_in_order(shown), reason.label());
+    }
+
+    /// Two sharings are certified for one place, so one certificate is forged or its signers broke the protocol. The key signs no more at
+    /// this node until an operator resumes it, and both certificates are kept.
+    async fn disable_for_conflict(
+        &self,
+        key: &[u8; 32],
+        one: Vec<u8>,
+        other: &Certificate,
+        refusal: Refusal,
+    ) -> Result<Refusal, Refusal> {
+        {
+            let mut state = self.state.lock();
+            state.keyring.disable(key, DisableReason::Conflict);
+            state.ceremonies.stop_reshares_through(key, (u32::MAX, u32::MAX));
+        }
+        self.pools.lock().forget_key(key);
+        let record = SharingRecord::Conflict {
+            key: *key,
+            at_ms: self.state.lock().mark().wall_ms,
+            one,
+            other: other.encode(),
+        };
+        let row = self.recurring_row(key, &record)?;
+        match self.state.commit_now(vec![row]).await {
+            Ok(()) => {
+                tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for one place; this node signs with it no more and keeps both certificates; follow docs/runbooks/key-fork.md");
+                self.audit.note_key(Kind::EVIDENCE, "sharing-conflict", &key[..], None);
+                self.status.broadcast();
+            }
+            // It is on disk since an earlier time.
+            Err(error) if error.code() == FailureCode::Replayed => {}
+            Err(error) => return Err(error),
+        }
+        Ok(refusal)
+    }
+
+    fn recurring_row(&self, key: &[u8; 32], record: &SharingRecord) -> Result<Change, Refusal> {
+        let state = self.state.lock();
+        let held = state.keyring.get(key);
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        Ok(held.append_recurring(record))
+    }
+
+    /// Stores a certificate that changes nothing here, but that a later one may continue.
+    async fn store_side_certificate(
+        &self,
+        key: &[u8; 32],
+        certificate: &Certificate,
+        lineage: Lineage,
+    ) -> Result<ReshareProgress, Refusal> {
+        let is_stored =
+            self.state.lock().keyring.get(key).is_some_and(|held| held.lineage == lineage);
+        if is_stored {
+            return self.answer_active(key);
+        }
+        let (seal, digest) = seal_lineage(&self.vault, &lineage).map_err(StoreError::from)?;
+        let row = SharingRecord::Noted {
+            key: *key,
+            place: place_in_order(&certificate.sharing()),
+            lineage: digest,
+        };
+        self.state.commit_now(vec![seal, append_sharing_record(&row)]).await?;
+        self.state.lock().keyring.set_lineage(key, lineage);
+        self.answer_active(key)
+    }
+
+    /// One write: the certificate, the new share in its place, the setups, and the erasure of every share that the lineage has released.
+    async fn store_activation(
+        &self,
+        key: &[u8; 32],
+        change: SharingChange,
+        made_by: Option<&ApprovedReshare>,
+    ) -> Result<ReshareProgress, Refusal> {
+        let SharingChange { lineage, now, erase, lost, gained } = change;
+        let at = place_in_order(&now);
+        let vault = &self.vault;
+        let mut changes = Vec::new();
+        let mut sealed = [0; 32];
+        let (mut share, mut setups) = (None, Vec::new());
+        if let Some((gained, pairs)) = gained {
+            let label = share_label(*key, at);
+            let record = vault.seal_share(&label, &gained).map_err(StoreError::from)?;
+            sealed = sealed_digest(&record);
+            changes.push(Change::Seal { label, record });
+            let (rows, wanted) = self.pairs.activate_pairs(pairs)?;
+            changes.extend(rows);
+            setups = wanted;
+            share = Some(gained);
+        }
+        let retained = lineage.retained();
+        changes.extend(self.obsolete_prepared(key, at, &retained));
+        for old in erase.iter().filter(|old| place_in_order(old) != at) {
+            changes.extend(erasures(*key, place_in_order(old)));
+        }
+        let (seal, digest) = seal_lineage(vault, &lineage).map_err(StoreError::from)?;
+        let at_ms = self.state.lock().mark().wall_ms;
+        changes.push(seal);
+        let active = SharingRecord::Active { key: *key, place: at, at_ms, sealed, lineage: digest };
+        changes.push(self.recurring_row(key, &active)?);
+        let settles = {
+            let mut state = self.state.lock();
+            let unsettled = state.keyring.is_unsettled();
+            let now = unsettled.then(|| state.now()).transpose()?;
+            now.map(|now| now.witnessed_ms)
+        };
+        if let Some(before_ms) = settles {
+            changes.push(append_sharing_record(&SharingRecord::Blind { before_ms }));
+        }
+        if let Some(approved) = made_by {
+            self.pass_gate(approved, Gate::Commit, Vec::new()).await;
+        }
+        self.state.commit_now(changes).await?;
+        if let Some(before_ms) = settles {
+            self.state.lock().settle(before_ms);
+        }
+        let peers: Vec<_> = setups.iter().map(PairRecord::peer).collect();
+        let answer = self.apply_activation(key, lineage, (at, at_ms), share, setups);
+        peers.iter().for_each(|peer| self.pairs.greet(peer));
+        for old in &erase {
+            tracing::info!(key = %hex::encode(key), epoch = old.epoch.0, attempt = old.attempt.0, "old share erased");
+            let place = Some((old.epoch.0, old.attempt.0));
+            self.audit.note_key(Kind::CEREMONY, "share-erased", &key[..], place);
+        }
+        for kept in &retained {
+            tracing::error!(key = %hex::encode(key), sharing = %kept, active = %now, "alert: share retained, because the active sharing does not descend from it; follow docs/runbooks/key-fork.md");
+            self.audit.note_key(
+                Kind::EVIDENCE,
+                "share-retained",
+                &key[..],
+                Some(place_in_order(kept)),
+            );
+        }
+        if lost {
+            tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node signs no more with that key until it is refreshed");
+            self.audit.note_key(Kind::EVIDENCE, "share-lost", &key[..], Some(at));
+        }
+        self.pools.announce();
+        self.peers.broadcast(&node_frame::Body::ReshareProgress(answer.clone()));
+        Ok(answer)
+    }
+
+    /// Erases what was prepared for this sharing or a lower one, except retained shares.
+    fn obsolete_prepared(
+        &self,
+        key: &[u8; 32],
+        at: SharingPosition,
+        retained: &[Sharing],
+    ) -> Vec<Change> {
+        let state = self.state.lock();
+        let held = state.keyring.get(key).into_iter();
+        let places = held.flat_map(|held| held.prepared.keys()).copied();
+        places
+            .filter(|prepared| {
+                *prepared <= at && retained.iter().all(|kept| place_in_order(kept) != *prepared)
+            })
+            .map(|place| Change::Erase { label: prepared_label(*key, place) })
+            .collect()
+    }
+
+    /// What is on disk is now also true in memory. Nonces, sessions and openings of lower sharings are gone with this.
+    fn apply_activation(
+        &self,
+        key: &[u8; 32],
+        lineage: Lineage,
+        (at, at_ms): (SharingPosition, u64),
+        share: Option<KeyShare>,
+        setups: Vec<PairRecord>,
+    ) -> ReshareProgress {
+        let mut state = self.state.lock();
+        state.ceremonies.stop_reshares_through(key, at);
+        state.keyring.activate(key, lineage, (at, at_ms), share);
+        let answer =
+            state.keyring.get(key).map(|held| self.active_reshare(held)).unwrap_or_default();
+        let mut pairs = self.pairs.write();
+        let mut pools = self.pools.lock();
+        pools.forget_key(key);
+        for setup in setups {
+            let peer = setup.peer();
+            pairs.install(setup);
+            pools.forget_peer(&peer);
+        }
+        tracing::info!(key = %hex::encode(key), epoch = at.0, attempt = at.1, holds = answer.holds, "sharing active");
+        self.audit.note_key(Kind::CEREMONY, "sharing-active", &key[..], Some(at));
+        answer
+    }
+}
+
+/// What a caller can do about a certificate that is not taken.
+fn refused(refusal: &quorate_core::lineage::Refusal) -> Refusal {
+    use quorate_core::lineage::Refusal as Why;
+    let message = refusal.to_string();
+    match refusal {
+        Why::Gap { .. } => Refusal::new(
+            FailureCode::NeedCertificate,
+            message,
+            "send the certificates above this node's own sharing, lowest first",
+        ),
+        Why::Conflict { .. } | Why::Fork { .. } | Why::Unproven { .. } => {
+            Refusal::new(FailureCode::SecurityAbort, message, FORK_HINT)
+        }
+        _ => Refusal::malformed(message),
+    }
+}

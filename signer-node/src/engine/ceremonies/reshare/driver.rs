@@ -1,0 +1,199 @@
+//! What a reshare does with the results of its session.
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::known::Known;
+use quorate_core::lineage::{Lineage, Sharing};
+use quorate_core::reshare::{Output, Prepared, Session};
+use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_proto::v1::{ReshareProgress, node_frame};
+
+use super::{ApprovedReshare, Resharer, progress};
+use crate::engine::ceremonies::session::{Ceremony, CeremonyError};
+use crate::engine::ceremony_table::lockstep::Gate;
+use crate::engine::key_store::{prepared_label, seal_lineage, sealed_digest};
+use crate::engine::pairs::table::{append_pair_record, prepared_pair_records};
+use crate::engine::state::keyring::known_key::PreparedSharing;
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::failure::Refusal;
+use crate::store::{Change, StoreError};
+
+impl Ceremony for ApprovedReshare {
+    type Owner = Resharer;
+    type Session = Session;
+    type Output = Output;
+    const NAME: &'static str = "reshare";
+
+    fn name(&self) -> &[u8; 32] {
+        &self.digest
+    }
+
+    fn is_in_round_1(session: &Self::Session) -> bool {
+        session.name().is_none()
+    }
+
+    async fn write(
+        &self,
+        resharer: &Resharer,
+        session: &mut Session,
+        write: &Write,
+    ) -> Result<(), Refusal> {
+        match write.kind() {
+            WriteKind::Share => {
+                let candidate = session.candidate();
+                resharer.store_prepared(self, candidate, write.bytes()).await
+            }
+            WriteKind::Certificate => {
+                let certificate = resharer.read_certificate(&self.key, write.bytes());
+                let certificate = certificate.map_err(Refusal::internal)?;
+                resharer.pass_gate(self, Gate::Activate, Vec::new()).await;
+                let learnt = resharer.accept_certificate(&self.key, certificate, Some(self));
+                learnt.await.map(|_| ())
+            }
+            _ => Err(Refusal::internal("a reshare asked for a write this node does not know")),
+        }
+    }
+
+    /// The write of the certificate has made the sharing active when the session ends.
+    async fn take(
+        &self,
+        resharer: &Resharer,
+        session: &mut Session,
+        effects: Effects<Output>,
+    ) -> bool {
+        let ended = effects.output.is_some();
+        if effects.send.is_empty() {
+            return ended;
+        }
+        let part = {
+            let state = resharer.state.lock();
+            let held = state.keyring.get(&self.key);
+            let stored = held.and_then(|held| held.prepared.get(&self.place));
+            let own = stored.filter(|stored| stored.request == self.digest);
+            own.map(|stored| stored.part.clone())
+        };
+        let gate = match part {
+            Some(_) => Gate::Round3,
+            None if Self::is_in_round_1(session) => Gate::Round1,
+            None => Gate::Round2,
+        };
+        let sent = resharer.pass_gate(self, gate, effects.send).await;
+        let update = match part {
+            Some(part) => {
+                // What is stored is the vote, or its draft. Last words that come after it have no vote among them.
+                let Some(vote) = sent.into_iter().find(|one| one.bytes.starts_with(&part)) else {
+                    return ended;
+                };
+                session.note_sent(&vote.bytes);
+                ReshareProgress { part: vote.bytes.into(), ..progress(self, "round3") }
+            }
+            // Of many keys nobody follows each round.
+            None if self.together => return ended,
+            None => progress(self, "round2"),
+        };
+        resharer.peers.broadcast(&node_frame::Body::ReshareProgress(update));
+        ended
+    }
+
+    fn report(&self, resharer: &Resharer, end: CeremonyError) {
+        let (failure, evidence) = resharer.sessions.explain_end(end);
+        tracing::error!(
+            key = %hex::encode(self.key), epoch = self.place.0, attempt = self.place.1, reason = %failure, "reshare aborted"
+        );
+        resharer.audit.note_reshare_failed(&self.key, self.place, &failure);
+        let update = ReshareProgress {
+            evidence: evidence.into(),
+            failure: Some(failure.into()),
+            ..progress(self, "aborted")
+        };
+        resharer.peers.broadcast(&node_frame::Body::ReshareProgress(update));
+    }
+}
+
+impl Resharer {
+    /// Stores what this node is about to sign for: its new share and setups, and its word that it signs for no other result of this
+    /// attempt.
+    async fn store_prepared(
+        &self,
+        approved: &ApprovedReshare,
+        candidate: Option<&PublicKeyPackage>,
+        bytes: &[u8],
+    ) -> Result<(), Refusal> {
+        let (key, place) = (approved.key, approved.place);
+        let label = prepared_label(key, place);
+        let known = Known::NOTHING.roster(&self.local.roster).package(approved.request.active());
+        let known = candidate.into_iter().fold(known, Known::package);
+        let opened =
+            Prepared::dangerous_from_bytes_known(bytes, &known).map_err(Refusal::internal)?;
+        let sharing = opened.sharing();
+        let holds = opened.holds_share();
+        let sealed = self.vault.seal(&label, bytes).map_err(StoreError::from)?;
+        let stored = PreparedSharing {
+            sharing: *sharing.id.as_bytes(),
+            request: approved.digest,
+            holds,
+            part: opened.own_part().to_vec(),
+            package: Some(opened.package().clone()),
+            sealed: sealed.clone(),
+        };
+        let rows = prepared_pair_records(&approved.digest, place.1, opened.pairs());
+        self.pass_gate(approved, Gate::Prepare, Vec::new()).await;
+        let turn = self.state.key_lock(&key);
+        let _turn = turn.lock().await;
+        let lineage = self.prepared_lineage(approved, sharing, holds)?;
+        let (seal, digest) = seal_lineage(&self.vault, &lineage).map_err(StoreError::from)?;
+        let mut changes = vec![seal];
+        if let Some(newcomer) = &approved.newcomer
+            && !self.state.lock().keyring.contains_key(&key)
+        {
+            changes.push(newcomer.known(digest));
+        }
+        changes.push(append_sharing_record(&SharingRecord::Prepared {
+            key,
+            place,
+            sharing: stored.sharing,
+            request: stored.request,
+            holds,
+            part: stored.part.clone(),
+            sealed: sealed_digest(&sealed),
+            lineage: digest,
+        }));
+        changes.push(Change::Seal { label, record: sealed });
+        changes.extend(rows.iter().map(append_pair_record));
+        self.pass_gate(approved, Gate::Commit, Vec::new()).await;
+        self.state.commit_now(changes).await?;
+        let mut known = self.pairs.write();
+        rows.iter().for_each(|row| known.follow(row));
+        drop(known);
+        self.state.lock().keyring.add_prepared(
+            key,
+            approved.newcomer.as_ref(),
+            lineage,
+            place,
+            stored,
+        );
+        Ok(())
+    }
+
+    /// The lineage with this node's promise in it, judged by the lineage as it is at this moment.
+    fn prepared_lineage(
+        &self,
+        approved: &ApprovedReshare,
+        sharing: Sharing,
+        holds: bool,
+    ) -> Result<Lineage, Refusal> {
+        let denied = |refusal: quorate_core::lineage::Refusal| Refusal::denied(refusal.to_string());
+        let state = self.state.lock();
+        let known = state.keyring.get(&approved.key);
+        let held = known.or(approved.newcomer.as_ref());
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        held.in_use()?;
+        let mut lineage = held.lineage.clone();
+        lineage.prepare(sharing, &approved.request, &self.local.node, holds).map_err(denied)?;
+        let pairs = self.pairs.read();
+        let peers = approved.request.roster().nodes();
+        if let Some(poison) = pairs.newly_poisoned(peers, &approved.strikes) {
+            return Err(self.pairs.refusal_for(poison));
+        }
+        Ok(lineage)
+    }
+}

@@ -1,0 +1,44 @@
+//! Takes a reshare through the gates of the [`Lockstep`](crate::engine::ceremony_table::lockstep::Lockstep).
+
+use core::time::Duration;
+
+use quorate_core::session::Outbound;
+use tokio::sync::oneshot;
+
+use super::{ApprovedReshare, Resharer};
+use crate::engine::ceremony_table::lockstep::{Gate, GateWaiter};
+
+/// What part of a round's time a session waits for the others.
+const PATIENCE_PARTS: u64 = 16;
+
+impl Resharer {
+    /// From now on the others wait for this session, if it is one of many. Its slot must be open: closing that ends it.
+    pub(super) fn join_lockstep(&self, approved: &ApprovedReshare) {
+        if approved.together {
+            let participants = approved.request.participants();
+            self.state.lock().ceremonies.lockstep().enter(approved.digest, participants);
+        }
+    }
+
+    /// Waits at a gate, and sends these messages when it opens. Gives them back as they were sent.
+    pub(super) async fn pass_gate(
+        &self,
+        approved: &ApprovedReshare,
+        gate: Gate,
+        send: Vec<Outbound>,
+    ) -> Vec<Outbound> {
+        let (passed, mut sent) = oneshot::channel();
+        let waiting =
+            GateWaiter { name: approved.digest, attempt: approved.place.1, gate, send, passed };
+        let open = self.state.lock().ceremonies.lockstep().arrive(waiting);
+        self.sessions.release_waiters(open);
+        let patience = Duration::from_millis(approved.timeout_ms / PATIENCE_PARTS);
+        if let Ok(sent) = tokio::time::timeout(patience, &mut sent).await {
+            return sent.unwrap_or_default();
+        }
+        let participants = approved.request.participants();
+        let open = self.state.lock().ceremonies.lockstep().give_up(&participants, gate);
+        self.sessions.release_waiters(open);
+        sent.await.unwrap_or_default()
+    }
+}

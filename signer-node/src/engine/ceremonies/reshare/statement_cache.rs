@@ -1,0 +1,49 @@
+//! The statements of the order that was shown last. An order names all its keys and comes again with each of them; reading it every time
+//! would make its cost grow with the square of their number. Whether it counts is still asked for each key.
+
+use std::sync::Arc;
+
+use quorate_policy::statement::{SignedStatement, StatementError};
+use tonic::codegen::Bytes;
+
+#[derive(Default)]
+pub(crate) struct StatementCache {
+    shown: Vec<Bytes>,
+    read: Arc<[SignedStatement]>,
+}
+
+impl StatementCache {
+    pub(super) fn read(
+        &mut self,
+        shown: &[Bytes],
+    ) -> Result<Arc<[SignedStatement]>, StatementError> {
+        if self.shown != shown {
+            let read = shown.iter().map(|bytes| SignedStatement::decode(bytes));
+            self.read = read.collect::<Result<_, _>>()?;
+            self.shown = shown.to_vec();
+        }
+        Ok(Arc::clone(&self.read))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_policy::statement::Signature;
+
+    use super::*;
+
+    #[test]
+    fn only_the_same_bytes_get_what_was_read_before() {
+        let text = "quorate/freeze/v1\ncluster: c\nperson: alice\ncredential: key\nnonce: 00112233445566778899aabbccddeeff\n\
+                    issued: 2026-11-20T10:00:00Z\nexpires: 2026-11-20T11:00:00Z\n";
+        let mut last = StatementCache::default();
+        for byte in [1, 1, 2] {
+            let signed = SignedStatement::new(text.into(), Signature::Ed25519([byte; 64])).unwrap();
+            assert_eq!(*last.read(&[signed.encode().into()]).unwrap(), [signed]);
+        }
+        for _ in 0..2 {
+            assert!(last.read(&[Bytes::from_static(b"junk")]).is_err());
+        }
+        assert!(last.read(&[]).unwrap().is_empty());
+    }
+}

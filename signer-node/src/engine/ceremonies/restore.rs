@@ -1,0 +1,105 @@
+//! Exchanges the attestations that let a restored node sign again.
+
+use std::sync::Arc;
+
+use quorate_audit::Kind;
+use quorate_core::id::NodeId;
+use quorate_proto::convert::array;
+use quorate_proto::v1::{AttestQuery, Attestation, CatchUp, NodeStatus};
+
+use crate::codec::Writer;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::shared::SharedState;
+use crate::engine::state::keyring::restore::{RestoreAttestation, RestoreOutcome};
+use crate::engine::status::StatusReporter;
+use crate::failure::Refusal;
+
+/// The most statements of one call.
+const MAX_STATEMENTS: usize = 64;
+
+/// Attests this node's sharings to restored peers, and has its own restored shares confirmed.
+pub(crate) struct RestoreConfirmation {
+    local: Arc<NodeIdentity>,
+    audit: Arc<AuditLog>,
+    status: Arc<StatusReporter>,
+    state: Arc<SharedState>,
+}
+
+impl RestoreConfirmation {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        audit: &Arc<AuditLog>,
+        status: &Arc<StatusReporter>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            audit: Arc::clone(audit),
+            status: Arc::clone(status),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Says what this node knows, to one that came back.
+    pub(crate) fn attest(&self, call: &AttestQuery) -> Result<Attestation, Refusal> {
+        let local = &self.local;
+        let about = array("about", &call.about).map_err(Refusal::malformed)?;
+        if local.roster.get(&NodeId::from_bytes(about)).is_none() || about == *local.node.as_bytes()
+        {
+            return Err(Refusal::malformed("an attestation is about another node"));
+        }
+        let challenge = array("challenge", &call.challenge).map_err(Refusal::malformed)?;
+        let said = self.state.lock().keyring.attest(about, challenge);
+        let body = said.encode();
+        let digest = RestoreAttestation::digest(local.cluster.cluster_id.as_str(), &body);
+        let signed = Writer::new().bytes(&body).fixed(&local.identity.sign(&digest)).finish();
+        Ok(Attestation { signed: signed.into() })
+    }
+
+    /// Takes peers' statements. Every restored key that they confirm signs again once that is durable, the answer is
+    /// the status.
+    pub(crate) async fn catch_up(&self, call: CatchUp) -> Result<NodeStatus, Refusal> {
+        if call.attestations.len() > MAX_STATEMENTS {
+            return Err(Refusal::malformed("too many attestations"));
+        }
+        let local = &self.local;
+        let challenge = self.state.lock().keyring.challenge();
+        let said = call
+            .attestations
+            .iter()
+            .map(|signed| RestoreAttestation::open(local, &challenge, signed));
+        // One that is nobody's, or for another start, takes nothing from the others.
+        let (said, bad): (Vec<_>, Vec<_>) = said.partition(Result::is_ok);
+        let said: Vec<RestoreAttestation> = said.into_iter().flatten().collect();
+        let mut bad = bad.into_iter().filter_map(Result::err);
+        match bad.next() {
+            Some(refusal) if said.is_empty() => return Err(refusal),
+            Some(refusal) => tracing::warn!(%refusal, "an attestation is left out"),
+            None => {}
+        }
+        let (RestoreOutcome { confirmed, refused }, blind_ms, pending) = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let (outcome, effects) = state.keyring.evaluate_attestations(&said, now);
+            let pending = (!effects.is_empty()).then(|| self.state.commit(&state, effects));
+            (outcome, now.witnessed_ms, pending)
+        };
+        if let Some(pending) = pending {
+            pending.durable().await?;
+            let mut state = self.state.lock();
+            if !confirmed.is_empty() {
+                state.settle(blind_ms);
+            }
+            for key in &confirmed {
+                state.keyring.confirm(key);
+                tracing::warn!(key = %hex::encode(key), "a restored share is confirmed by peers");
+                self.audit.note_key(Kind::BACKUP, "confirmed", key, None);
+            }
+        }
+        match refused {
+            Some(refusal) if confirmed.is_empty() => Err(refusal),
+            _ => Ok(self.status.status()),
+        }
+    }
+}

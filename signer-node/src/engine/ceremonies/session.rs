@@ -1,0 +1,435 @@
+//! The task of one ceremony, whether it makes a key or moves one: input, step, write, send.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::envelope::sign_drafts;
+use quorate_core::id::{NodeId, PairId};
+use quorate_core::session::{Effects, Inbound, Outbound, Ready, Session, Step, Write, WriteKind};
+use quorate_core::{Error, Fault, Rejection};
+use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
+use tokio::sync::{MutexGuard, mpsc};
+
+use crate::config::Limits;
+use crate::engine::ceremony_table::SessionSlot;
+use crate::engine::ceremony_table::lockstep::GateWaiter;
+use crate::engine::ceremony_table::wire::{decode_ceremony_message, encode_ceremony_message};
+use crate::engine::dialer::Dialer;
+use crate::engine::evidence::EvidenceLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::pairs::Pairs;
+use crate::engine::peers::Peers;
+use crate::engine::shared::SharedState;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::store::{Change, Table};
+
+/// How often deadlines and broken tunnels are looked at.
+const TICK: Duration = Duration::from_millis(200);
+
+/// Between two looks whether there is room for a ceremony.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How a ceremony's task ends early.
+pub(crate) enum CeremonyError {
+    Protocol(Error),
+    Refused(Refusal),
+}
+
+/// What a ceremony does with the results of its session.
+pub(crate) trait Ceremony: Sized + Send + Sync {
+    /// The component that stores the results.
+    type Owner: Send + Sync;
+    type Session: Session<Output = Self::Output> + Send;
+    type Output: Send;
+
+    /// What it is, for people.
+    const NAME: &'static str;
+
+    /// The name of its slot: what its messages carry.
+    fn name(&self) -> &[u8; 32];
+
+    /// Whether the session still collects its first round.
+    fn is_in_round_1(session: &Self::Session) -> bool;
+
+    /// Makes a new share, or a certificate, durable.
+    fn write(
+        &self,
+        owner: &Self::Owner,
+        session: &mut Self::Session,
+        write: &Write,
+    ) -> impl Future<Output = Result<(), Refusal>> + Send;
+
+    /// Sends what is due. True at the end of the session.
+    fn take(
+        &self,
+        owner: &Self::Owner,
+        session: &mut Self::Session,
+        effects: Effects<Self::Output>,
+    ) -> impl Future<Output = bool> + Send;
+
+    /// Tells the coordinator of an early end.
+    fn report(&self, owner: &Self::Owner, end: CeremonyError);
+}
+
+/// Runs the protocol sessions of key generations and reshares, and carries their messages.
+pub(crate) struct SessionRunner {
+    /// Held by whoever is next to start a key generation, and by whoever is next to start a reshare.
+    starting: [tokio::sync::Mutex<()>; 2],
+    /// Held while a key and its pair setups become active.
+    activation: tokio::sync::Mutex<()>,
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    time: Arc<HostTime>,
+    peers: Arc<Peers>,
+    evidence: Arc<EvidenceLog>,
+    pairs: Arc<Pairs>,
+    dialer: Arc<Dialer>,
+    state: Arc<SharedState>,
+}
+
+impl SessionRunner {
+    #[expect(clippy::too_many_arguments, reason = "one argument for each dependency")]
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        time: &Arc<HostTime>,
+        peers: &Arc<Peers>,
+        evidence: &Arc<EvidenceLog>,
+        pairs: &Arc<Pairs>,
+        dialer: &Arc<Dialer>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            starting: Default::default(),
+            activation: tokio::sync::Mutex::new(()),
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            time: Arc::clone(time),
+            peers: Arc::clone(peers),
+            evidence: Arc::clone(evidence),
+            pairs: Arc::clone(pairs),
+            dialer: Arc::clone(dialer),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Waits until no other key or pair setup is being activated.
+    pub(super) async fn lock_activation(&self) -> MutexGuard<'_, ()> {
+        self.activation.lock().await
+    }
+
+    /// Registers a session, and returns the inbox of its messages.
+    pub(super) fn open_slot(&self, slot: SessionSlot) -> Result<mpsc::Receiver<Inbound>, Refusal> {
+        self.state.lock().ceremonies.open_slot(slot, &self.limits)
+    }
+
+    pub(super) fn close_slot(&self, request: &[u8; 32]) {
+        let open = self.state.lock().ceremonies.close_slot(request);
+        self.release_waiters(open);
+    }
+
+    /// Sends messages of sessions, each with request and attempt, and remembers them for tunnels that come later. All that is for one peer
+    /// travels together.
+    pub(super) fn send_messages<'a>(
+        &self,
+        messages: impl IntoIterator<Item = (&'a [u8; 32], u32, &'a Outbound)>,
+    ) {
+        let me = self.local.node;
+        let mut for_peers: BTreeMap<NodeId, Vec<Vec<u8>>> = BTreeMap::new();
+        for (request, attempt, outbound) in messages {
+            let mut state = self.state.lock();
+            let Some(recipients) = state.ceremonies.note_sent(request, outbound, me) else {
+                continue;
+            };
+            if recipients.dealer {
+                let said = DkgProgress {
+                    request_id: request.to_vec().into(),
+                    stage: "import".to_owned(),
+                    said: outbound.bytes.clone().into(),
+                    ..DkgProgress::default()
+                };
+                self.peers.broadcast(&node_frame::Body::DkgProgress(said));
+            }
+            for node in recipients.nodes {
+                let message = encode_ceremony_message(request, attempt, &outbound.bytes);
+                for_peers.entry(node).or_default().push(message);
+            }
+        }
+        for (node, messages) in for_peers {
+            self.peers.send_batch(&node, &messages);
+        }
+    }
+
+    /// Signs and sends what these sessions have to say, and wakes them. All of it has been released by its write.
+    pub(super) fn release_waiters(&self, mut open: Vec<GateWaiter>) {
+        if open.is_empty() {
+            return;
+        }
+        let all = open.iter_mut().flat_map(|one| &mut one.send);
+        sign_drafts(&self.local.identity, all.map(|outbound| &mut outbound.bytes));
+        self.send_messages(open.iter().flat_map(|one| {
+            let send = one.send.iter();
+            send.map(|outbound| (&one.name, one.attempt, outbound))
+        }));
+        for one in open {
+            // Its task ends only with the node.
+            let _ = one.passed.send(one.send);
+        }
+    }
+
+    /// Passes a peer's ceremony message to its session.
+    pub(crate) fn on_message(&self, from: NodeId, message: &[u8]) {
+        let Ok(early) = decode_ceremony_message(from, message) else {
+            tracing::warn!(peer = %from, "a peer's message was malformed");
+            return;
+        };
+        self.state.lock().ceremonies.deliver(early);
+    }
+
+    /// Carries out the step that a session starts with: nothing leaves before its id is in the replay log.
+    pub(super) async fn begin<W: Ceremony>(
+        &self,
+        owner: &W::Owner,
+        work: &W,
+        session: &mut W::Session,
+        step: Step<W::Output>,
+    ) -> Result<Effects<W::Output>, Refusal> {
+        let done = self.persist_step(owner, work, session, step).await;
+        done.map_err(|end| match end {
+            CeremonyError::Protocol(error) => Refusal::internal(error),
+            CeremonyError::Refused(refusal) => refusal,
+        })
+    }
+
+    /// Waits a little for room for another session. The other nodes may be through with the one before, and whoever asked for it may
+    /// have its result, while this node still writes. Whoever waits longest starts first: keep the guard until the slot is open.
+    pub(super) async fn wait_for_capacity(
+        &self,
+        reshare: bool,
+        pairs: bool,
+    ) -> Option<MutexGuard<'_, ()>> {
+        let begun = tokio::time::Instant::now();
+        // The rest of the call's time is for the ceremony itself.
+        let most = Duration::from_millis(self.limits.call_deadline_ms / 2);
+        let [dkg, resharing] = &self.starting;
+        let queue = if reshare { resharing } else { dkg };
+        let turn = tokio::time::timeout(most, queue.lock()).await.ok();
+        let busy = |this: &Self| {
+            let state = this.state.lock();
+            let limits = &this.limits;
+            state.ceremonies.are_busy(reshare, pairs, limits)
+        };
+        while busy(self) && begun.elapsed() < most {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        turn
+    }
+
+    /// Carries a ceremony to its end. `setups` are those with peers that it was told to go on with.
+    pub(super) async fn drive<W: Ceremony>(
+        self: Arc<Self>,
+        owner: Arc<W::Owner>,
+        mut session: W::Session,
+        work: W,
+        setups: BTreeMap<NodeId, PairId>,
+        mut inbox: mpsc::Receiver<Inbound>,
+        first: Effects<W::Output>,
+    ) {
+        self.dialer.redial();
+        let end = match work.take(&owner, &mut session, first).await {
+            true => None,
+            false => self.run(&*owner, &mut session, &work, &mut inbox).await.err(),
+        };
+        self.close_slot(work.name());
+        if let Some(end) = end {
+            if let CeremonyError::Protocol(Error::Aborted(abort)) = &end
+                && let Fault::StalePair { peer } = abort.fault
+                && let Some(used) = setups.get(&peer)
+            {
+                self.pairs.require_new_setup(peer, *used).await;
+            }
+            work.report(&owner, end);
+        }
+    }
+
+    async fn run<W: Ceremony>(
+        &self,
+        owner: &W::Owner,
+        session: &mut W::Session,
+        work: &W,
+        inbox: &mut mpsc::Receiver<Inbound>,
+    ) -> Result<(), CeremonyError> {
+        let mut ticks = tokio::time::interval(TICK);
+        loop {
+            let input = tokio::select! {
+                input = inbox.recv() => match input {
+                    Some(input) => Some(input),
+                    // It was stopped, or its certificate came from elsewhere.
+                    None => return Ok(()),
+                },
+                _ = ticks.tick() => None,
+            };
+            let now_ms = self.time.boot_ms().map_err(CeremonyError::Refused)?;
+            let step = match input {
+                Some(input) => match (input.from, session.handle(input, now_ms)) {
+                    (peer, Err(Error::Rejected(Rejection::WrongSession)))
+                        if W::is_in_round_1(session) =>
+                    {
+                        // What comes as from the dealer of an import, the coordinator may have taken from anywhere.
+                        if let Some(index) = self.local.indices(&[peer]).first() {
+                            return Err(CeremonyError::Refused(Self::mismatched_parameters(
+                                *index,
+                            )));
+                        }
+                        Ok(Step::idle())
+                    }
+                    (_, step) => step,
+                },
+                None => {
+                    self.dialer.redial();
+                    Ok(Step::idle())
+                }
+            };
+            if self.process_step(owner, work, session, step).await? {
+                return Ok(());
+            }
+            while session.deadline_ms().is_some_and(|deadline| deadline <= now_ms) {
+                let step = session.tick(now_ms);
+                if self.process_step(owner, work, session, step).await? {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// A slot gets messages of one request and attempt only. A peer that calls their session by another name was ordered to do something
+    /// else, and waiting for it would make it look silent. It is accused of nothing.
+    fn mismatched_parameters(index: u32) -> Refusal {
+        Refusal::new(
+            FailureCode::Aborted,
+            format!(
+                "node {index} and this node were started on different terms: threshold, members, scheme, name or key"
+            ),
+            "compare the cluster files and builds of the nodes, then order it again",
+        )
+    }
+
+    async fn process_step<W: Ceremony>(
+        &self,
+        owner: &W::Owner,
+        work: &W,
+        session: &mut W::Session,
+        step: Result<Step<W::Output>, Error>,
+    ) -> Result<bool, CeremonyError> {
+        let step = match step {
+            Ok(step) => step,
+            Err(Error::Rejected(rejection)) => {
+                tracing::debug!(%rejection, "a message of a {} was dropped", W::NAME);
+                return Ok(false);
+            }
+            Err(error) => return Err(CeremonyError::Protocol(error)),
+        };
+        let effects = self.persist_step(owner, work, session, step).await?;
+        Ok(work.take(owner, session, effects).await)
+    }
+
+    /// Writes what has to be written; the effects come out only then.
+    async fn persist_step<W: Ceremony>(
+        &self,
+        owner: &W::Owner,
+        work: &W,
+        session: &mut W::Session,
+        step: Step<W::Output>,
+    ) -> Result<Effects<W::Output>, CeremonyError> {
+        match step.split() {
+            Ready::Now(effects) => Ok(effects),
+            Ready::AfterWrite(write, held) => {
+                let written = match write.kind() {
+                    WriteKind::Replay => self.write_replay(work.name(), &write).await,
+                    _ => work.write(owner, session, &write).await,
+                };
+                written.map_err(CeremonyError::Refused)?;
+                held.release(write.stored()).map_err(CeremonyError::Protocol)
+            }
+        }
+    }
+
+    async fn write_replay(&self, name: &[u8; 32], write: &Write) -> Result<(), Refusal> {
+        let append = Change::Append {
+            table: Table::Replay,
+            key: write.bytes().to_vec(),
+            body: name.to_vec(),
+        };
+        self.state.commit_now(vec![append]).await
+    }
+
+    /// What to say of an early end, and the evidence for it. Evidence that convicts somebody is kept.
+    pub(super) fn explain_end(&self, end: CeremonyError) -> (Refusal, Vec<u8>) {
+        if let CeremonyError::Protocol(Error::Aborted(abort)) = &end {
+            abort.evidence.iter().for_each(|found| self.evidence.report(found));
+        }
+        match end {
+            CeremonyError::Refused(refusal) => (refusal, Vec::new()),
+            CeremonyError::Protocol(error) => self.explain(&error),
+        }
+    }
+
+    /// Names the two nodes of a failed pair setup by their numbers. Neither is accused.
+    fn failed_pair(&self, fault: &Fault) -> Option<Refusal> {
+        let pair = match fault {
+            Fault::PairSetupFailed { peer } => [self.local.node, *peer],
+            Fault::PairFailureReported { pair } => [pair.0, pair.1],
+            _ => return None,
+        };
+        let [reporter, peer] = <[u32; 2]>::try_from(self.local.indices(&pair)).ok()?;
+        Some(Refusal::new(
+            FailureCode::Aborted,
+            format!(
+                "node {reporter} reports that its pair setup with node {peer} failed; either node or their link may be at fault"
+            ),
+            "check both nodes and their link, then start again",
+        ))
+    }
+
+    /// What to say of an error of a protocol.
+    fn explain(&self, error: &Error) -> (Refusal, Vec<u8>) {
+        let retry = "start another attempt";
+        match error {
+            Error::Aborted(abort) => {
+                let evidence = abort
+                    .evidence
+                    .as_ref()
+                    .map(quorate_core::evidence::Evidence::encode)
+                    .unwrap_or_default();
+                let refusal = self.failed_pair(&abort.fault).unwrap_or_else(|| {
+                    Refusal::new(
+                        FailureCode::Aborted,
+                        error.to_string(),
+                        "look at the accused nodes before starting again",
+                    )
+                });
+                (refusal.with_culprits(self.local.indices(&error.culprits())), evidence)
+            }
+            Error::TimedOut { missing } => {
+                let silent: Vec<_> = missing.iter().copied().collect();
+                let reasons = self
+                    .local
+                    .indices(&silent)
+                    .iter()
+                    .map(|index| format!("node {index} stayed silent"))
+                    .collect();
+                (
+                    Refusal::new(FailureCode::TimedOut, error.to_string(), retry)
+                        .with_reasons(reasons),
+                    Vec::new(),
+                )
+            }
+            Error::Misuse(_)
+            | Error::RandomnessUnavailable
+            | Error::Rejected(_)
+            | Error::Unreachable(_) => (Refusal::internal(error), Vec::new()),
+        }
+    }
+}

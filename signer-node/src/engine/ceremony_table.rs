@@ -1,0 +1,366 @@
+//! The ceremonies of this node that are not finished: sessions in memory, and shares that wait for their certificate.
+
+pub(crate) mod load;
+pub(crate) mod lockstep;
+pub(crate) mod record;
+pub(crate) mod wire;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use quorate_core::id::NodeId;
+use quorate_core::session::{Inbound, Outbound, Recipient};
+use quorate_proto::v1::{FailureCode, KeyState};
+use tokio::sync::mpsc;
+
+use self::lockstep::{GateWaiter, Lockstep};
+use self::record::{DkgRequest, UncertifiedShare};
+use self::wire::encode_ceremony_message;
+use crate::config::Limits;
+use crate::engine::state::keyring::record::SharingPosition;
+use crate::failure::Refusal;
+
+/// Messages that wait for a session's task.
+const INBOX: usize = 256;
+
+/// Stands for the dealer while its name is not known yet. No node has it: a name is a hash.
+const DEALER: NodeId = NodeId::from_bytes([0; 32]);
+
+/// Messages of one peer for key generations that have not started here yet: this many in all.
+const MAX_EARLY: usize = 256;
+
+/// And this many bytes in all.
+const MAX_EARLY_BYTES: usize = 1 << 20;
+
+/// What a session is, to those that carry its messages.
+pub(crate) struct SessionSlot {
+    /// Request id of a key generation, digest of a reshare's request.
+    pub(crate) request: [u8; 32],
+    pub(crate) attempt: u32,
+    /// The name of the key; empty for a reshare.
+    pub(crate) name: String,
+    /// The key and the place of a reshare.
+    pub(crate) reshare: Option<([u8; 32], SharingPosition)>,
+    /// Whether it makes pair setups.
+    pub(crate) pairs: bool,
+    /// Who takes part, this node or not.
+    pub(crate) peers: BTreeSet<NodeId>,
+    /// The dealer of an import. It is no node: its messages come and go through the coordinator.
+    pub(crate) dealer: Option<NodeId>,
+}
+
+/// A session under way.
+struct RunningSession {
+    slot: SessionSlot,
+    inbox: mpsc::Sender<Inbound>,
+    /// Everything said so far, to be said again when a tunnel had to be replaced.
+    said: Vec<Outbound>,
+}
+
+pub(crate) struct EarlyMessage {
+    from: NodeId,
+    pub(crate) request: [u8; 32],
+    pub(crate) attempt: u32,
+    pub(crate) envelope: Vec<u8>,
+}
+
+/// All key generations that are not finished.
+#[derive(Default)]
+pub(crate) struct CeremonyTable {
+    running: BTreeMap<[u8; 32], RunningSession>,
+    uncertified: BTreeMap<[u8; 32], UncertifiedShare>,
+    lockstep: Lockstep,
+    early: BTreeMap<NodeId, VecDeque<EarlyMessage>>,
+    /// Requests whose key a dealer brought.
+    imported: BTreeSet<[u8; 32]>,
+}
+
+impl CeremonyTable {
+    pub(crate) fn restore(&mut self, uncertified: UncertifiedShare) {
+        self.uncertified.insert(uncertified.order.request, uncertified);
+    }
+
+    /// Forgets a share that waited for its certificate; what its order said of where the key comes from is kept.
+    pub(crate) fn certified(&mut self, order: &DkgRequest) {
+        self.uncertified.remove(&order.request);
+        if order.imported {
+            self.imported.insert(order.request);
+        }
+    }
+
+    /// Whether the key of this request was brought by a dealer, who may still know it.
+    pub(crate) fn is_imported(&self, request: &[u8; 32]) -> bool {
+        self.imported.contains(request)
+    }
+
+    pub(crate) fn is_running(&self, request: &[u8; 32]) -> bool {
+        self.running.contains_key(request)
+    }
+
+    pub(crate) fn has_reshares(&self) -> bool {
+        self.running.values().any(|one| one.slot.reshare.is_some())
+    }
+
+    /// The reshares of a key that are under way.
+    pub(crate) fn reshares_of(&self, key: &[u8; 32]) -> Vec<SharingPosition> {
+        let reshares = self.running.values().filter_map(|one| one.slot.reshare);
+        reshares.filter(|(other, _)| other == key).map(|(_, place)| place).collect()
+    }
+
+    pub(crate) fn stop_reshare(&mut self, key: &[u8; 32], place: SharingPosition) {
+        self.running.retain(|_, one| one.slot.reshare != Some((*key, place)));
+    }
+
+    /// Whether a session is running that makes setups between nodes.
+    fn makes_pairs(&self) -> bool {
+        self.running.values().any(|one| one.slot.pairs)
+    }
+
+    /// Whether as many key generations, or as many reshares, are running as there may be.
+    fn is_full(&self, reshares: bool, limits: &Limits) -> bool {
+        let most = if reshares { limits.reshare_sessions } else { limits.dkg_sessions };
+        let running = self.running.values();
+        let alike = running.filter(|one| one.slot.reshare.is_some() == reshares);
+        u64::try_from(alike.count()).unwrap_or(u64::MAX) >= most
+    }
+
+    /// Whether another session has to wait.
+    pub(crate) fn are_busy(&self, reshare: bool, pairs: bool, limits: &Limits) -> bool {
+        self.is_full(reshare, limits) || pairs && self.makes_pairs()
+    }
+
+    /// Ends every reshare of a key that cannot lead anywhere any more.
+    pub(crate) fn stop_reshares_through(&mut self, key: &[u8; 32], place: SharingPosition) {
+        let is_over = |slot: &SessionSlot| {
+            slot.reshare.is_some_and(|(other, at)| other == *key && at <= place)
+        };
+        self.running.retain(|_, one| !is_over(&one.slot));
+    }
+
+    pub(crate) fn key_states(&self) -> impl Iterator<Item = KeyState> + '_ {
+        self.uncertified.values().map(|pending| KeyState {
+            name: pending.order.name.clone(),
+            scheme: pending.order.purpose.as_str().to_owned(),
+            state: "pending".to_owned(),
+            request_id: pending.order.request.to_vec().into(),
+            certificate_part: pending.part.clone().into(),
+            threshold: pending.order.threshold.into(),
+            nodes: pending.order.nodes.iter().copied().map(u32::from).collect(),
+            ..KeyState::default()
+        })
+    }
+
+    /// Keeps a message until its key generation starts. Every peer has its own room, and its newest messages push out its oldest:
+    /// what one peer sends for generations that never start costs the others nothing.
+    fn keep_early(&mut self, early: EarlyMessage) {
+        if early.envelope.len() > MAX_EARLY_BYTES {
+            return;
+        }
+        let mine = self.early.entry(early.from).or_default();
+        mine.push_back(early);
+        while mine.len() > MAX_EARLY || bytes(mine) > MAX_EARLY_BYTES {
+            mine.pop_front();
+        }
+    }
+
+    fn take_early(&mut self, request: &[u8; 32], attempt: u32) -> Vec<EarlyMessage> {
+        let mut taken = Vec::new();
+        for waiting in self.early.values_mut() {
+            let all = core::mem::take(waiting).into_iter();
+            let (mine, rest): (VecDeque<_>, VecDeque<_>) =
+                all.partition(|early| early.request == *request);
+            *waiting = rest;
+            taken.extend(mine.into_iter().filter(|early| early.attempt == attempt));
+        }
+        self.early.retain(|_, waiting| !waiting.is_empty());
+        taken
+    }
+}
+
+/// The recipients of a session's message.
+pub(crate) struct Recipients {
+    pub(crate) nodes: Vec<NodeId>,
+    /// Whether the dealer of an import gets it too, through the coordinators.
+    pub(crate) dealer: bool,
+}
+
+impl CeremonyTable {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    pub(crate) fn is_running_attempt(&self, request: &[u8; 32], attempt: u32) -> bool {
+        self.running.get(request).is_some_and(|running| running.slot.attempt == attempt)
+    }
+
+    /// Returns whether a running session makes a key of this name.
+    pub(crate) fn is_generating(&self, name: &str) -> bool {
+        self.running.values().any(|running| running.slot.name == name)
+    }
+
+    pub(crate) fn uncertified(&self, request: &[u8; 32]) -> Option<&UncertifiedShare> {
+        self.uncertified.get(request)
+    }
+
+    pub(crate) fn uncertified_count(&self) -> usize {
+        self.uncertified.len()
+    }
+
+    pub(crate) const fn lockstep(&mut self) -> &mut Lockstep {
+        &mut self.lockstep
+    }
+
+    /// Makes room for a session, with the messages that came before it.
+    pub(crate) fn open_slot(
+        &mut self,
+        slot: SessionSlot,
+        limits: &Limits,
+    ) -> Result<mpsc::Receiver<Inbound>, Refusal> {
+        let reshare = slot.reshare.is_some();
+        if self.is_full(reshare, limits) {
+            let name = if reshare { "limits.reshare_sessions" } else { "limits.dkg_sessions" };
+            return Err(Refusal::unavailable(
+                "too many sessions of this kind at once",
+                &format!("wait, or raise {name}"),
+            ));
+        }
+        if self.running.contains_key(&slot.request) {
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                "another attempt is running",
+                "wait for it to end",
+            ));
+        }
+        // Two at a time would make two setups of one generation.
+        if slot.pairs && self.makes_pairs() {
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                "another session makes pair setups",
+                "wait for it to end",
+            ));
+        }
+        let (inbox, receiver) = mpsc::channel(INBOX);
+        for early in self.take_early(&slot.request, slot.attempt) {
+            let dealer = slot.dealer.filter(|_| early.from == DEALER);
+            let _ = inbox
+                .try_send(Inbound { from: dealer.unwrap_or(early.from), bytes: early.envelope });
+        }
+        let running = RunningSession { slot, inbox, said: Vec::new() };
+        let request = running.slot.request;
+        self.running.insert(request, running);
+        Ok(receiver)
+    }
+
+    /// Ends a session, and returns the reshares that no longer wait for it.
+    pub(crate) fn close_slot(&mut self, request: &[u8; 32]) -> Vec<GateWaiter> {
+        self.running.remove(request);
+        self.lockstep.leave(request)
+    }
+
+    /// Keeps a session's message, to send it again in a new tunnel, and returns its recipients;
+    /// `None` if the session has ended.
+    pub(crate) fn note_sent(
+        &mut self,
+        request: &[u8; 32],
+        outbound: &Outbound,
+        me: NodeId,
+    ) -> Option<Recipients> {
+        let running = self.running.get_mut(request)?;
+        running.said.push(outbound.clone());
+        let nodes = match outbound.to {
+            Recipient::Everyone => {
+                running.slot.peers.iter().copied().filter(|node| *node != me).collect()
+            }
+            Recipient::One(node) => vec![node],
+        };
+        let dealer = outbound.to == Recipient::Everyone && running.slot.dealer.is_some();
+        Some(Recipients { nodes, dealer })
+    }
+
+    /// Returns every message that running sessions have sent to a node.
+    pub(crate) fn messages_sent_to(&self, node: NodeId) -> Vec<Vec<u8>> {
+        let to_node =
+            |said: &&Outbound| said.to == Recipient::Everyone || said.to == Recipient::One(node);
+        let running = self.running.iter();
+        let all = running.filter(|(_, running)| running.slot.peers.contains(&node)).flat_map(
+            |(request, running)| {
+                let said = running.said.iter().filter(to_node);
+                said.map(|said| encode_ceremony_message(request, running.slot.attempt, &said.bytes))
+                    .collect::<Vec<_>>()
+            },
+        );
+        all.collect()
+    }
+
+    /// Passes a peer's message to its session, or keeps it until that starts.
+    pub(crate) fn deliver(&mut self, early: EarlyMessage) {
+        let from = early.from;
+        match self.running.get(&early.request) {
+            Some(running)
+                if running.slot.attempt == early.attempt && running.slot.peers.contains(&from) =>
+            {
+                if running.inbox.try_send(Inbound { from, bytes: early.envelope }).is_err() {
+                    tracing::warn!(peer = %from, "too many messages wait for a key generation");
+                }
+            }
+            _ => self.keep_early(early),
+        }
+    }
+
+    /// Passes a message of an import's dealer to its session, or keeps it until that starts.
+    pub(crate) fn deliver_from_dealer(
+        &mut self,
+        request: [u8; 32],
+        attempt: u32,
+        envelope: Vec<u8>,
+    ) {
+        let running = self.running.get(&request);
+        match running.map(|running| (running.slot.dealer, running.slot.attempt)) {
+            Some((Some(dealer), current)) if current == attempt => {
+                let inbound = Inbound { from: dealer, bytes: envelope };
+                if let Some(running) = running
+                    && running.inbox.try_send(inbound).is_err()
+                {
+                    tracing::debug!("a message of an import was dropped");
+                }
+            }
+            Some(_) => tracing::debug!("a dealer's message for a session without one was dropped"),
+            None => self.keep_early(EarlyMessage { from: DEALER, request, attempt, envelope }),
+        }
+    }
+}
+
+fn bytes(waiting: &VecDeque<EarlyMessage>) -> usize {
+    let sizes = waiting.iter().map(|early| early.envelope.len());
+    sizes.fold(0, usize::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn early(from: u8, request: u8, size: usize) -> EarlyMessage {
+        EarlyMessage {
+            from: NodeId::from_bytes([from; 32]),
+            request: [request; 32],
+            attempt: 0,
+            envelope: vec![0; size],
+        }
+    }
+
+    #[test]
+    fn a75_messages_for_generations_that_never_start_take_no_room_of_other_peers() {
+        let mut ceremonies = CeremonyTable::default();
+        for request in 0..=255 {
+            ceremonies.keep_early(early(1, request, 200_000));
+        }
+        ceremonies.keep_early(early(1, 0, MAX_EARLY_BYTES + 1));
+        ceremonies.keep_early(early(2, 7, 5_000));
+        let held: usize = ceremonies.early.values().map(bytes).sum();
+        assert!(held <= 2 * MAX_EARLY_BYTES, "{held} bytes");
+        assert_eq!(ceremonies.take_early(&[7; 32], 0).len(), 1);
+        // The newest of a peer are kept, those of another attempt are not handed out.
+        assert_eq!(ceremonies.take_early(&[255; 32], 1).len(), 0);
+        assert_eq!(ceremonies.take_early(&[254; 32], 0).len(), 1);
+        assert_eq!(ceremonies.take_early(&[1; 32], 0).len(), 0);
+    }
+}

@@ -1,0 +1,197 @@
+//! Reshares of many keys go through their rounds together, so that their messages share a signature and travel in one piece, and their writes
+//! share a commit.
+//!
+//! A session waits at each gate until no other with the same participants is behind it. Those that are furthest behind wait at no gate, so
+//! there is no circle. Whoever can hold one of them back takes part in all, and could stop them anyway.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::id::NodeId;
+use quorate_core::session::Outbound;
+use tokio::sync::oneshot;
+
+/// What sessions do together, in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Gate {
+    Round1,
+    Round2,
+    Prepare,
+    Round3,
+    Activate,
+    /// No part of the order. Those that have passed [`Self::Prepare`] or [`Self::Activate`] together meet again when they have sealed what
+    /// they store. They hold their keys' turns then, so they wait for nobody who waits for a peer.
+    Commit,
+}
+
+/// A session at a gate.
+pub(crate) struct GateWaiter {
+    pub(crate) name: [u8; 32],
+    pub(crate) attempt: u32,
+    pub(crate) gate: Gate,
+    pub(crate) send: Vec<Outbound>,
+    /// Gets what was sent.
+    pub(crate) passed: oneshot::Sender<Vec<Outbound>>,
+}
+
+struct LockstepMember {
+    participants: BTreeSet<NodeId>,
+    /// The furthest gate that it has come to.
+    reached: Option<Gate>,
+    /// It has kept the others waiting for too long, and they do not wait for it again.
+    late: bool,
+    /// It is on its way to [`Gate::Commit`].
+    sealing: bool,
+    waiting: Option<GateWaiter>,
+}
+
+/// The sessions that go together, by their names. Every change gives those that may go on.
+#[derive(Default)]
+pub(crate) struct Lockstep(BTreeMap<[u8; 32], LockstepMember>);
+
+impl Lockstep {
+    pub(crate) fn enter(&mut self, name: [u8; 32], participants: BTreeSet<NodeId>) {
+        let member = LockstepMember {
+            participants,
+            reached: None,
+            late: false,
+            sealing: false,
+            waiting: None,
+        };
+        self.0.insert(name, member);
+    }
+
+    pub(crate) fn arrive(&mut self, waiting: GateWaiter) -> Vec<GateWaiter> {
+        let Some(member) = self.0.get_mut(&waiting.name) else {
+            return vec![waiting];
+        };
+        if waiting.gate != Gate::Commit {
+            member.reached = member.reached.max(Some(waiting.gate));
+        }
+        member.sealing = false;
+        member.waiting = Some(waiting);
+        let participants = member.participants.clone();
+        self.open(&participants)
+    }
+
+    /// A session waits no longer for those behind its gate.
+    pub(crate) fn give_up(
+        &mut self,
+        participants: &BTreeSet<NodeId>,
+        gate: Gate,
+    ) -> Vec<GateWaiter> {
+        for member in self.group(participants) {
+            member.late |= member.reached < Some(gate);
+        }
+        self.open(participants)
+    }
+
+    pub(crate) fn leave(&mut self, name: &[u8; 32]) -> Vec<GateWaiter> {
+        let left = self.0.remove(name);
+        left.map_or_else(Vec::new, |left| self.open(&left.participants))
+    }
+
+    fn group<'a>(
+        &'a mut self,
+        participants: &'a BTreeSet<NodeId>,
+    ) -> impl Iterator<Item = &'a mut LockstepMember> {
+        let members = self.0.values_mut();
+        members.filter(move |member| member.participants == *participants)
+    }
+
+    fn open(&mut self, participants: &BTreeSet<NodeId>) -> Vec<GateWaiter> {
+        let (mut last, mut sealing) = (Some(Gate::Activate), false);
+        for member in self.group(participants).filter(|member| !member.late) {
+            last = last.min(member.reached);
+            sealing |= member.sealing;
+        }
+        let is_open = |waiting: &mut GateWaiter| match waiting.gate {
+            Gate::Commit => !sealing,
+            gate => Some(gate) <= last,
+        };
+        let pass = |member: &mut LockstepMember| {
+            let waiting = member.waiting.take_if(is_open)?;
+            member.sealing = matches!(waiting.gate, Gate::Prepare | Gate::Activate);
+            Some(waiting)
+        };
+        self.group(participants).filter_map(pass).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(first: u8) -> BTreeSet<NodeId> {
+        [first, 9].map(|byte| NodeId::from_bytes([byte; 32])).into()
+    }
+
+    /// Sessions 1 to 3 have the same participants, session 4 has others.
+    fn four() -> Lockstep {
+        let mut lockstep = Lockstep::default();
+        for name in 1..=4 {
+            lockstep.enter([name; 32], nodes(name / 4));
+        }
+        lockstep
+    }
+
+    fn names(open: &[GateWaiter]) -> Vec<u8> {
+        open.iter().map(|one| one.name[0]).collect()
+    }
+
+    fn arrive(lockstep: &mut Lockstep, name: u8, gate: Gate) -> Vec<u8> {
+        names(&lockstep.arrive(GateWaiter {
+            name: [name; 32],
+            attempt: 1,
+            gate,
+            send: Vec::new(),
+            passed: oneshot::channel().0,
+        }))
+    }
+
+    #[test]
+    fn a_gate_opens_when_nobody_with_the_same_participants_is_behind_it() {
+        let lockstep = &mut four();
+        assert!(arrive(lockstep, 1, Gate::Round1).is_empty());
+        assert!(arrive(lockstep, 2, Gate::Round2).is_empty());
+        assert_eq!(arrive(lockstep, 3, Gate::Round1), [1, 3]);
+        assert!(arrive(lockstep, 3, Gate::Prepare).is_empty());
+        assert_eq!(arrive(lockstep, 1, Gate::Round2), [1, 2]);
+        assert_eq!(arrive(lockstep, 1, Gate::Round2), [1], "a gate stays open");
+        assert_eq!(arrive(lockstep, 4, Gate::Activate), [4]);
+        assert_eq!(arrive(lockstep, 5, Gate::Activate), [5], "it goes alone");
+    }
+
+    #[test]
+    fn those_that_seal_together_commit_together_whoever_has_begun_since() {
+        let lockstep = &mut four();
+        arrive(lockstep, 1, Gate::Prepare);
+        arrive(lockstep, 2, Gate::Prepare);
+        assert_eq!(arrive(lockstep, 3, Gate::Prepare), [1, 2, 3]);
+        lockstep.enter([5; 32], nodes(0));
+        assert!(arrive(lockstep, 1, Gate::Commit).is_empty());
+        assert!(lockstep.leave(&[2; 32]).is_empty());
+        assert_eq!(arrive(lockstep, 3, Gate::Commit), [1, 3]);
+    }
+
+    #[test]
+    fn a_session_that_ends_holds_nobody_back() {
+        let lockstep = &mut four();
+        arrive(lockstep, 1, Gate::Round1);
+        arrive(lockstep, 2, Gate::Round1);
+        assert_eq!(names(&lockstep.leave(&[3; 32])), [1, 2]);
+    }
+
+    #[test]
+    fn a_session_that_is_stuck_is_waited_for_once() {
+        let lockstep = &mut four();
+        arrive(lockstep, 1, Gate::Round1);
+        arrive(lockstep, 2, Gate::Round1);
+        assert_eq!(names(&lockstep.give_up(&nodes(0), Gate::Round1)), [1, 2]);
+        assert!(arrive(lockstep, 1, Gate::Round2).is_empty());
+        assert_eq!(arrive(lockstep, 2, Gate::Round2), [1, 2]);
+        assert_eq!(arrive(lockstep, 3, Gate::Round1), [3]);
+        lockstep.leave(&[1; 32]);
+        lockstep.leave(&[2; 32]);
+        assert_eq!(arrive(lockstep, 3, Gate::Activate), [3]);
+    }
+}

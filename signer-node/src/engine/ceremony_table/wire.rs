@@ -1,0 +1,32 @@
+//! Ceremony messages inside the session of two nodes.
+
+use quorate_core::id::NodeId;
+
+use super::EarlyMessage;
+use crate::codec::{Malformed, Reader, Writer};
+
+/// First byte of a message of a ceremony.
+pub(crate) const CEREMONY: u8 = 1;
+
+/// A message inside a tunnel: which key generation it belongs to, and the envelope.
+pub(crate) fn encode_ceremony_message(
+    request: &[u8; 32],
+    attempt: u32,
+    envelope: &[u8],
+) -> Vec<u8> {
+    Writer::new().u8(CEREMONY).fixed(request).u32(attempt).bytes(envelope).finish()
+}
+
+pub(crate) fn decode_ceremony_message(
+    from: NodeId,
+    bytes: &[u8],
+) -> Result<EarlyMessage, Malformed> {
+    let mut reader = Reader::new("peer message", bytes);
+    if reader.u8()? != CEREMONY {
+        return Err(Malformed("peer message"));
+    }
+    let (request, attempt) = (reader.array()?, reader.u32()?);
+    let envelope = reader.bytes()?.to_vec();
+    reader.finish()?;
+    Ok(EarlyMessage { from, request, attempt, envelope })
+}

@@ -1,0 +1,200 @@
+//! A memory image that is resumed twice brings back nonces that have been used (specification, 9.7).
+//!
+//! Nothing inside an image tells that it is a copy. Three things outside of it can: the wall clock, the hypervisor ([`vm_generation`]) and the
+//! other nodes ([`markers`]). On any of these signs everything that holds a nonce is dropped, and what is drawn afterwards depends on the sign
+//! ([`hedged_rng`]), because the system's generator was part of the image.
+
+pub(crate) mod confirmations;
+mod hedged_rng;
+mod markers;
+mod vm_generation;
+pub(crate) mod wire;
+
+use std::sync::Arc;
+
+use quorate_policy::cluster::ClusterFile;
+
+use self::confirmations::Confirmations;
+use self::hedged_rng::HedgedRng;
+use self::markers::MarkerLog;
+use self::vm_generation::VmGeneration;
+use crate::clock::{ClockFault, Reading};
+use crate::codec::Writer;
+use crate::config::Snapshots;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::peers::Peers;
+use crate::engine::pools::Pools;
+use crate::engine::state::keyring::Keyring;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+
+/// How much the wall clock may gain on the boot clock between two looks, in milliseconds: it is set by small steps, and reading both takes time.
+const GAIN_MS: u64 = 2_000;
+
+/// Refuses more confirmations than can be had, and warns of fewer than two copies must share an honest peer among.
+pub(crate) fn check_confirmations(
+    settings: &Snapshots,
+    cluster: &ClusterFile,
+) -> Result<(), String> {
+    let (wanted, peers) =
+        (usize::from(settings.confirmations), cluster.nodes.len().saturating_sub(1));
+    if wanted > peers {
+        return Err(format!(
+            "there are {peers} other nodes, and snapshots.confirmations in node.toml asks for {wanted}; lower it"
+        ));
+    }
+    let enough = peers.saturating_add(cluster.threshold.into()).div_ceil(2);
+    if (1..enough).contains(&wanted) {
+        tracing::warn!(
+            wanted,
+            enough,
+            "snapshots.confirmations is so low that two copies of this node can both be confirmed"
+        );
+    }
+    Ok(())
+}
+
+/// What this memory has seen of the world outside of it.
+pub(crate) struct SnapshotDetector {
+    /// The last look at the clocks.
+    reading: Option<Reading>,
+    generation: VmGeneration,
+    markers: MarkerLog,
+    tracker: Confirmations,
+    losses: u64,
+    draws: u64,
+}
+
+impl SnapshotDetector {
+    pub(crate) fn new(settings: &Snapshots) -> Result<Self, ClockFault> {
+        Ok(Self {
+            reading: None,
+            generation: VmGeneration::open(settings)?,
+            markers: MarkerLog::default(),
+            tracker: Confirmations::new(settings),
+            losses: 0,
+            draws: 0,
+        })
+    }
+
+    /// How often all nonces were dropped. One that was taken before the last time is not used.
+    pub(crate) const fn losses(&self) -> u64 {
+        self.losses
+    }
+
+    /// The sign that this machine was resumed since the last look, if there is one.
+    fn look(&mut self, reading: Reading) -> Result<Option<&'static str>, ClockFault> {
+        let is_another = self.generation.has_changed()?;
+        let ahead_ms = |reading: Reading| reading.wall_ms.saturating_sub(reading.boot_ms);
+        let before = self.reading.replace(reading).unwrap_or(reading);
+        Ok(if is_another {
+            Some("the virtual machine is of another generation")
+        } else if ahead_ms(reading).saturating_sub(ahead_ms(before)) > GAIN_MS {
+            Some("the wall clock has gained on the boot clock")
+        } else {
+            None
+        })
+    }
+
+    /// Everything in which two copies of this memory may differ; never the same twice in one of them.
+    fn entropy_context(&mut self) -> Vec<u8> {
+        self.draws = self.draws.wrapping_add(1);
+        Writer::new()
+            .u64(self.draws)
+            .u64(self.losses)
+            .u64(self.reading.map_or(0, |reading| reading.wall_ms))
+            .u64(self.reading.map_or(0, |reading| reading.boot_ms))
+            .u64(self.generation.counter())
+            .bytes(&self.markers.places())
+            .finish()
+    }
+}
+
+/// Drops all nonces at any sign that this memory is a copy. It lives under the state lock.
+pub(crate) struct CloneDetector {
+    detector: SnapshotDetector,
+    local: Arc<NodeIdentity>,
+    time: Arc<HostTime>,
+    audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+}
+
+impl CloneDetector {
+    pub(crate) fn new(
+        detector: SnapshotDetector,
+        local: &Arc<NodeIdentity>,
+        time: &Arc<HostTime>,
+        audit: &Arc<AuditLog>,
+        peers: &Arc<Peers>,
+        pools: &Arc<Pools>,
+    ) -> Self {
+        Self {
+            detector,
+            local: Arc::clone(local),
+            time: Arc::clone(time),
+            audit: Arc::clone(audit),
+            peers: Arc::clone(peers),
+            pools: Arc::clone(pools),
+        }
+    }
+
+    /// Returns how often all nonces were dropped.
+    pub(crate) const fn losses(&self) -> u64 {
+        self.detector.losses()
+    }
+
+    /// Reads the clocks. Whoever makes or uses a nonce does so first: those that another life of this memory may have used are dropped here.
+    pub(crate) fn read_clocks(&mut self, keyring: &Keyring) -> Result<Reading, ClockFault> {
+        let reading = self.time.read()?;
+        if let Some(sign) = self.detector.look(reading)? {
+            // The records of a session have nonces too.
+            self.peers.end_all_sessions();
+            self.drop_nonces(keyring, sign);
+        }
+        Ok(reading)
+    }
+
+    fn drop_nonces(&mut self, keyring: &Keyring, sign: &str) {
+        tracing::warn!(
+            "{sign}: all nonces and pool entries are dropped, in case this memory is a copy"
+        );
+        self.audit.note_evidence("possible-copy", None, sign);
+        self.detector.losses = self.detector.losses.saturating_add(1);
+        keyring.shares().for_each(|key| key.forget_nonces());
+        self.pools.lock().forget_all();
+        self.publish_marker(keyring);
+    }
+
+    /// Randomness for one purpose, which `about` describes as far as it is known.
+    pub(crate) fn randomness(&mut self, about: &[&[u8]]) -> Result<HedgedRng, Refusal> {
+        let (entropy_context, system) = (self.detector.entropy_context(), &mut getrandom::SysRng);
+        HedgedRng::new(system, &self.local.identity, &entropy_context, about)
+            .map_err(|error| Refusal::unavailable(error.to_string(), "see the node's log"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use quorate_core::id::NodeId;
+
+    use super::wire::MarkerPage;
+    use super::*;
+
+    #[test]
+    fn copies_that_have_seen_different_things_draw_in_different_circumstances() {
+        let copy = |wall_ms, count| {
+            let mut detector = SnapshotDetector::new(&Snapshots::default()).unwrap();
+            detector.look(Reading::new(wall_ms, 1, [1; 16])).unwrap();
+            let page = MarkerPage { boot: [2; 16], count, last: Vec::new() };
+            detector.markers.read(NodeId::from_bytes([3; 32]), &page);
+            [detector.entropy_context(), detector.entropy_context()]
+        };
+        assert_eq!(copy(5, 1), copy(5, 1));
+        let all = [copy(5, 1), copy(6, 1), copy(5, 2)].concat();
+        assert_eq!(all.into_iter().collect::<BTreeSet<_>>().len(), 6);
+    }
+}

@@ -1,0 +1,303 @@
+//! When a node leaves a note with its peers, and for whose answers it waits.
+//!
+//! | `snapshots.confirmations` | a note for | waits for | without them |
+//! |---|---|---|---|
+//! | 0 | the first use of a nonce after a pause | the peers that have been answering | goes on |
+//! | more | every use of a nonce | so many peers | refuses |
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::id::NodeId;
+use quorate_proto::versions::GREETING;
+use rand_core::Rng as _;
+use tokio::sync::watch;
+
+use super::CloneDetector;
+use super::markers::MarkerFinding;
+use super::wire::{LivenessMarker, MarkerMessage, MarkerPage};
+use crate::config::Snapshots;
+use crate::engine::state::keyring::Keyring;
+use crate::failure::Refusal;
+
+/// No use of a nonce for so long is a pause, in milliseconds.
+const PAUSE_MS: u64 = 1_000;
+
+/// Where peers are not needed, each can have the nonces dropped once in so many milliseconds: a liar must not keep the others from signing.
+const DROP_INTERVAL_MS: u64 = 60_000;
+
+/// The peers that have kept a note.
+type AnsweringPeers = BTreeSet<NodeId>;
+
+/// A use of a nonce that has to be [confirmed](Self::wait) before anything of it leaves.
+#[must_use]
+pub(crate) struct PendingConfirmation(
+    Option<(watch::Receiver<AnsweringPeers>, AwaitedPeers)>,
+    Duration,
+);
+
+enum AwaitedPeers {
+    AnyOf(usize),
+    IfTheyAnswer(BTreeSet<NodeId>),
+}
+
+#[derive(Default)]
+pub(super) struct Confirmations {
+    confirmations: usize,
+    patience: Duration,
+    /// Notes that somebody may still wait for.
+    open: BTreeMap<LivenessMarker, watch::Sender<AnsweringPeers>>,
+    /// The note that ended the last pause.
+    after_pause: Option<watch::Receiver<AnsweringPeers>>,
+    /// The last use: boot clock, and how often the sessions had been broken off.
+    used: Option<(u64, u64)>,
+    /// Peers that have answered, and not been waited for in vain since. One of an older build never is among them.
+    answering: BTreeSet<NodeId>,
+    /// When each peer last had the nonces dropped.
+    dropped_ms: BTreeMap<NodeId, u64>,
+    /// Peers whose finding came too soon after their last one; it counts with their first answer after that time.
+    postponed: BTreeSet<NodeId>,
+    /// How often each peer has dropped its own.
+    losses: BTreeMap<NodeId, u64>,
+}
+
+impl Confirmations {
+    pub(super) fn new(settings: &Snapshots) -> Self {
+        Self {
+            confirmations: settings.confirmations.into(),
+            patience: Duration::from_millis(settings.patience_ms),
+            ..Self::default()
+        }
+    }
+
+    const fn requires_confirmations(&self) -> bool {
+        self.confirmations > 0
+    }
+
+    /// Counts a use. The clocks of a resumed machine need not show its pause, but its connections are broken.
+    fn ends_pause(&mut self, now_ms: u64, breaks: u64) -> bool {
+        let before = self.used.replace((now_ms, breaks));
+        before.is_none_or(|(used_ms, known)| {
+            known != breaks || now_ms.saturating_sub(used_ms) >= PAUSE_MS
+        })
+    }
+
+    fn watch(&mut self, marker: LivenessMarker) -> watch::Receiver<AnsweringPeers> {
+        self.open.retain(|_, answered| !answered.is_closed());
+        self.open.entry(marker).or_default().subscribe()
+    }
+
+    /// Why an answer has the nonces dropped, if it does.
+    fn sign(&mut self, peer: NodeId, finding: MarkerFinding, now_ms: u64) -> Option<&'static str> {
+        let dropped_ms = self.dropped_ms.get(&peer);
+        let is_due =
+            dropped_ms.is_none_or(|at_ms| now_ms.saturating_sub(*at_ms) >= DROP_INTERVAL_MS);
+        if finding == MarkerFinding::Unknown {
+            self.postponed.insert(peer);
+        }
+        if (self.requires_confirmations() || is_due) && self.postponed.remove(&peer) {
+            self.dropped_ms.insert(peer, now_ms);
+            return Some("has seen more of this node than it remembers");
+        }
+        (finding == MarkerFinding::Begun && self.requires_confirmations())
+            .then_some("cannot tell what this node has done so far")
+    }
+}
+
+/// A marker that some of the optional peers did not answer in time.
+pub(crate) struct Unanswered {
+    answered: watch::Receiver<AnsweringPeers>,
+    heard: AnsweringPeers,
+}
+
+impl PendingConfirmation {
+    /// Waits for the peers' answers, and refuses if required ones are missing. If optional ones are
+    /// missing, pass the result to [`CloneDetector::forget_silent_peers`].
+    pub(crate) async fn wait(self) -> Result<Option<Unanswered>, Refusal> {
+        let Self(awaited, patience) = self;
+        let Some((mut answered, awaited)) = awaited else {
+            return Ok(None);
+        };
+        let enough = answered.wait_for(|answered| match &awaited {
+            AwaitedPeers::AnyOf(needed) => answered.len() >= *needed,
+            AwaitedPeers::IfTheyAnswer(peers) => peers.is_subset(answered),
+        });
+        if matches!(tokio::time::timeout(patience, enough).await, Ok(Ok(_))) {
+            return Ok(None);
+        }
+        let heard = answered.borrow().clone();
+        match awaited {
+            AwaitedPeers::AnyOf(needed) => Err(Refusal::unavailable(
+                format!(
+                    "{} of {needed} other nodes have confirmed that this node is no copy",
+                    heard.len()
+                ),
+                "start or upgrade the other nodes; see [snapshots] in this node's node.toml",
+            )),
+            AwaitedPeers::IfTheyAnswer(_) => Ok(Some(Unanswered { answered, heard })),
+        }
+    }
+}
+
+impl CloneDetector {
+    /// Tells the peers of a use of a nonce, where that is due. `about` names the nonce and all that it is used on.
+    pub(crate) fn request_confirmation(
+        &mut self,
+        about: &[&[u8]],
+    ) -> Result<PendingConfirmation, Refusal> {
+        let breaks = self.peers.breaks();
+        if self.detector.tracker.ends_pause(self.time.boot_ms()?, breaks) {
+            self.peers.request_dials();
+            if !self.detector.tracker.requires_confirmations() {
+                let marker = self.create_marker(about)?;
+                self.detector.tracker.after_pause = Some(self.detector.tracker.watch(marker));
+            }
+        }
+        let tracker = &self.detector.tracker;
+        let Some(answered) = &tracker.after_pause else {
+            return self.request_confirmation_if_required(about);
+        };
+        // Uses that follow the first closely must not overtake it.
+        let is_open = !tracker.answering.is_subset(&answered.borrow());
+        let awaited = is_open
+            .then(|| (answered.clone(), AwaitedPeers::IfTheyAnswer(tracker.answering.clone())));
+        Ok(PendingConfirmation(awaited, tracker.patience))
+    }
+
+    /// As [`Self::request_confirmation`], for a step that peers hear of only where every one has to be confirmed.
+    pub(crate) fn request_confirmation_if_required(
+        &mut self,
+        about: &[&[u8]],
+    ) -> Result<PendingConfirmation, Refusal> {
+        let is_needed = self.detector.tracker.requires_confirmations();
+        let marker = is_needed.then(|| self.create_marker(about)).transpose()?;
+        let tracker = &mut self.detector.tracker;
+        let awaited = marker
+            .map(|marker| (tracker.watch(marker), AwaitedPeers::AnyOf(tracker.confirmations)));
+        Ok(PendingConfirmation(awaited, tracker.patience))
+    }
+
+    /// Stops waiting for the peers that did not answer, until they answer again.
+    pub(crate) fn forget_silent_peers(&mut self, Unanswered { answered, heard }: Unanswered) {
+        let tracker = &mut self.detector.tracker;
+        tracker.answering.retain(|peer| heard.contains(peer));
+        tracker.after_pause.take_if(|last| last.same_channel(&answered));
+    }
+
+    /// Leaves a note that nobody waits for, by which an image of before is known.
+    pub(crate) fn publish_marker(&mut self, keyring: &Keyring) {
+        // Without a key there are no nonces, and no reason for a session.
+        if keyring.has_shares() {
+            self.peers.request_dials();
+        }
+        if let Err(refusal) = self.create_marker(&[]) {
+            tracing::warn!(%refusal, "no note is left with the other nodes");
+        }
+    }
+
+    /// Makes a note and sends it in every session.
+    fn create_marker(&mut self, about: &[&[u8]]) -> Result<LivenessMarker, Refusal> {
+        let mut marker = LivenessMarker::default();
+        self.randomness(&[&[b"note".as_slice()], about].concat())?.fill_bytes(&mut marker);
+        self.detector.markers.made(marker);
+        for peer in self.local.roster.nodes() {
+            self.send_marker(&peer, marker);
+        }
+        Ok(marker)
+    }
+
+    fn send_marker(&self, peer: &NodeId, marker: LivenessMarker) {
+        // Builds that say their versions drop in silence what they do not know.
+        if self.peers.peer_version(peer).is_some_and(|version| version > GREETING) {
+            let losses = self.detector.losses;
+            self.peers.send_to_peer(peer, &MarkerMessage::Store { marker, losses }.encode());
+        }
+    }
+
+    /// Says in a new session what is still waited for, and the last note in any case.
+    pub(crate) fn resend_markers(&mut self, keyring: &Keyring, peer: &NodeId) {
+        let Some(newest) = self.detector.markers.newest() else {
+            return self.publish_marker(keyring);
+        };
+        let open = self.detector.tracker.open.iter();
+        let open =
+            open.filter(|(_, answered)| !answered.is_closed() && !answered.borrow().contains(peer));
+        for marker in open.map(|(marker, _)| *marker).chain([newest]) {
+            self.send_marker(peer, marker);
+        }
+    }
+
+    /// Takes a peer's note, or its answer to one.
+    pub(crate) fn on_marker(&mut self, keyring: &Keyring, from: NodeId, message: MarkerMessage) {
+        match message {
+            MarkerMessage::Store { marker, losses } => self.store_peer_marker(from, marker, losses),
+            MarkerMessage::Stored(page) => self.read_marker_page(keyring, from, &page),
+        }
+    }
+
+    fn store_peer_marker(&mut self, from: NodeId, marker: LivenessMarker, losses: u64) {
+        let detector = &mut self.detector;
+        if detector.tracker.losses.insert(from, losses).unwrap_or(0) != losses {
+            self.pools.lock().forget_entries_with(&from);
+        }
+        let page = detector.markers.keep(from, marker, self.local.boot);
+        // Under the lock: answers leave in the order of their counts.
+        if self.peers.has_spare_capacity(&from) {
+            self.peers.send_to_peer(&from, &MarkerMessage::Stored(page).encode());
+        }
+    }
+
+    fn read_marker_page(&mut self, keyring: &Keyring, from: NodeId, page: &MarkerPage) {
+        let Ok(now_ms) = self.time.boot_ms() else {
+            return;
+        };
+        let finding = self.detector.markers.read(from, page);
+        if let Some(sign) = self.detector.tracker.sign(from, finding, now_ms) {
+            self.drop_nonces(keyring, &format!("node {from} {sign}"));
+        }
+        let tracker = &mut self.detector.tracker;
+        tracker.answering.insert(from);
+        if let Some(answered) = page.last.first().and_then(|marker| tracker.open.get(marker)) {
+            answered.send_if_modified(|answered| answered.insert(from));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_liar_has_the_nonces_dropped_once_a_minute_and_silences_nobody() {
+        let [liar, honest] = [1, 2].map(|byte| NodeId::from_bytes([byte; 32]));
+        let mut tracker = Confirmations::default();
+        let answers = [(liar, 0), (liar, 59_999), (honest, 59_999), (liar, 60_000)];
+        let dropped =
+            answers.map(|(peer, ms)| tracker.sign(peer, MarkerFinding::Unknown, ms).is_some());
+        assert_eq!(dropped, [true, false, true, true]);
+        assert_eq!(tracker.sign(liar, MarkerFinding::Begun, 200_000), None);
+        tracker.confirmations = 1;
+        assert!(tracker.sign(liar, MarkerFinding::Unknown, 60_000).is_some());
+    }
+
+    #[test]
+    fn a_finding_that_comes_too_soon_counts_later_and_once() {
+        let (peer, mut tracker) = (NodeId::from_bytes([1; 32]), Confirmations::default());
+        let answers = [
+            (MarkerFinding::Unknown, 0),
+            (MarkerFinding::Unknown, 1),
+            (MarkerFinding::Own, 60_000),
+            (MarkerFinding::Own, 120_000),
+        ];
+        let dropped = answers.map(|(finding, ms)| tracker.sign(peer, finding, ms).is_some());
+        assert_eq!(dropped, [true, false, true, false]);
+    }
+
+    #[test]
+    fn a_second_without_a_use_and_a_broken_link_are_pauses() {
+        let mut tracker = Confirmations::default();
+        let uses = [(0, 0), (999, 0), (1_998, 0), (2_998, 0), (2_998, 1)];
+        let paused = uses.map(|(ms, breaks)| tracker.ends_pause(ms, breaks));
+        assert_eq!(paused, [true, false, false, true, true]);
+    }
+}

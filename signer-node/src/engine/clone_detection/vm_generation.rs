@@ -1,0 +1,129 @@
+//! What a hypervisor tells its guest about snapshots, as far as Linux hands it on.
+//!
+//! The VM generation id itself stays in the kernel (`drivers/virt/vmgenid.c`); a program sees only the line that is logged when it changes.
+//! The `vmclock` device has a counter that can be read (`include/uapi/linux/vmclock-abi.h`), and that has changed before the guest runs again.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Seek as _, SeekFrom};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use rustix::fs::{Mode, OFlags};
+
+use crate::clock::ClockFault;
+use crate::config::Snapshots;
+
+/// Where `struct vmclock_abi` has `flags` and `vm_generation_counter`, and where it ends.
+const FLAGS_AT: usize = 24;
+
+const COUNTER_AT: usize = 104;
+
+const VMCLOCK_BYTES: usize = 112;
+
+/// `VMCLOCK_FLAG_VM_GEN_COUNTER_PRESENT`.
+const HAS_COUNTER: u64 = 1 << 8;
+
+/// What `add_vmfork_randomness` logs.
+const FORKED: &[u8] = b"crng reseeded due to virtual machine fork";
+
+/// Room for any record of the kernel's log; one read gives one record.
+const RECORD_BYTES: usize = 8_192;
+
+/// Records that one look reads.
+const MAX_RECORDS: usize = 4_096;
+
+/// The sources that the operator has named.
+pub(super) struct VmGeneration {
+    vmclock: Option<File>,
+    counter: u64,
+    log: Option<File>,
+}
+
+impl VmGeneration {
+    pub(super) fn open(settings: &Snapshots) -> Result<Self, ClockFault> {
+        let vmclock = settings.vmclock.as_ref().map(File::open).transpose();
+        let log = settings.kernel_log.as_deref().map(open_log).transpose();
+        let mut generation = Self {
+            vmclock: vmclock.map_err(|error| ClockFault::Vmclock(error.kind()))?,
+            counter: 0,
+            log: log.map_err(|error| ClockFault::KernelLog(error.kind()))?,
+        };
+        generation.has_changed()?;
+        Ok(generation)
+    }
+
+    /// The counter at the last look; zero without one.
+    pub(super) const fn counter(&self) -> u64 {
+        self.counter
+    }
+
+    /// Whether the machine may have been loaded from a snapshot since the last look that succeeded.
+    pub(super) fn has_changed(&mut self) -> Result<bool, ClockFault> {
+        let counter = self.vmclock.as_ref().map_or(Ok(0), read_counter);
+        let counter = counter.map_err(|error| ClockFault::Vmclock(error.kind()))?;
+        let forked = self.log.as_mut().map_or(Ok(false), may_tell_of_fork);
+        let forked = forked.map_err(|error| ClockFault::KernelLog(error.kind()))?;
+        Ok(core::mem::replace(&mut self.counter, counter) != counter || forked)
+    }
+}
+
+/// The driver repeats a read that an update has crossed.
+fn read_counter(device: &File) -> io::Result<u64> {
+    let mut page = [0; VMCLOCK_BYTES];
+    device.read_exact_at(&mut page, 0)?;
+    let field = |at: usize| Some(u64::from_le_bytes(*page.get(at..)?.first_chunk()?));
+    match (page.starts_with(b"VCLK"), field(FLAGS_AT), field(COUNTER_AT)) {
+        (true, Some(flags), Some(counter)) if flags & HAS_COUNTER != 0 => Ok(counter),
+        _ => Err(ErrorKind::Unsupported.into()),
+    }
+}
+
+fn open_log(path: &Path) -> io::Result<File> {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let mut log = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    log.seek(SeekFrom::End(0))?;
+    Ok(log)
+}
+
+/// Reads on in the log. Records that were overwritten, or are too many to read now, may have told of one.
+fn may_tell_of_fork(log: &mut impl Read) -> io::Result<bool> {
+    let mut room = [0; RECORD_BYTES];
+    for _ in 0..MAX_RECORDS {
+        let record = match log.read(&mut room) {
+            Ok(0) => return Ok(false),
+            Ok(length) => room.get(..length).unwrap_or_default(),
+            Err(error) => match error.kind() {
+                ErrorKind::WouldBlock => return Ok(false),
+                ErrorKind::BrokenPipe => return Ok(true),
+                ErrorKind::Interrupted => continue,
+                _ => return Err(error),
+            },
+        };
+        if record.windows(FORKED.len()).any(|words| words == FORKED) {
+            return Ok(true);
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Failing(ErrorKind);
+
+    impl Read for Failing {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            Err(self.0.into())
+        }
+    }
+
+    #[test]
+    fn a_log_that_cannot_be_read_whole_gives_no_all_clear() {
+        let ends_with = |kind| may_tell_of_fork(&mut Failing(kind)).ok();
+        assert_eq!(ends_with(ErrorKind::WouldBlock), Some(false));
+        assert_eq!(ends_with(ErrorKind::BrokenPipe), Some(true));
+        assert_eq!(ends_with(ErrorKind::Interrupted), Some(true));
+        assert_eq!(ends_with(ErrorKind::InvalidInput), None);
+    }
+}

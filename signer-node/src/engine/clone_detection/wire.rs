@@ -1,0 +1,90 @@
+//! Notes and their answers, inside the session of two nodes.
+//!
+//! ```text
+//! 6 | 1 | note 32 | u64be losses                        asks to keep a note
+//! 6 | 2 | boot id 16 | u64be count | notes, 32 each     the answer
+//! ```
+
+use crate::codec::{Malformed, Reader, Writer};
+
+/// First byte of both.
+pub(crate) const MARKERS: u8 = 6;
+
+const STORE: u8 = 1;
+
+const STORED: u8 = 2;
+
+/// The most notes in an answer. After as many lost answers in a row a node no longer knows that all notes were its own.
+pub(super) const PAGE: usize = 16;
+
+/// Names one step of one copy of a node, and tells nothing about it.
+pub(super) type LivenessMarker = [u8; 32];
+
+/// The end of the list that one node keeps of another.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct MarkerPage {
+    /// The start of the node that keeps it.
+    pub(super) boot: [u8; 16],
+    /// How many notes it has taken since.
+    pub(super) count: u64,
+    /// The last of them, newest first.
+    pub(super) last: Vec<LivenessMarker>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MarkerMessage {
+    /// With how often the sender has dropped its nonces.
+    Store {
+        marker: LivenessMarker,
+        losses: u64,
+    },
+    Stored(MarkerPage),
+}
+
+impl MarkerMessage {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let out = Writer::new().u8(MARKERS);
+        let out = match self {
+            Self::Store { marker, losses } => out.u8(STORE).fixed(marker).u64(*losses),
+            Self::Stored(page) => {
+                out.u8(STORED).fixed(&page.boot).u64(page.count).fixed(page.last.as_flattened())
+            }
+        };
+        out.finish()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("note", bytes);
+        let said = match reader.array()? {
+            [MARKERS, STORE] => Self::Store { marker: reader.array()?, losses: reader.u64()? },
+            [MARKERS, STORED] => {
+                let (boot, count) = (reader.array()?, reader.u64()?);
+                let last = (0..count).take(PAGE).map(|_| reader.array());
+                let last = last.collect::<Result<_, _>>()?;
+                Self::Stored(MarkerPage { boot, count, last })
+            }
+            _ => return Err(Malformed("note")),
+        };
+        reader.finish()?;
+        Ok(said)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_message_has_one_length() {
+        let messages = [
+            [&[6, 1][..], &[7; 32], &3_u64.to_be_bytes()].concat(),
+            [&[6, 2][..], &[7; 16], &2_u64.to_be_bytes(), &[8; 64]].concat(),
+            [&[6, 2][..], &[7; 16], &u64::MAX.to_be_bytes(), &[8; 512]].concat(),
+        ];
+        for bytes in messages {
+            assert_eq!(MarkerMessage::decode(&bytes).unwrap().encode(), bytes);
+            assert!((0..bytes.len()).all(|end| MarkerMessage::decode(&bytes[..end]).is_err()));
+            assert!(MarkerMessage::decode(&[&bytes[..], &[8; 32]].concat()).is_err());
+        }
+    }
+}

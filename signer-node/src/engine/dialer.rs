@@ -1,0 +1,104 @@
+//! Starts sessions with other nodes, and repeats in each new session what the last one may have lost.
+
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_proto::versions::Versions;
+
+use crate::engine::identity::NodeIdentity;
+use crate::engine::pairs::Pairs;
+use crate::engine::peers::Peers;
+use crate::engine::peers::versions::{decode_versions, encode_versions};
+use crate::engine::pools::Pools;
+use crate::engine::shared::SharedState;
+use crate::engine::state::requests::sync::encode_key_query;
+
+/// Keeps the sessions with other nodes up.
+pub(crate) struct Dialer {
+    local: Arc<NodeIdentity>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+    pairs: Arc<Pairs>,
+    state: Arc<SharedState>,
+}
+
+impl Dialer {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        peers: &Arc<Peers>,
+        pools: &Arc<Pools>,
+        pairs: &Arc<Pairs>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            peers: Arc::clone(peers),
+            pools: Arc::clone(pools),
+            pairs: Arc::clone(pairs),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Starts every tunnel over that went over this link: it is a new one, or has ended.
+    pub(crate) fn restart_tunnels(&self, link: u32) {
+        let idle = self.state.lock().ceremonies.is_idle() && self.pools.lock().is_idle();
+        self.peers.end_sessions_over(link, !idle);
+        if !idle {
+            self.redial();
+        }
+    }
+
+    /// Dials the peers that this node dials and has no tunnel with.
+    pub(crate) fn redial(&self) {
+        self.peers.dial().into_iter().for_each(|node| self.resend_to(node));
+    }
+
+    /// Says everything again that running sessions have said to a node.
+    pub(crate) fn resend_to(&self, node: NodeId) {
+        let messages = self.state.lock().ceremonies.messages_sent_to(node);
+        let again = self.pools.lock().messages_sent_to(&self.local, &node);
+        let first = [
+            encode_versions(Versions::OURS),
+            self.pairs.greeting_for(&node).encode(),
+            self.governance_summary(),
+        ];
+        self.peers.send_each(&node, first.into_iter().chain(messages).chain(again));
+        self.resume_key_sync(&node);
+    }
+
+    /// Returns the digest of this node's governance records and its time, as a message.
+    pub(crate) fn governance_summary(&self) -> Vec<u8> {
+        let mut state = self.state.lock();
+        let now = state.now().ok();
+        state.governance.summary(now)
+    }
+
+    /// Takes a peer's word on what it speaks.
+    pub(crate) fn on_versions(&self, from: NodeId, message: &[u8]) {
+        let Ok(theirs) = decode_versions(message) else {
+            tracing::debug!(peer = %from, "what a peer says of its versions was dropped");
+            return;
+        };
+        self.peers.note_versions(&from, theirs);
+        if self.peers.has_spare_capacity(&from) {
+            self.state.lock().resend_markers(&from);
+        }
+        if let Err(apart) = Versions::OURS.common(theirs) {
+            let older = apart.older("this node", "the other node");
+            tracing::warn!(peer = %from, reason = %apart, "two nodes cannot work together: upgrade {older}");
+        }
+    }
+
+    /// Asks a node with which a session has begun, if it is one of those whose names are missing.
+    fn resume_key_sync(&self, node: &NodeId) {
+        let index = self.local.roster.index(node).map(|index| index.get());
+        let missing = {
+            let mut state = self.state.lock();
+            let knows = state.now().is_ok_and(|now| state.knows_all_keys(now));
+            index.and_then(|index| state.requests.next_bucket(index)).filter(|_| !knows)
+        };
+        if let Some(next) = missing {
+            self.peers.send_to_peer(node, &encode_key_query(next));
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Replication of governance records to nodes that were away or are new.
+//!
+//! Nodes compare digests of their records when a session between them begins and once a minute, and send what the other lacks. A
+//! coordinator does the same with each node and is not trusted. Attestations travel with the records, and
+//! [`Book::replicate`] decides what they are enough for.
+//!
+//! ```text
+//! 4 | 1 | hash 32 | u64 time ms       the sender's records, as one hash, and its clock, if it believes it
+//! 4 | 2 | RecordsQuery                asks for those that the sender does not have
+//! 4 | 3 | Records                     records and attestations
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message as _;
+use quorate_core::id::NodeId;
+use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Role, Testimony};
+use quorate_proto::channel::nested::MAX_MESSAGE;
+use quorate_proto::convert::records::{record_names, testimonies};
+use quorate_proto::v1::{Records, RecordsQuery};
+use tonic::codegen::Bytes;
+
+use super::GovernanceService;
+use crate::engine::dialer::Dialer;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::peers::Peers;
+use crate::engine::shared::SharedState;
+use crate::engine::state::governance::decision::{Decision, RecordSource};
+use crate::engine::state::governance::replication::{
+    MAX_RECORDS, QUERY, RECORDS, RECORDS_ANSWER, SUMMARY, Unaccepted,
+};
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+
+/// Bytes of an answer to a coordinator.
+const MAX_ANSWER_BYTES: usize = 7 << 19;
+
+/// Bytes of an answer to another node. A larger document comes through a coordinator or an operator.
+const MAX_PEER_ANSWER_BYTES: usize = MAX_MESSAGE - 64;
+
+/// Of them so many for testimonies of other nodes.
+const ATTESTATION_BYTES: usize = 256 << 10;
+
+/// Bytes that an answer takes for each part beside the part itself.
+const FRAMING: usize = 8;
+
+/// Exchanges governance records with peers and coordinators.
+pub(crate) struct Replication {
+    local: Arc<NodeIdentity>,
+    time: Arc<HostTime>,
+    peers: Arc<Peers>,
+    dialer: Arc<Dialer>,
+    governance: Arc<GovernanceService>,
+    state: Arc<SharedState>,
+}
+
+impl Replication {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        time: &Arc<HostTime>,
+        peers: &Arc<Peers>,
+        dialer: &Arc<Dialer>,
+        governance: &Arc<GovernanceService>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            time: Arc::clone(time),
+            peers: Arc::clone(peers),
+            dialer: Arc::clone(dialer),
+            governance: Arc::clone(governance),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// The records that the asker does not have, as many as fit, and all testimonies that are known here.
+    pub(crate) fn records_for(&self, query: &RecordsQuery) -> Result<Records, Refusal> {
+        self.records_within(query, MAX_ANSWER_BYTES)
+    }
+
+    fn records_within(&self, query: &RecordsQuery, room: usize) -> Result<Records, Refusal> {
+        let have = record_names(query).map_err(Refusal::malformed)?;
+        let have: BTreeSet<RecordId> = have.into_iter().collect();
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        let (own, book) =
+            (state.governance.attestation(&self.local, now), state.governance.shared());
+        let others = state.governance.peer_attestations();
+        drop(state);
+        let mut missing: Vec<(&Moment, &Record)> = book
+            .records()
+            .filter(|(id, ..)| !have.contains(id) && own.mentions(id))
+            .map(|(_, record, at)| (at, record))
+            .collect();
+        // What is older first: the later rests on it.
+        missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
+        let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
+        let mut said: Vec<Bytes> = Vec::new();
+        for one in core::iter::once(&own).chain(&others) {
+            let one = one.encode();
+            let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
+            // The others hand on their own.
+            if said.is_empty() || rest >= for_records {
+                left = rest;
+                said.push(one.into());
+            }
+        }
+        let mut records = Vec::new();
+        for (_, record) in missing {
+            let record = quorate_proto::v1::Record::from(record);
+            let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) else {
+                continue;
+            };
+            left = rest;
+            records.push(record);
+        }
+        Ok(Records { records, testimonies: said })
+    }
+
+    /// Accepts the records that enough nodes attest. Returns those that it refused.
+    pub(crate) async fn accept_records(
+        &self,
+        call: &Records,
+        role: Role,
+    ) -> Result<BTreeMap<RecordId, RecordError>, Refusal> {
+        Ok(self.replicate(call, role).await?.refused)
+    }
+
+    async fn replicate(&self, call: &Records, role: Role) -> Result<Unaccepted, Refusal> {
+        let local = &self.local;
+        let mut said = testimonies(call, &local.cluster);
+        said.remove(&local.index.get());
+        let shown = call.records.iter().take(MAX_RECORDS);
+        let shown = shown.filter_map(|record| match Record::try_from(record) {
+            Ok(record) => Some(record),
+            Err(failure) => {
+                tracing::warn!(reason = failure.message, "a record that does not read is left out");
+                None
+            }
+        });
+        let shown: Vec<Record> = shown.collect();
+        let attestations: Vec<Testimony> = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            state.governance.merge_attestations(said, role, now)
+        };
+        let evaluate = move |book: &Book, now| {
+            let result = book.replicate(shown.iter().cloned(), &attestations, role, now);
+            let (book, accepted) = (result.book, result.accepted);
+            let unaccepted = Unaccepted {
+                refused: result.refused.into_iter().collect(),
+                deferred: result.deferred,
+            };
+            Ok((Decision { book, accepted }, (unaccepted, result.disagreements)))
+        };
+        let (unaccepted, disagreements) =
+            self.governance.decide(RecordSource::Replicated, evaluate).await?;
+        for (record, error) in &unaccepted.refused {
+            tracing::warn!(%record, %error, "a replicated governance record is refused");
+        }
+        self.state.lock().governance.note_disagreements(disagreements);
+        Ok(unaccepted)
+    }
+
+    /// Compares records with the other nodes once a minute.
+    pub(crate) fn compare_records(&self) {
+        let Ok(now_ms) = self.time.boot_ms() else {
+            return;
+        };
+        let Some(speakers) = self.state.lock().governance.peers_to_compare(now_ms) else {
+            return;
+        };
+        // Whoever is dialled anew is told when the session begins.
+        self.dialer.redial();
+        let summary = self.dialer.governance_summary();
+        for peer in speakers {
+            self.peers.send_to_peer(&peer, &summary);
+        }
+    }
+
+    /// Takes what another node says about records.
+    pub(crate) fn on_records(self: &Arc<Self>, from: NodeId, message: &[u8]) {
+        let answer = match message {
+            [_, SUMMARY, said @ ..] => {
+                let Some((summary, clock)) = said.split_first_chunk::<32>() else {
+                    return;
+                };
+                if let Ok(said_ms) = clock.try_into() {
+                    self.time.observe_peer_time(from, u64::from_be_bytes(said_ms));
+                }
+                let mut state = self.state.lock();
+                let now = state.now().ok();
+                let Some(query) = state.governance.query_for(from, summary, now) else {
+                    return;
+                };
+                query
+            }
+            [_, QUERY, query @ ..] => {
+                let query = RecordsQuery::decode(query).map_err(Refusal::malformed);
+                match query.and_then(|query| self.records_within(&query, MAX_PEER_ANSWER_BYTES)) {
+                    Ok(records) => {
+                        [vec![RECORDS, RECORDS_ANSWER], records.encode_to_vec()].concat()
+                    }
+                    Err(refusal) => {
+                        tracing::warn!(peer = %from, %refusal, "a question about records is not answered");
+                        return;
+                    }
+                }
+            }
+            [_, RECORDS_ANSWER, records @ ..] => {
+                if !self.state.lock().governance.close_query(&from) {
+                    return;
+                }
+                let Ok(records) = Records::decode(records) else {
+                    tracing::warn!(peer = %from, "records of a peer do not decode");
+                    return;
+                };
+                let this = Arc::clone(self);
+                tokio::spawn(async move {
+                    match this.replicate(&records, Role::Node).await {
+                        Ok(unaccepted) => {
+                            this.state.lock().governance.note_unaccepted(from, unaccepted);
+                        }
+                        Err(refusal) => {
+                            tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");
+                        }
+                    }
+                });
+                return;
+            }
+            _ => return,
+        };
+        self.peers.send_to_peer(&from, &answer);
+    }
+}

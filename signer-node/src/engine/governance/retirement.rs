@@ -1,0 +1,81 @@
+//! Retires keys, on a direct order or on one that was replicated.
+
+use quorate_audit::Kind;
+use quorate_policy::governance::Matter;
+use quorate_policy::records as decided;
+use quorate_proto::v1::{KeyState, Retire};
+
+use super::GovernanceService;
+use crate::engine::state::keyring::known_key::DisableReason;
+use crate::engine::state::keyring::retirement::read_key_action;
+use crate::failure::Refusal;
+
+impl GovernanceService {
+    /// Retires the keys that governance records name and that are still in use here.
+    pub(crate) async fn reconcile_retirements(&self) -> Result<(), Refusal> {
+        let _turn = self.deciding.lock().await;
+        self.apply_retirements().await
+    }
+
+    /// Takes the keys out of use that people have retired while this node was away, or before it had them. The caller holds the turn for
+    /// orders and policies.
+    pub(super) async fn apply_retirements(&self) -> Result<(), Refusal> {
+        let (keys, pending) = {
+            let state = self.state.lock();
+            let (keys, effects) = state.keyring.pending_retirements(&state.governance);
+            if keys.is_empty() {
+                return Ok(());
+            }
+            (keys, self.state.commit(&state, effects))
+        };
+        pending.durable().await?;
+        for key in keys {
+            self.state.lock().keyring.disable(&key, DisableReason::Retired);
+            tracing::warn!(key = %hex::encode(key), "a key that people had retired is retired here");
+            self.audit.note_key(Kind::CEREMONY, "key-retired", &key, None);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn retire(&self, call: Retire) -> Result<KeyState, Refusal> {
+        let (statements, matter) = read_key_action(&call.statements)?;
+        let Some(Matter::Retire(order)) = matter else {
+            return Err(Refusal::malformed("the order retires no key"));
+        };
+        let key = order.key.key;
+        if !self.state.lock().keyring.contains_key(&key) {
+            return Err(Refusal::unknown("the key"));
+        }
+        let turn = self.state.key_lock(&key);
+        let _turn = turn.lock().await;
+        let pending = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let effects =
+                state.keyring.authorize_retirement(&state.governance, &order, &statements, now)?;
+            (!effects.is_empty()).then(|| self.state.commit(&state, effects))
+        };
+        if let Some(pending) = pending {
+            pending.durable().await?;
+            self.state.lock().keyring.disable(&key, DisableReason::Retired);
+            self.audit.note_retired(&key, &statements);
+            if let Some(order) = decided::Record::order(statements) {
+                let _turn = self.deciding.lock().await;
+                let mut state = self.state.lock();
+                let now = state.now()?;
+                state.governance.note_retirement(order, now);
+                drop(state);
+                self.announce_change();
+            }
+            tracing::warn!(key = %hex::encode(key), "a key is retired");
+        }
+        self.key_state(&key)
+    }
+
+    fn key_state(&self, key: &[u8; 32]) -> Result<KeyState, Refusal> {
+        let state = self.state.lock();
+        let states = self.status.key_states(&state);
+        let mut mine = states.into_iter().filter(|one| *one.key_id == *key);
+        mine.next().ok_or_else(|| Refusal::unknown("the key"))
+    }
+}

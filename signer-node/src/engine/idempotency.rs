@@ -1,0 +1,151 @@
+//! Copies idempotency keys between nodes, for a node that is new or has lost its store.
+
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+
+use crate::codec::{Reader, Writer};
+use crate::engine::dialer::Dialer;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::peers::Peers;
+use crate::engine::shared::SharedState;
+use crate::engine::state::governance::replication::RECORDS;
+use crate::engine::state::requests::idempotency::decode_binding;
+use crate::engine::state::requests::sync::{KEY_PAGE, encode_key_query, merge_keys};
+use crate::failure::Refusal;
+use crate::store::Table;
+
+/// Requests idempotency keys from peers, and answers their requests.
+pub(crate) struct IdempotencySync {
+    local: Arc<NodeIdentity>,
+    peers: Arc<Peers>,
+    dialer: Arc<Dialer>,
+    state: Arc<SharedState>,
+}
+
+impl IdempotencySync {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        peers: &Arc<Peers>,
+        dialer: &Arc<Dialer>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            peers: Arc::clone(peers),
+            dialer: Arc::clone(dialer),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Asks those that kept the limits before this node for the names of then, if it does not know them.
+    pub(crate) async fn sync(&self) -> Result<(), Refusal> {
+        let asked = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            state.plan_key_sync(now)
+        };
+        let Some(asked) = asked else {
+            return Ok(());
+        };
+        self.dialer.redial();
+        for (node, from) in asked {
+            self.peers.send_to_peer(&node, &encode_key_query(from));
+        }
+        self.finish_if_complete().await
+    }
+
+    /// Tells another node some of the names that are noted here.
+    fn send_page(&self, to: NodeId, message: &[u8]) -> Result<(), Refusal> {
+        let mut reader = Reader::new("question for names", message);
+        let from = reader.u16().map_err(Refusal::malformed)?;
+        reader.finish().map_err(Refusal::malformed)?;
+        let (page, next) = self.state.store().page(Table::Names, from)?;
+        let names = page.iter().filter_map(|(name, body)| {
+            let (request, _) = decode_binding(body).ok()?;
+            (name.len() == request.len()).then(|| [name.as_slice(), &request].concat())
+        });
+        let names: Vec<Vec<u8>> = names.collect();
+        let knows = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            state.knows_all_keys(now)
+        };
+        let answer = Writer::new()
+            .u8(RECORDS)
+            .u8(KEY_PAGE)
+            .u8(knows.into())
+            .u16(next.unwrap_or_default())
+            .list(&names)
+            .finish();
+        self.peers.send_to_peer(&to, &answer);
+        Ok(())
+    }
+
+    /// Notes what another node says, and asks for more until it has told all.
+    async fn receive_page(&self, from: NodeId, message: Vec<u8>) -> Result<(), Refusal> {
+        let mut reader = Reader::new("names", &message);
+        let (knows, next) = (reader.u8(), reader.u16());
+        let (knows, next) =
+            (knows.map_err(Refusal::malformed)? == 1, next.map_err(Refusal::malformed)?);
+        let names = reader.list().map_err(Refusal::malformed)?;
+        reader.finish().map_err(Refusal::malformed)?;
+        let Some(number) = self.local.roster.index(&from).map(|index| index.get()) else {
+            return Ok(());
+        };
+        let asked = self.state.lock().requests.next_bucket(number);
+        if asked.is_none_or(|asked| next != 0 && next <= asked) {
+            return Ok(());
+        }
+        let new = merge_keys(names, self.state.store())?;
+        self.state.commit_now(new).await?;
+        self.state.lock().requests.note_page(number, next, knows);
+        if next != 0 {
+            self.peers.send_to_peer(&from, &encode_key_query(next));
+            return Ok(());
+        }
+        self.finish_if_complete().await
+    }
+
+    /// Notes that the names of before are here, once enough nodes have told all that they have.
+    async fn finish_if_complete(&self) -> Result<(), Refusal> {
+        let copied = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            state.requests.finish_sync(&state.limits, state.keyring.lost_nodes(), now)
+        };
+        if copied.is_empty() {
+            return Ok(());
+        }
+        self.state.commit_now(copied).await?;
+        tracing::info!("the names of earlier requests are known here now");
+        Ok(())
+    }
+
+    /// Handles a peer's query for idempotency keys.
+    pub(crate) fn on_query(&self, from: NodeId, question: &[u8]) {
+        if let Err(refusal) = self.send_page(from, question) {
+            tracing::warn!(peer = %from, %refusal, "a question for names is not answered");
+        }
+    }
+
+    /// Handles a page of a peer's idempotency keys in the background.
+    pub(crate) fn on_page(self: &Arc<Self>, from: NodeId, told: &[u8]) {
+        let (this, told) = (Arc::clone(self), told.to_vec());
+        tokio::spawn(async move {
+            if let Err(refusal) = this.receive_page(from, told).await {
+                tracing::warn!(peer = %from, %refusal, "names of a peer were not taken");
+            }
+        });
+    }
+
+    /// Runs [`Self::sync`] in the background.
+    pub(crate) fn sync_in_background(self: &Arc<Self>) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            if let Err(refusal) = this.sync().await {
+                tracing::warn!(%refusal, "the names of earlier requests were not asked for");
+            }
+        });
+    }
+}

@@ -1,0 +1,58 @@
+//! Shares and lineages in the sealed part of the store: their labels, sealing and loading.
+
+pub(crate) mod load;
+
+use quorate_core::lineage::Lineage;
+use sha2::{Digest as _, Sha256};
+
+use crate::engine::state::keyring::record::SharingPosition;
+use crate::seal::{Kind, Label, SealError, Vault};
+use crate::store::{Change, Contents};
+
+/// The digest that ties a row to a sealed record.
+pub(crate) fn sealed_digest(sealed: &[u8]) -> [u8; 32] {
+    Sha256::digest(sealed).into()
+}
+
+/// The place of an active share.
+pub(crate) const fn share_label(key: [u8; 32], place: SharingPosition) -> Label {
+    Label::new(Kind::Share, key, place.0, place.1)
+}
+
+/// The place of what is prepared.
+pub(crate) const fn prepared_label(key: [u8; 32], place: SharingPosition) -> Label {
+    Label::new(Kind::Prepared, key, place.0, place.1)
+}
+
+/// Erases the share of a sharing under both labels that it can have.
+pub(crate) const fn erasures(key: [u8; 32], place: SharingPosition) -> [Change; 2] {
+    [
+        Change::Erase { label: share_label(key, place) },
+        Change::Erase { label: prepared_label(key, place) },
+    ]
+}
+
+/// The place of a key's lineage.
+const fn lineage_label(key: [u8; 32]) -> Label {
+    Label::new(Kind::Lineage, key, 0, 0)
+}
+
+/// The change that stores a lineage, and the digest for the row that goes with it.
+pub(crate) fn seal_lineage(
+    vault: &Vault,
+    lineage: &Lineage,
+) -> Result<(Change, [u8; 32]), SealError> {
+    let label = lineage_label(*lineage.active().key_id().as_bytes());
+    let record = vault.seal(&label, &lineage.encode())?;
+    let digest = sealed_digest(&record);
+    Ok((Change::Seal { label, record }, digest))
+}
+
+/// The sealed record of a label, if it is the one that a row was written with.
+pub(crate) fn sealed_as<'a>(
+    contents: &'a Contents,
+    label: &Label,
+    digest: &[u8; 32],
+) -> Option<&'a [u8]> {
+    contents.sealed(label).filter(|sealed| sealed_digest(sealed) == *digest)
+}

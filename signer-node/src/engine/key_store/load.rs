@@ -1,0 +1,277 @@
+//! Reading the sharings back at a start; whatever does not fit stops the start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_core::lineage::Lineage;
+
+use super::{lineage_label, prepared_label, sealed_digest, share_label};
+use crate::codec::Malformed;
+use crate::engine::active_share::ActiveShare;
+use crate::engine::state::keyring::known_key::{
+    BackupOrigin, DisableReason, KnownKey, PreparedSharing, Sharings, place_in_order, place_of,
+};
+use crate::engine::state::keyring::record::{SharingPosition, SharingRecord};
+use crate::seal::{Label, Vault};
+use crate::store::{Contents, Row, StoreError, Table};
+
+/// The active shares.
+type Keys = BTreeMap<[u8; 32], Arc<ActiveShare>>;
+
+/// What the rows of one key say, one after the other.
+struct KeyHistory {
+    name: String,
+    request: [u8; 32],
+    part: Vec<u8>,
+    parts: Vec<Vec<u8>>,
+    since_ms: u64,
+    /// The digest that the last row names.
+    lineage: [u8; 32],
+    prepared: BTreeMap<SharingPosition, (PreparedSharing, [u8; 32])>,
+    /// The place and the sealed share of the last activation.
+    active: Option<(SharingPosition, [u8; 32])>,
+    /// The activation time of each sharing whose share was stored here.
+    activated_ms: BTreeMap<SharingPosition, u64>,
+    /// Retired or exported. A conflict is kept apart, because it can be lifted.
+    stopped: Option<DisableReason>,
+    has_conflict: bool,
+    /// The sharing whose share came out of a backup and was never confirmed.
+    unconfirmed: Option<SharingPosition>,
+    resumptions: u32,
+    row: u64,
+}
+
+impl KeyHistory {
+    /// Follows a row that makes a sharing active; `sealed` is all zeros if this node has no share of it.
+    fn activate(&mut self, place: SharingPosition, sealed: [u8; 32], at_ms: u64) {
+        // A prepared share at or below the place may be retained. The lineage decides that in `settle`.
+        self.prepared.retain(|other, (stored, _)| *other > place || stored.holds);
+        self.since_ms = at_ms;
+        if sealed != [0; 32] {
+            self.prepared.remove(&place);
+            self.since_ms = *self.activated_ms.entry(place).or_insert(at_ms);
+        }
+        self.active = Some((place, sealed));
+    }
+}
+
+fn damaged(row: u64, what: impl Into<String>) -> StoreError {
+    StoreError::Damaged { table: Table::Sharings.name(), row, what: what.into() }
+}
+
+/// The keys as the log and the sealed records have them.
+///
+/// # Errors
+/// [`StoreError`] naming what is missing or does not fit.
+pub(crate) fn load_keys(
+    contents: &Contents,
+    vault: &Vault,
+) -> Result<(Sharings, Keys), StoreError> {
+    let mut history: BTreeMap<[u8; 32], KeyHistory> = BTreeMap::new();
+    for row in contents.rows(Table::Sharings) {
+        let record = SharingRecord::decode(&row.body)
+            .map_err(|error: Malformed| damaged(row.number, error.to_string()))?;
+        apply_record(&mut history, record, row)?;
+    }
+    let (mut sharings, mut keys) = (Sharings::new(), Keys::new());
+    for (key, history) in history {
+        let (held, share) = open_key(&key, history, contents, vault)?;
+        if let Some(share) = share {
+            keys.insert(key, share);
+        }
+        sharings.insert(key, held);
+    }
+    Ok((sharings, keys))
+}
+
+/// When the store was put together from a backup, if it was, and up to when it does not know what was spent.
+pub(crate) fn load_backup_origin(contents: &Contents) -> Result<Option<BackupOrigin>, StoreError> {
+    let mut origin: Option<BackupOrigin> = None;
+    for row in contents.rows(Table::Sharings) {
+        let record = SharingRecord::decode(&row.body)
+            .map_err(|error: Malformed| damaged(row.number, error.to_string()))?;
+        match record {
+            SharingRecord::Restored { at_ms, .. } => {
+                let known =
+                    origin.get_or_insert(BackupOrigin { restored_ms: at_ms, settled: None });
+                known.restored_ms = known.restored_ms.max(at_ms);
+            }
+            SharingRecord::Blind { before_ms } => {
+                if let Some(known) = &mut origin {
+                    known.settled = Some(before_ms);
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(origin)
+}
+
+/// The nodes that are lost for good, by the word of whoever restored this store.
+pub(crate) fn load_lost_nodes(contents: &Contents) -> Result<BTreeSet<u16>, StoreError> {
+    let mut lost = BTreeSet::new();
+    for row in contents.rows(Table::Sharings) {
+        let record = SharingRecord::decode(&row.body)
+            .map_err(|error: Malformed| damaged(row.number, error.to_string()))?;
+        if let SharingRecord::Lost { nodes } = record {
+            lost.extend(nodes);
+        }
+    }
+    Ok(lost)
+}
+
+fn apply_record(
+    history: &mut BTreeMap<[u8; 32], KeyHistory>,
+    record: SharingRecord,
+    row: &Row,
+) -> Result<(), StoreError> {
+    let unknown = || damaged(row.number, "a row about a key that no row makes known");
+    match record {
+        SharingRecord::Known { key, name, request, part, parts, at_ms, lineage } => {
+            let fresh = KeyHistory {
+                name,
+                request,
+                part,
+                parts,
+                since_ms: at_ms,
+                lineage,
+                prepared: BTreeMap::new(),
+                active: None,
+                activated_ms: BTreeMap::new(),
+                stopped: None,
+                has_conflict: false,
+                unconfirmed: None,
+                resumptions: 0,
+                row: row.number,
+            };
+            history.insert(key, fresh);
+        }
+        SharingRecord::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            let stored = PreparedSharing {
+                sharing,
+                request,
+                holds,
+                part,
+                package: None,
+                sealed: Vec::new(),
+            };
+            history.prepared.insert(place, (stored, sealed));
+            (history.lineage, history.row) = (lineage, row.number);
+        }
+        SharingRecord::Active { key, place, at_ms, sealed, lineage } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            history.activate(place, sealed, at_ms);
+            (history.lineage, history.row) = (lineage, row.number);
+        }
+        SharingRecord::Resumed { key, place, at_ms, sealed, lineage } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            history.activate(place, sealed, at_ms);
+            history.has_conflict = false;
+            history.resumptions = history.resumptions.saturating_add(1);
+            (history.lineage, history.row) = (lineage, row.number);
+        }
+        SharingRecord::Noted { key, lineage, .. } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            (history.lineage, history.row) = (lineage, row.number);
+        }
+        // What they say about limits is read by [`crate::engine::state::limits`].
+        SharingRecord::Blind { .. }
+        | SharingRecord::Joined { .. }
+        | SharingRecord::Inherited { .. } => {}
+        SharingRecord::Nodes { .. } | SharingRecord::Late { .. } | SharingRecord::Lost { .. } => {}
+        SharingRecord::Retired { key, .. } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            history.stopped = history.stopped.max(Some(DisableReason::Retired));
+        }
+        SharingRecord::Exported { key, .. } => {
+            let history = history.get_mut(&key).ok_or_else(unknown)?;
+            history.stopped = history.stopped.max(Some(DisableReason::Exported));
+        }
+        SharingRecord::Conflict { key, .. } => {
+            history.get_mut(&key).ok_or_else(unknown)?.has_conflict = true
+        }
+        SharingRecord::Restored { key, place, .. } => {
+            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(place);
+        }
+        SharingRecord::Confirmed { key, .. } => {
+            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None
+        }
+    }
+    Ok(())
+}
+
+fn open_key(
+    key: &[u8; 32],
+    history: KeyHistory,
+    contents: &Contents,
+    vault: &Vault,
+) -> Result<(KnownKey, Option<Arc<ActiveShare>>), StoreError> {
+    let row = history.row;
+    let label = lineage_label(*key);
+    let bytes = vault.open(&label, sealed_as(contents, &label, &history.lineage, row)?)?;
+    let mut lineage = Lineage::decode(&bytes)
+        .map_err(|error| damaged(row, format!("the {label} does not decode: {error}")))?;
+    // Earlier builds erased a share that was prepared for the active place under another id, and left it in the lineage.
+    for sharing in lineage.retained() {
+        let place = place_in_order(&sharing);
+        let labels = [share_label(*key, place), prepared_label(*key, place)];
+        if labels.iter().all(|label| contents.sealed(label).is_none()) {
+            lineage.lose(&sharing);
+        }
+    }
+    let public = lineage.active();
+    if public.key_id().as_bytes() != key {
+        return Err(damaged(row, format!("the {label} is another key's")));
+    }
+    let share = match history.active {
+        Some((place, sealed)) if lineage.holds_active() && place == place_of(public) => {
+            let label = share_label(*key, place);
+            let share = vault.open_share(&label, sealed_as(contents, &label, &sealed, row)?)?;
+            if share.public() != public {
+                return Err(damaged(row, format!("the {label} is of another sharing")));
+            }
+            Some(Arc::new(ActiveShare::new(share)))
+        }
+        _ if lineage.holds_active() => {
+            return Err(damaged(row, "the active share has no row"));
+        }
+        _ => None,
+    };
+    let mut prepared = BTreeMap::new();
+    for (place, (mut stored, digest)) in history.prepared {
+        let is_erased =
+            stored.holds && !lineage.held().iter().any(|held| place_in_order(held) == place);
+        if place <= place_of(public) || is_erased {
+            continue;
+        }
+        let label = prepared_label(*key, place);
+        stored.sealed = sealed_as(contents, &label, &digest, row)?.to_vec();
+        prepared.insert(place, stored);
+    }
+    let mut held = KnownKey::new(
+        history.name,
+        history.request,
+        (history.part, history.parts),
+        lineage,
+        history.since_ms,
+    )
+    .with_resumptions(history.resumptions);
+    held.stopped = history.stopped.max(history.has_conflict.then_some(DisableReason::Conflict));
+    held.unconfirmed = history.unconfirmed == Some(place_of(held.lineage.active()));
+    held.prepared = prepared;
+    Ok((held, share))
+}
+
+/// The sealed record of a label, if it is the one that a row was written with.
+fn sealed_as<'a>(
+    contents: &'a Contents,
+    label: &Label,
+    digest: &[u8; 32],
+    row: u64,
+) -> Result<&'a [u8], StoreError> {
+    contents
+        .sealed(label)
+        .filter(|sealed| sealed_digest(sealed) == *digest)
+        .ok_or_else(|| damaged(row, format!("the {label} is missing or was replaced")))
+}

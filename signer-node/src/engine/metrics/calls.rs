@@ -1,0 +1,152 @@
+//! Counters and timings of the calls that this node answers.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use quorate_proto::v1::FailureCode;
+use quorate_proto::v1::coordinator_frame;
+use quorate_service::metrics::{Figure, Scrape, Tally, Timings};
+
+use crate::failure::{Cause, Refusal};
+
+const SIGN_CALLS: Figure = Figure::counter(
+    "sign_calls",
+    "Calls for a part of a signature or for a voucher, by this node's answer",
+);
+
+const CALL_TIME: Figure = Figure::histogram(
+    "call_duration_seconds",
+    "Time that this node takes for a call on the way to a signature",
+);
+
+const REFUSED_CERTIFICATES: Figure = Figure::counter(
+    "reshare_certificates_refused",
+    "Reshare certificates that this node refused as a fork or for lack of proofs of possession",
+);
+
+/// A call on the way to a signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TimedCall {
+    Announce,
+    Vouch,
+    Prepare,
+    Sign,
+    EcdsaOpen,
+    EcdsaFinish,
+}
+
+impl TimedCall {
+    const WORDS: [(Self, &str); 6] = [
+        (Self::Announce, "announce"),
+        (Self::Vouch, "vouch"),
+        (Self::Prepare, "prepare"),
+        (Self::Sign, "sign"),
+        (Self::EcdsaOpen, "ecdsa_open"),
+        (Self::EcdsaFinish, "ecdsa_finish"),
+    ];
+
+    /// The call of a frame, and that it begins now.
+    pub(crate) fn begin(body: Option<&coordinator_frame::Body>) -> Option<(Self, Instant)> {
+        use coordinator_frame::Body;
+        let call = match body? {
+            Body::Announce(call) if call.parts.is_empty() => Self::Announce,
+            Body::Announce(_) => Self::Vouch,
+            Body::Prepare(_) => Self::Prepare,
+            Body::Sign(_) => Self::Sign,
+            Body::EcdsaOpen(_) => Self::EcdsaOpen,
+            Body::EcdsaFinish(_) => Self::EcdsaFinish,
+            _ => return None,
+        };
+        Some((call, Instant::now()))
+    }
+
+    /// Whether a coordinator makes it only for a request that it has allowed.
+    const fn follows_a_verdict(self) -> bool {
+        !matches!(self, Self::Announce | Self::Prepare)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum CallResult {
+    Given,
+    /// On the wire it is `NotYet`, which is otherwise harmless.
+    Unapproved,
+    Refused(FailureCode),
+}
+
+/// The reason for which a reshare certificate raised an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CertificateRefusal {
+    Fork,
+    Unproven,
+}
+
+impl CertificateRefusal {
+    /// The value of `reason` in metrics and audit entries.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::Fork => "fork",
+            Self::Unproven => "unproven",
+        }
+    }
+}
+
+/// What is kept for the figures alone.
+#[derive(Debug)]
+pub(crate) struct CallMetrics {
+    timings: BTreeMap<TimedCall, Timings>,
+    answers: Tally<CallResult>,
+    refused_certificates: Tally<CertificateRefusal>,
+}
+
+impl Default for CallMetrics {
+    fn default() -> Self {
+        Self {
+            timings: TimedCall::WORDS.map(|(call, _)| (call, Timings::default())).into(),
+            answers: Tally::default(),
+            refused_certificates: Tally::default(),
+        }
+    }
+}
+
+impl CallMetrics {
+    pub(crate) fn end_call(&self, begun: Option<(TimedCall, Instant)>, refusal: Option<&Refusal>) {
+        let Some((call, begun)) = begun else { return };
+        if let Some(timings) = self.timings.get(&call) {
+            timings.note(begun.elapsed());
+        }
+        if call.follows_a_verdict() {
+            self.answers.count(match refusal {
+                None => CallResult::Given,
+                Some(refusal) if refusal.cause() == Cause::ApprovalsMissing => {
+                    CallResult::Unapproved
+                }
+                Some(refusal) => CallResult::Refused(refusal.code()),
+            });
+        }
+    }
+
+    pub(crate) fn count_refused_certificate(&self, reason: CertificateRefusal) {
+        self.refused_certificates.count(reason);
+    }
+
+    pub(crate) fn report(&self, scrape: &mut Scrape) {
+        for reason in [CertificateRefusal::Fork, CertificateRefusal::Unproven] {
+            let count = self.refused_certificates.of(&reason);
+            scrape.put(&REFUSED_CERTIFICATES, &[("reason", reason.label())], count);
+        }
+        for (call, word) in TimedCall::WORDS {
+            if let Some(timings) = self.timings.get(&call) {
+                timings.report(scrape, &CALL_TIME, &[("call", word)]);
+            }
+        }
+        for (answer, word) in [(CallResult::Given, "ok"), (CallResult::Unapproved, "unapproved")] {
+            scrape.put(&SIGN_CALLS, &[("result", word)], self.answers.of(&answer));
+        }
+        for code in (1..).map_while(|number| FailureCode::try_from(number).ok()) {
+            let word = code.as_str_name().trim_start_matches("FAILURE_CODE_");
+            let count = self.answers.of(&CallResult::Refused(code));
+            scrape.put(&SIGN_CALLS, &[("result", &word.to_lowercase())], count);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Rebuilds the pair setups and their failures at a start.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use quorate_core::id::NodeId;
+
+use super::checks::repeat_pending_checks;
+use super::failure_file::FailureFile;
+use super::record::{PairLogRecord, pair_label};
+use super::table::PairTable;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::key_store::sealed_as;
+use crate::engine::state::effects::damaged_row;
+use crate::seal::Vault;
+use crate::store::{Contents, Row, StoreError, Table};
+
+/// Loads the pairs, including failures that a full disk or a crash kept out of the store.
+pub(crate) fn restore_pairs(
+    local: &NodeIdentity,
+    contents: &Contents,
+    vault: &Vault,
+    store: &Path,
+) -> Result<(PairTable, FailureFile), StoreError> {
+    let mut pairs = load_pairs(contents, vault)?;
+    let failure_file = FailureFile::beside(store);
+    failure_file.restore(&local.roster, &mut pairs);
+    repeat_pending_checks(local, contents, vault, &mut pairs)?;
+    Ok((pairs, failure_file))
+}
+
+/// The pairs as the log has them, with the newest active setup of each opened.
+fn load_pairs(contents: &Contents, vault: &Vault) -> Result<PairTable, StoreError> {
+    let mut pairs = PairTable::default();
+    let rows = contents.rows(Table::Pairs);
+    let mut newest: BTreeMap<NodeId, (u32, [u8; 32], &Row)> = BTreeMap::new();
+    for row in rows {
+        let record = PairLogRecord::decode(&row.body).map_err(damaged_row(Table::Pairs, row))?;
+        pairs.follow(&record);
+        if let PairLogRecord::Active { peer, generation, sealed, .. } = record {
+            let held = newest.entry(peer).or_insert((generation, sealed, row));
+            if held.0 <= generation {
+                *held = (generation, sealed, row);
+            }
+        }
+    }
+    for (peer, (generation, digest, row)) in newest {
+        if !pairs.wants(&peer, generation) {
+            continue;
+        }
+        let label = pair_label(&peer, generation);
+        let sealed = sealed_as(contents, &label, &digest);
+        let sealed = sealed.ok_or_else(|| StoreError::Damaged {
+            table: "sealed",
+            row: row.number,
+            what: format!("the setup {label} is missing or was replaced"),
+        })?;
+        pairs.install(vault.open_pair(&label, sealed)?);
+    }
+    Ok(pairs)
+}

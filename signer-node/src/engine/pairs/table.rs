@@ -1,0 +1,255 @@
+//! The pair setup and the failures that this node has with each peer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::{NodeId, PairId};
+use quorate_core::pair::PairRecord;
+use quorate_proto::v1::PairState;
+
+use super::record::{PairFailure, PairLogRecord, pair_label};
+use crate::engine::identity::NodeIdentity;
+use crate::store::{Change, Table};
+
+/// What this node has with one peer.
+#[derive(Default)]
+struct PairEntry {
+    /// The highest generation that was ever stored, prepared ones included.
+    last: u32,
+    live: Option<Arc<PairRecord>>,
+    /// The generation that the peer holds another setup for.
+    rekeying: Option<u32>,
+    poison: Option<PairFailure>,
+    strikes: u32,
+    /// The next session makes another setup, whatever is live: the peer would not go on with that one. In memory only.
+    needs_renewal: bool,
+}
+
+impl PairEntry {
+    /// Whether a failure forbids a setup of this generation.
+    fn bans(&self, generation: u32) -> bool {
+        self.poison.as_ref().is_some_and(|poison| generation <= poison.generation)
+    }
+
+    /// A setup of this generation leaves behind what was wrong with lower ones.
+    fn outgrow(&mut self, generation: u32) {
+        self.needs_renewal = false;
+        if self.rekeying.is_some_and(|old| old < generation) {
+            self.rekeying = None;
+        }
+        if !self.bans(generation) {
+            self.poison = None;
+        }
+    }
+}
+
+/// What this node has with all peers.
+#[derive(Default)]
+pub(crate) struct PairTable {
+    peers: BTreeMap<NodeId, PairEntry>,
+    /// Changes that the disk has not taken: they stand in memory, and are tried again with every tick.
+    pub(in crate::engine::pairs) unwritten: Vec<Vec<Change>>,
+}
+
+impl PairTable {
+    /// Follows a row of the log, but for the sealed record of an active setup.
+    pub(crate) fn follow(&mut self, record: &PairLogRecord) {
+        let (PairLogRecord::Prepared { peer, generation, .. }
+        | PairLogRecord::Active { peer, generation, .. }
+        | PairLogRecord::Rekeying { peer, generation }
+        | PairLogRecord::Poisoned(PairFailure { peer, generation, .. })) = record;
+        let state = self.peers.entry(*peer).or_default();
+        state.last = state.last.max(*generation);
+        match record {
+            PairLogRecord::Prepared { .. } => {}
+            PairLogRecord::Active { .. } => state.outgrow(*generation),
+            PairLogRecord::Rekeying { .. } => {
+                state.rekeying = Some(*generation);
+                state.live = None;
+            }
+            PairLogRecord::Poisoned(poison) => {
+                state.strikes = state.strikes.saturating_add(1);
+                state.poison.get_or_insert_with(|| poison.clone());
+                state.live = None;
+            }
+        }
+    }
+
+    /// Whether a setup of this generation could be in use.
+    pub(crate) fn wants(&self, peer: &NodeId, generation: u32) -> bool {
+        self.peers.get(peer).is_none_or(|state| {
+            let newer = state.live.as_ref().is_none_or(|live| live.generation() < generation);
+            let rekeyed = state.rekeying.is_some_and(|old| generation <= old);
+            let banned = state.bans(generation);
+            newer && !rekeyed && !banned
+        })
+    }
+
+    /// Takes a setup into use, unless a newer one is or the pair is poisoned.
+    pub(crate) fn install(&mut self, record: PairRecord) {
+        if self.wants(&record.peer(), record.generation()) {
+            let state = self.peers.entry(record.peer()).or_default();
+            state.last = state.last.max(record.generation());
+            state.outgrow(record.generation());
+            state.live = Some(Arc::new(record));
+        }
+    }
+
+    /// The live setup with a peer.
+    pub(crate) fn live(&self, peer: &NodeId) -> Option<&Arc<PairRecord>> {
+        self.peers.get(peer)?.live.as_ref()
+    }
+
+    /// Whether exactly these setups are live.
+    pub(crate) fn are_live(&self, names: &BTreeMap<NodeId, PairId>) -> bool {
+        names.iter().all(|(peer, name)| self.live(peer).is_some_and(|live| live.name() == *name))
+    }
+
+    /// The failure that stands against a peer, and how many there were in all.
+    pub(crate) fn poison_of(&self, peer: &NodeId) -> Option<(&PairFailure, u32)> {
+        let state = self.peers.get(peer)?;
+        Some((state.poison.as_ref()?, state.strikes))
+    }
+
+    /// Whether this failure is in the log, or was left behind by a newer setup.
+    pub(super) fn knows_failure(&self, poison: &PairFailure) -> bool {
+        self.peers.get(&poison.peer).is_some_and(|state| {
+            let same = |known: &PairFailure| known.session == poison.session;
+            let newer = |live: &Arc<PairRecord>| live.generation() > poison.generation;
+            state.poison.as_ref().is_some_and(same) || state.live.as_ref().is_some_and(newer)
+        })
+    }
+
+    /// How often each peer has failed.
+    pub(crate) fn strikes(&self) -> BTreeMap<NodeId, u32> {
+        let strikes = self.peers.iter();
+        strikes.map(|(peer, state)| (*peer, state.strikes)).collect()
+    }
+
+    /// A failure of one of these peers since its failures were counted.
+    pub(crate) fn newly_poisoned(
+        &self,
+        mut peers: impl Iterator<Item = NodeId>,
+        before: &BTreeMap<NodeId, u32>,
+    ) -> Option<&PairFailure> {
+        peers.find_map(|peer| {
+            let state = self.peers.get(&peer)?;
+            let counted = before.get(&peer).copied().unwrap_or(0);
+            state.poison.as_ref().filter(|_| state.strikes > counted)
+        })
+    }
+
+    /// The highest generation that was ever stored for a peer.
+    pub(crate) fn last_generation(&self, peer: &NodeId) -> u32 {
+        self.peers.get(peer).map_or(0, |state| state.last)
+    }
+
+    /// The setup with a peer that another session may go on with: the live one, unless a newer one is prepared here or the two nodes
+    /// have just found that they would not both do so.
+    pub(crate) fn reusable(&self, peer: &NodeId) -> Option<&Arc<PairRecord>> {
+        let state = self.peers.get(peer)?;
+        let live = state.live.as_ref()?;
+        (live.generation() == state.last && !state.needs_renewal).then_some(live)
+    }
+
+    /// Makes the next session create a new setup with a peer, even though one is live.
+    pub(crate) fn renew_next(&mut self, peer: &NodeId) {
+        if let Some(state) = self.peers.get_mut(peer) {
+            state.needs_renewal = true;
+        }
+    }
+
+    /// The failure that stands against a peer is on disk.
+    pub(crate) fn stored(&mut self, peer: &NodeId) {
+        let state = self.peers.get_mut(peer);
+        if let Some(poison) = state.and_then(|state| state.poison.as_mut()) {
+            poison.stored = true;
+        }
+    }
+
+    /// The setups that a session is told to go on with, by their names.
+    pub(crate) fn names(statuses: &BTreeMap<NodeId, PairStatus>) -> BTreeMap<NodeId, PairId> {
+        let live = |(peer, status): (&NodeId, &PairStatus)| {
+            let live = status.live.as_ref()?;
+            Some((*peer, live.name()))
+        };
+        statuses.iter().filter_map(live).collect()
+    }
+
+    /// What a key generation is told.
+    pub(crate) fn statuses(&self) -> BTreeMap<NodeId, PairStatus> {
+        let status = |(peer, state): (&NodeId, &PairEntry)| {
+            let live = self.reusable(peer).cloned();
+            (*peer, PairStatus { last_generation: state.last, live })
+        };
+        self.peers.iter().map(status).collect()
+    }
+
+    /// What the node's status says.
+    pub(crate) fn states(&self, local: &NodeIdentity) -> Vec<PairState> {
+        let state = |(peer, state): (&NodeId, &PairEntry)| {
+            let (status, generation) = match (&state.poison, &state.live, state.rekeying) {
+                (Some(poison), _, _) if poison.stored => ("poisoned", poison.generation),
+                (Some(poison), _, _) => ("stopped", poison.generation),
+                (None, Some(live), _) => ("active", live.generation()),
+                (None, None, Some(generation)) => ("rekeying", generation),
+                (None, None, None) => ("prepared", state.last),
+            };
+            let poison = state.poison.as_ref().filter(|poison| poison.stored);
+            let unstored = u32::from(poison.is_none() && state.poison.is_some());
+            PairState {
+                peer: local.roster.index(peer).map_or(0, |index| index.get().into()),
+                generation,
+                name: state
+                    .live
+                    .as_ref()
+                    .map(|live| live.name().as_bytes().to_vec())
+                    .unwrap_or_default()
+                    .into(),
+                status: status.to_owned(),
+                why: poison.map(|poison| poison.why.clone()).unwrap_or_default(),
+                session: poison.map(|poison| poison.session.to_vec()).unwrap_or_default().into(),
+                at_ms: poison.map_or(0, |poison| poison.at_ms),
+                strikes: state.strikes.saturating_sub(unstored),
+            }
+        };
+        self.peers.iter().map(state).collect()
+    }
+}
+
+/// A row for the log of pairs.
+pub(crate) fn append_pair_record(record: &PairLogRecord) -> Change {
+    Change::Append { table: Table::Pairs, key: record.key(), body: record.encode() }
+}
+
+/// The rows that go with a share that has no certificate yet.
+pub(crate) fn prepared_pair_records(
+    request: &[u8; 32],
+    attempt: u32,
+    pairs: &[PairRecord],
+) -> Vec<PairLogRecord> {
+    let row = |pair: &PairRecord| PairLogRecord::Prepared {
+        peer: pair.peer(),
+        generation: pair.generation(),
+        name: *pair.name().as_bytes(),
+        request: *request,
+        attempt,
+    };
+    pairs.iter().map(row).collect()
+}
+
+/// Poisons in memory; the changes that make it last.
+pub(super) fn poison_in_memory(
+    pairs: &mut PairTable,
+    poison: &PairFailure,
+    mut also: Vec<Change>,
+) -> Vec<Change> {
+    let record = PairLogRecord::Poisoned(poison.clone());
+    if let Some(live) = pairs.live(&poison.peer) {
+        also.push(Change::Erase { label: pair_label(&poison.peer, live.generation()) });
+    }
+    pairs.follow(&record);
+    also.push(append_pair_record(&record));
+    also
+}

@@ -1,0 +1,214 @@
+//! The links to coordinators as the engine sees them: a queue of outgoing frames for each.
+//!
+//! What answers no call goes to every coordinator. A session with another node travels over one link, so that its frames leave in order.
+
+mod tunnels;
+pub(crate) mod versions;
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quorate_core::id::NodeId;
+use quorate_proto::channel::nested::TunnelIdentity;
+use quorate_proto::v1::{NodeFrame, Tunnel, node_frame};
+use quorate_proto::versions::{GREETING, Versions};
+use tokio::sync::mpsc;
+use zeroize::Zeroizing;
+
+use self::tunnels::{TunnelFrame, Tunnels};
+use crate::engine::identity::NodeIdentity;
+
+/// Frames that wait for a slow coordinator; more are dropped, and their senders recover.
+const OUTBOX: usize = 1_024;
+
+/// Where frames go that answer no call.
+struct Outbox {
+    sender: mpsc::Sender<NodeFrame>,
+    version: u32,
+}
+
+impl Outbox {
+    fn send(&self, body: node_frame::Body) {
+        let frame = NodeFrame { version: self.version, call_id: 0, body: Some(body) };
+        if self.sender.try_send(frame).is_err() {
+            tracing::warn!("the coordinator does not keep up: a frame was dropped");
+        }
+    }
+}
+
+/// The queues by the numbers of their links.
+#[derive(Default)]
+pub(crate) struct Outboxes(BTreeMap<u32, Outbox>);
+
+impl Outboxes {
+    /// Those whose receiver is still there.
+    fn up(&self) -> impl Iterator<Item = (u32, &Outbox)> {
+        let all = self.0.iter().map(|(link, outbox)| (*link, outbox));
+        all.filter(|(_, outbox)| !outbox.sender.is_closed())
+    }
+}
+
+/// Sends frames to coordinators, and messages to other nodes through them.
+pub(crate) struct Peers {
+    tunnels: Mutex<Tunnels>,
+    outboxes: Mutex<Outboxes>,
+}
+
+impl Peers {
+    pub(crate) fn new(local: &NodeIdentity, tunnel: TunnelIdentity) -> Self {
+        Self {
+            tunnels: Mutex::new(Tunnels::new(local.node, tunnel, &local.roster)),
+            outboxes: Mutex::default(),
+        }
+    }
+
+    /// Opens the queue of a link, replacing an earlier one.
+    pub(crate) fn attach(&self, link: u32, version: u32) -> mpsc::Receiver<NodeFrame> {
+        let (sender, receiver) = mpsc::channel(OUTBOX);
+        self.outboxes().0.insert(link, Outbox { sender, version });
+        receiver
+    }
+
+    pub(crate) fn detach(&self, link: u32) {
+        self.outboxes().0.remove(&link);
+    }
+
+    /// Returns the lowest frame version among the connected coordinators.
+    pub(crate) fn version(&self) -> u32 {
+        let outboxes = self.outboxes();
+        let versions = outboxes.up().map(|(_, outbox)| outbox.version);
+        versions.min().unwrap_or(GREETING)
+    }
+
+    /// Returns the version that this node and a peer use in their session, if they have one.
+    pub(crate) fn peer_version(&self, node: &NodeId) -> Option<u32> {
+        let theirs = self.tunnels().versions(node)?;
+        Versions::OURS.common(theirs).ok()
+    }
+
+    pub(crate) fn note_versions(&self, peer: &NodeId, versions: Versions) {
+        self.tunnels().note_versions(peer, versions);
+    }
+
+    /// Returns how often a link has begun or ended.
+    pub(crate) fn breaks(&self) -> u64 {
+        self.tunnels().breaks()
+    }
+
+    /// The numbers of the links that are up, in ascending order.
+    pub(crate) fn links_up(&self) -> Vec<u32> {
+        self.outboxes().up().map(|(link, _)| link).collect()
+    }
+
+    /// Whether half of the queue towards a peer is free. Answers that a peer can ask for without end must not crowd out the sessions of others.
+    pub(crate) fn has_spare_capacity(&self, peer: &NodeId) -> bool {
+        let link = self.tunnels().link_to(peer);
+        let free = link.and_then(|link| Some(self.outboxes().0.get(&link)?.sender.capacity()));
+        free.is_some_and(|free| free >= OUTBOX / 2)
+    }
+
+    /// Sends a frame that answers no call to every coordinator; without one it is dropped.
+    pub(crate) fn broadcast(&self, body: &node_frame::Body) {
+        for (_, outbox) in self.outboxes().up() {
+            outbox.send(body.clone());
+        }
+    }
+
+    /// Sends a frame that answers no call over one link; if that has ended, the frame is dropped.
+    fn send_over(&self, link: u32, body: node_frame::Body) {
+        if let Some(outbox) = self.outboxes().0.get(&link) {
+            outbox.send(body);
+        }
+    }
+
+    /// Sends one message to one node, if there is a session with it.
+    pub(crate) fn send_to_peer(&self, to: &NodeId, message: &[u8]) {
+        let mut tunnels = self.tunnels();
+        let frames = tunnels.send(to, message, &self.links_up());
+        self.relay(&tunnels, frames);
+    }
+
+    /// Sends messages to a peer in as few frames as they fit into.
+    pub(crate) fn send_batch(&self, to: &NodeId, messages: &[Vec<u8>]) {
+        let mut tunnels = self.tunnels();
+        let frames = tunnels.send_all(to, messages, &self.links_up());
+        self.relay(&tunnels, frames);
+    }
+
+    /// Sends messages to a peer one by one, with no other message between them.
+    pub(crate) fn send_each(&self, to: &NodeId, messages: impl Iterator<Item = Vec<u8>>) {
+        let mut tunnels = self.tunnels();
+        let up = self.links_up();
+        for message in messages {
+            let frames = tunnels.send(to, &message, &up);
+            self.relay(&tunnels, frames);
+        }
+    }
+
+    /// Feeds a relayed frame to its session. Returns nothing for a frame that is dropped.
+    pub(crate) fn receive(&self, link: u32, frame: &Tunnel) -> Option<Received> {
+        let mut tunnels = self.tunnels();
+        let Some((from, outcome)) = tunnels.receive(link, frame) else {
+            tracing::warn!("a tunnel frame by a stranger or for another node was dropped");
+            return None;
+        };
+        self.relay(&tunnels, outcome.frames);
+        Some(Received { from, is_new_session: outcome.began, messages: outcome.messages })
+    }
+
+    /// Dials the peers that this node dials and has no session with, and returns them.
+    pub(crate) fn dial(&self) -> Vec<NodeId> {
+        let mut tunnels = self.tunnels();
+        let mut begun = Vec::new();
+        for (node, frames) in tunnels.dial(&self.links_up()) {
+            self.relay(&tunnels, frames);
+            begun.push(node);
+        }
+        begun
+    }
+
+    /// Asks the peers that dial this node to do so, where they have not.
+    pub(crate) fn request_dials(&self) {
+        let tunnels = self.tunnels();
+        for piece in tunnels.call(&self.links_up()) {
+            self.send_over(piece.link, node_frame::Body::Tunnel(piece.frame));
+        }
+    }
+
+    /// Ends the sessions over a link. With `reconnect`, asks the peers that dial this node to do so.
+    pub(crate) fn end_sessions_over(&self, link: u32, reconnect: bool) {
+        let mut tunnels = self.tunnels();
+        let frames = tunnels.forget(link, &self.links_up());
+        if reconnect {
+            self.relay(&tunnels, frames);
+        }
+    }
+
+    pub(crate) fn end_all_sessions(&self) {
+        self.tunnels().forget_all();
+    }
+
+    /// Queues pieces while the tunnels are locked: their numbers must leave in order.
+    fn relay(&self, _order: &MutexGuard<'_, Tunnels>, frames: Vec<TunnelFrame>) {
+        for piece in frames {
+            self.send_over(piece.link, node_frame::Body::Tunnel(piece.frame));
+        }
+    }
+
+    fn tunnels(&self) -> MutexGuard<'_, Tunnels> {
+        self.tunnels.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn outboxes(&self) -> MutexGuard<'_, Outboxes> {
+        let outboxes = self.outboxes.lock();
+        outboxes.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The messages that one frame has completed.
+pub(crate) struct Received {
+    pub(crate) from: NodeId,
+    /// Whether the frame began a session, so that earlier messages must be sent again.
+    pub(crate) is_new_session: bool,
+    pub(crate) messages: Vec<Zeroizing<Vec<u8>>>,
+}

@@ -1,0 +1,426 @@
+//! The nested sessions to the other nodes: who dials, what order frames must have, what follows a break.
+//!
+//! The node with the lower id dials. A break in the sequence, an error of TLS or a `reset` ends a session; the dialling
+//! side starts another at the next tick, and every running key generation says again what it has said.
+//!
+//! A session travels over one link to a coordinator, which relays it to the same node's link there. Where the other node is not connected
+//! the relay answers with a `reset`, and the next session is tried over another link.
+
+use std::collections::BTreeMap;
+
+use quorate_core::id::NodeId;
+use quorate_core::roster::Roster;
+use quorate_proto::channel::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
+use quorate_proto::limits::TUNNEL_DATA;
+use quorate_proto::v1;
+use quorate_proto::versions::Versions;
+use zeroize::Zeroizing;
+
+use crate::seal::random;
+
+/// One live session.
+struct PeerSession {
+    /// The link that it travels over.
+    link: u32,
+    connection: [u8; 16],
+    tunnel: Tunnel,
+    sent: u64,
+    received: u64,
+    /// What the peer speaks, as far as it has said.
+    versions: Versions,
+}
+
+/// Over which link a peer is dialled.
+#[derive(Clone, Copy)]
+enum Route {
+    /// It was heard over this one last.
+    Over(u32),
+    /// It could not be reached over this one: the next in order.
+    After(u32),
+}
+
+impl Route {
+    /// One of the links that are up, given in order.
+    fn choose(self, up: &[u32]) -> Option<u32> {
+        let mut links = up.iter().copied();
+        let wanted = match self {
+            Self::Over(heard) => links.find(|link| *link == heard),
+            Self::After(failed) => links.find(|link| *link > failed),
+        };
+        wanted.or_else(|| up.first().copied())
+    }
+}
+
+/// One other node.
+struct Peer {
+    key: [u8; 32],
+    dials: bool,
+    route: Route,
+    live: Option<PeerSession>,
+}
+
+/// A frame for the coordinator at the end of a link.
+pub(crate) struct TunnelFrame {
+    pub(crate) link: u32,
+    pub(crate) frame: v1::Tunnel,
+}
+
+/// What came of a call.
+#[derive(Default)]
+pub(crate) struct ReceiveOutcome {
+    /// Frames for coordinators.
+    pub(crate) frames: Vec<TunnelFrame>,
+    /// Whole messages of the peer.
+    pub(crate) messages: Vec<Zeroizing<Vec<u8>>>,
+    /// A session began: whatever was said before must be said again.
+    pub(crate) began: bool,
+}
+
+/// All other nodes.
+pub(crate) struct Tunnels {
+    me: NodeId,
+    identity: TunnelIdentity,
+    peers: BTreeMap<NodeId, Peer>,
+    breaks: u64,
+}
+
+impl Tunnels {
+    pub(crate) fn new(me: NodeId, identity: TunnelIdentity, roster: &Roster) -> Self {
+        let others = roster.nodes().filter(|node| *node != me);
+        let peers = others.filter_map(|node| {
+            let key = *roster.get(&node)?.identity.as_bytes();
+            Some((node, Peer { key, dials: me < node, route: Route::Over(0), live: None }))
+        });
+        Self { me, identity, peers: peers.collect(), breaks: 0 }
+    }
+
+    /// Forgets every session that travelled over a link: it is gone. The result asks the dialling peers without a session to start over.
+    pub(crate) fn forget(&mut self, link: u32, up: &[u32]) -> Vec<TunnelFrame> {
+        for peer in self.peers.values_mut() {
+            peer.live.take_if(|live| live.link == link);
+        }
+        self.breaks = self.breaks.wrapping_add(1);
+        self.call(up)
+    }
+
+    /// Forgets every session.
+    pub(crate) fn forget_all(&mut self) {
+        self.peers.values_mut().for_each(|peer| peer.live = None);
+    }
+
+    /// How often a link has ended or begun.
+    pub(crate) const fn breaks(&self) -> u64 {
+        self.breaks
+    }
+
+    /// Asks the dialling peers without a session to start one.
+    pub(crate) fn call(&self, up: &[u32]) -> Vec<TunnelFrame> {
+        let waiting = self.peers.iter();
+        let waiting = waiting.filter(|(_, peer)| !peer.dials && peer.live.is_none());
+        waiting.flat_map(|(node, _)| ask_to_dial(self.me, *node, up)).collect()
+    }
+
+    /// Dials every peer that this node dials and has no session with. `up` are the links that are up, in order.
+    pub(crate) fn dial(&mut self, up: &[u32]) -> Vec<(NodeId, Vec<TunnelFrame>)> {
+        let (me, identity) = (self.me, &self.identity);
+        let idle = self.peers.iter_mut().filter(|(_, peer)| peer.dials && peer.live.is_none());
+        idle.filter_map(|(node, peer)| {
+            let link = peer.route.choose(up)?;
+            let mut connection = [0; 16];
+            random(&mut connection).ok()?;
+            let (tunnel, first) = Tunnel::dial(identity, &peer.key).ok()?;
+            let live = peer.live.insert(PeerSession::new(link, connection, tunnel));
+            Some((*node, live.frames(me, *node, &first)))
+        })
+        .collect()
+    }
+
+    /// Sends a message, if there is a session; without one it will be said again when one begins. The side that cannot dial
+    /// asks the other one to: what it believes of the session may be out of date, and it may have nothing left to say.
+    pub(crate) fn send(&mut self, to: &NodeId, message: &[u8], up: &[u32]) -> Vec<TunnelFrame> {
+        self.send_all(to, &[message], up)
+    }
+
+    /// As [`Self::send`], in as few pieces as the messages fit into.
+    pub(crate) fn send_all(
+        &mut self,
+        to: &NodeId,
+        messages: &[impl AsRef<[u8]>],
+        up: &[u32],
+    ) -> Vec<TunnelFrame> {
+        let me = self.me;
+        let Some(peer) = self.peers.get_mut(to) else {
+            return Vec::new();
+        };
+        let Some(live) = peer.live.as_mut() else {
+            return if peer.dials { Vec::new() } else { ask_to_dial(me, *to, up).collect() };
+        };
+        let records = messages.iter().map(|one| live.tunnel.send(one.as_ref()));
+        match records.collect::<Result<Vec<_>, _>>() {
+            Ok(records) => live.frames(me, *to, &records.concat()),
+            Err(error) => {
+                tracing::warn!(peer = %to, %error, "a message to a peer could not be sent");
+                peer.live = None;
+                Vec::new()
+            }
+        }
+    }
+
+    /// What a peer speaks in its session, if there is one.
+    pub(crate) fn versions(&self, peer: &NodeId) -> Option<Versions> {
+        let live = self.peers.get(peer)?.live.as_ref()?;
+        Some(live.versions)
+    }
+
+    /// The link that the session with a peer travels over.
+    pub(crate) fn link_to(&self, peer: &NodeId) -> Option<u32> {
+        Some(self.peers.get(peer)?.live.as_ref()?.link)
+    }
+
+    /// Remembers that for as long as the session lasts.
+    pub(crate) fn note_versions(&mut self, peer: &NodeId, versions: Versions) {
+        let live = self.peers.get_mut(peer).and_then(|peer| peer.live.as_mut());
+        if let Some(live) = live {
+            live.versions = versions;
+        }
+    }
+
+    /// Takes a frame that the coordinator at the end of a link relayed. Frames by strangers or for others are dropped.
+    pub(crate) fn receive(
+        &mut self,
+        link: u32,
+        frame: &v1::Tunnel,
+    ) -> Option<(NodeId, ReceiveOutcome)> {
+        let from = NodeId::from_bytes(frame.from.as_ref().try_into().ok()?);
+        let connection: [u8; 16] = frame.connection.as_ref().try_into().ok()?;
+        if frame.to.as_ref() != self.me.as_bytes().as_slice() || frame.data.len() > TUNNEL_DATA {
+            return None;
+        }
+        let (me, identity) = (self.me, &self.identity);
+        let peer = self.peers.get_mut(&from)?;
+        let known = peer
+            .live
+            .as_ref()
+            .is_some_and(|live| live.link == link && live.connection == connection);
+        let asks = connection == [0; 16];
+        if frame.reset {
+            if known || peer.dials && asks {
+                peer.live = None;
+                // Only the peer itself asks; any other reset may come from a relay that does not reach it.
+                peer.route = if asks { Route::Over(link) } else { Route::After(link) };
+            }
+            return Some((from, ReceiveOutcome::default()));
+        }
+        peer.route = Route::Over(link);
+        let mut began = false;
+        if !known {
+            if peer.dials || frame.seq != 0 {
+                return Some((
+                    from,
+                    ReceiveOutcome {
+                        frames: vec![reset_frame(link, me, from, connection)],
+                        ..ReceiveOutcome::default()
+                    },
+                ));
+            }
+            let tunnel = Tunnel::accept(identity, &peer.key).ok()?;
+            peer.live = Some(PeerSession::new(link, connection, tunnel));
+            began = true;
+        }
+        let live = peer.live.as_mut()?;
+        let fed = live.feed(frame);
+        match fed {
+            Ok(fed) => {
+                let frames = live.frames(me, from, &fed.send);
+                if fed.closed {
+                    peer.live = None;
+                }
+                Some((from, ReceiveOutcome { frames, messages: fed.messages, began }))
+            }
+            Err((error, last)) => {
+                tracing::warn!(peer = %from, %error, "the session with a peer broke");
+                let mut frames = live.frames(me, from, &last);
+                frames.push(reset_frame(link, me, from, connection));
+                peer.live = None;
+                Some((from, ReceiveOutcome { frames, ..ReceiveOutcome::default() }))
+            }
+        }
+    }
+}
+
+impl PeerSession {
+    fn new(link: u32, connection: [u8; 16], tunnel: Tunnel) -> Self {
+        Self { link, connection, tunnel, sent: 0, received: 0, versions: Versions::said(0, 0) }
+    }
+
+    fn feed(&mut self, frame: &v1::Tunnel) -> Result<Fed, (TunnelError, Vec<u8>)> {
+        if frame.seq != self.received {
+            return Err((TunnelError::Truncated, Vec::new()));
+        }
+        self.received = self.received.saturating_add(1);
+        self.tunnel.feed(&frame.data).map_err(|failed| (failed.error, failed.send))
+    }
+
+    fn frames(&mut self, me: NodeId, to: NodeId, bytes: &[u8]) -> Vec<TunnelFrame> {
+        let cut = bytes.chunks(TUNNEL_DATA).map(|piece| {
+            let seq = self.sent;
+            self.sent = self.sent.saturating_add(1);
+            let frame = v1::Tunnel {
+                from: me.as_bytes().to_vec().into(),
+                to: to.as_bytes().to_vec().into(),
+                connection: self.connection.to_vec().into(),
+                seq,
+                data: piece.to_vec().into(),
+                reset: false,
+            };
+            TunnelFrame { link: self.link, frame }
+        });
+        cut.collect()
+    }
+}
+
+/// Asks a peer that dials this node to do so, over every link: it is not known over which one it can be reached.
+fn ask_to_dial(me: NodeId, to: NodeId, up: &[u32]) -> impl Iterator<Item = TunnelFrame> {
+    up.iter().map(move |link| reset_frame(*link, me, to, [0; 16]))
+}
+
+fn reset_frame(link: u32, me: NodeId, to: NodeId, connection: [u8; 16]) -> TunnelFrame {
+    let frame = v1::Tunnel {
+        from: me.as_bytes().to_vec().into(),
+        to: to.as_bytes().to_vec().into(),
+        connection: connection.to_vec().into(),
+        seq: 0,
+        data: Vec::new().into(),
+        reset: true,
+    };
+    TunnelFrame { link, frame }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::group::{Point, Ristretto255, Scalar};
+    use quorate_core::id::PartyIndex;
+    use quorate_core::identity::IdentityKey;
+    use quorate_core::roster::Member;
+
+    use super::*;
+
+    fn exchange(index: u16) -> [u8; 32] {
+        let point = Point::<Ristretto255>::mul_base(&Scalar::from_u64(index.into()));
+        point.encode().as_slice().try_into().unwrap()
+    }
+
+    fn pair() -> (Tunnels, Tunnels) {
+        let seeds = [[1; 32], [2; 32], [3; 32]];
+        let keys = seeds.map(|seed| IdentityKey::from_seed(Zeroizing::new(seed)));
+        let member = |(index, key): (u16, &IdentityKey)| Member {
+            index: PartyIndex::new(index).unwrap(),
+            identity: key.public(),
+            exchange: exchange(index),
+        };
+        let roster = Roster::new((1..).zip(&keys).map(member)).unwrap();
+        let tunnels = |at: usize| {
+            let identity = TunnelIdentity::from_seed(&Zeroizing::new(seeds[at])).unwrap();
+            Tunnels::new(keys[at].public().node_id(), identity, &roster)
+        };
+        let (one, two) = (tunnels(0), tunnels(1));
+        if one.me < two.me { (one, two) } else { (two, one) }
+    }
+
+    /// Carries frames to and fro until there are none; what each side heard.
+    fn settle(
+        dialler: &mut Tunnels,
+        acceptor: &mut Tunnels,
+        first: Vec<TunnelFrame>,
+    ) -> Vec<Zeroizing<Vec<u8>>> {
+        let (mut frames, mut heard) = (first, Vec::new());
+        while let Some(piece) = (!frames.is_empty()).then(|| frames.remove(0)) {
+            let to_acceptor = piece.frame.to.as_ref() == acceptor.me.as_bytes().as_slice();
+            let end = if to_acceptor { &mut *acceptor } else { &mut *dialler };
+            if let Some((_, outcome)) = end.receive(piece.link, &piece.frame) {
+                frames.extend(outcome.frames);
+                heard.extend(outcome.messages);
+            }
+        }
+        heard
+    }
+
+    fn dial(dialler: &mut Tunnels, to: &NodeId, up: &[u32]) -> Vec<TunnelFrame> {
+        let all = dialler.dial(up).into_iter();
+        all.filter(|(node, _)| node == to).flat_map(|(_, frames)| frames).collect()
+    }
+
+    /// What a relay says that does not reach the other node.
+    fn unreachable(piece: &TunnelFrame) -> v1::Tunnel {
+        v1::Tunnel {
+            from: piece.frame.to.clone(),
+            to: piece.frame.from.clone(),
+            connection: piece.frame.connection.clone(),
+            reset: true,
+            ..v1::Tunnel::default()
+        }
+    }
+
+    #[test]
+    fn a_peer_is_dialled_over_the_next_link_until_one_reaches_it_and_there_again() {
+        let (mut dialler, mut acceptor) = pair();
+        let to = acceptor.me;
+        let up = [0, 1, 2];
+        for link in [0, 1] {
+            let first = dial(&mut dialler, &to, &up);
+            assert!(!first.is_empty() && first.iter().all(|piece| piece.link == link));
+            dialler.receive(link, &unreachable(&first[0]));
+        }
+        let first = dial(&mut dialler, &to, &up);
+        settle(&mut dialler, &mut acceptor, first);
+        let hello = acceptor.send(&dialler.me, b"one", &up);
+        assert!(hello.iter().all(|piece| piece.link == 2));
+        assert_eq!(*settle(&mut dialler, &mut acceptor, hello)[0], b"one");
+
+        // A link that ends takes only its own sessions along.
+        let from = dialler.me;
+        let asks = |frames: Vec<TunnelFrame>| -> Vec<TunnelFrame> {
+            let own = frames.into_iter();
+            own.filter(|piece| piece.frame.to == from.as_bytes().as_slice()).collect()
+        };
+        assert!(asks(acceptor.forget(0, &[1, 2])).is_empty());
+        dialler.forget(1, &[2]);
+        assert!(dial(&mut dialler, &to, &[2]).is_empty());
+        // The side that cannot dial asks over every link; the peer comes back over the one on which it was heard.
+        let asked = asks(acceptor.forget(2, &[1, 3]));
+        assert_eq!(asked.iter().map(|piece| piece.link).collect::<Vec<_>>(), [1, 3]);
+        settle(&mut dialler, &mut acceptor, asked);
+        let again = dial(&mut dialler, &to, &[0, 1, 3]);
+        assert!(!again.is_empty() && again.iter().all(|piece| piece.link == 3));
+    }
+
+    #[test]
+    fn a71_a_session_that_a_relay_broke_on_one_side_comes_back_when_that_side_speaks() {
+        let (mut dialler, mut acceptor) = pair();
+        let (from, to) = (dialler.me, acceptor.me);
+        let first = dial(&mut dialler, &to, &[0]);
+        settle(&mut dialler, &mut acceptor, first);
+        let hello = acceptor.send(&from, b"one", &[0]);
+        assert_eq!(*settle(&mut dialler, &mut acceptor, hello)[0], b"one");
+
+        let forged = v1::Tunnel {
+            from: from.as_bytes().to_vec().into(),
+            to: to.as_bytes().to_vec().into(),
+            connection: vec![8; 16].into(),
+            seq: 0,
+            data: vec![1; 64].into(),
+            reset: false,
+        };
+        let forged = TunnelFrame { link: 0, frame: forged };
+        settle(&mut dialler, &mut acceptor, vec![forged]);
+        let noticed = dial(&mut dialler, &to, &[0]);
+        assert!(noticed.is_empty(), "it noticed nothing");
+        let lost = acceptor.send(&from, b"two", &[0]);
+        assert!(settle(&mut dialler, &mut acceptor, lost).is_empty());
+        let again = dial(&mut dialler, &to, &[0]);
+        assert!(!again.is_empty(), "it was asked to dial again");
+        settle(&mut dialler, &mut acceptor, again);
+        let said_again = acceptor.send(&from, b"two", &[0]);
+        assert_eq!(*settle(&mut dialler, &mut acceptor, said_again)[0], b"two");
+    }
+}

@@ -1,0 +1,51 @@
+//! What the messages of a session between two nodes begin with, and which version the two use in it.
+//!
+//! | first byte | what follows | read in |
+//! |---|---|---|
+//! | 1 | a message of a ceremony | `ceremony_table/wire.rs` |
+//! | 2 | a message of a run of preprocessing | `pools/wire.rs` |
+//! | 3 | this start of the node, and its setup with the other | `pools/wire.rs` |
+//! | 4 | what people have decided | `governance/replication.rs` |
+//! | 5 | `u32be` lowest, `u32be` highest version that the node speaks | here |
+//! | 6 | a note by which a copy of a node is known, or its answer | `clone_detection/wire.rs` |
+//!
+//! Another first byte is a message of a later build: it is dropped, and nothing follows from it. A byte never gets another meaning, and
+//! what follows 5 stays as it is, so that every build can read it.
+
+use quorate_proto::versions::Versions;
+
+use crate::codec::{Malformed, Reader, Writer};
+
+/// First byte of what a node says of its versions.
+pub(crate) const VERSIONS: u8 = 5;
+
+/// Says which versions a node speaks.
+pub(crate) fn encode_versions(versions: Versions) -> Vec<u8> {
+    Writer::new().u8(VERSIONS).u32(versions.lowest()).u32(versions.highest()).finish()
+}
+
+pub(crate) fn decode_versions(bytes: &[u8]) -> Result<Versions, Malformed> {
+    let mut reader = Reader::new("versions", bytes);
+    if reader.u8()? != VERSIONS {
+        return Err(Malformed("versions"));
+    }
+    let versions = Versions::said(reader.u32()?, reader.u32()?);
+    reader.finish()?;
+    Ok(versions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_nine_bytes_for_ever() {
+        let bytes = [5, 0, 0, 0, 1, 0, 0, 0, 2];
+        assert_eq!(encode_versions(Versions::said(1, 2)), bytes);
+        assert_eq!(decode_versions(&bytes), Ok(Versions::said(1, 2)));
+        for end in 0..bytes.len() {
+            assert!(decode_versions(&bytes[..end]).is_err());
+        }
+        assert!(decode_versions(&[&bytes[..], &[0]].concat()).is_err());
+    }
+}

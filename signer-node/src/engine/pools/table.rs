@@ -1,0 +1,552 @@
+//! The in-memory ECDSA state: pool entries, preprocessing runs and signatures under way.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Instant;
+
+use quorate_core::ecdsa::{Opened, PoolEntry, Responded};
+use quorate_core::id::{NodeId, PairId, SessionId};
+use quorate_core::session::{Inbound, Outbound, Recipient};
+use quorate_policy::evaluate::Approved;
+use quorate_proto::v1::{PoolEntries, PoolState};
+use tokio::sync::{Notify, mpsc};
+
+use super::signers::{Committee, is_quorum, leader, leads};
+use super::wire::{Greeting, RunMessage, signer_mask, signers_of_mask};
+use crate::engine::active_share::ActiveShare;
+use crate::engine::identity::NodeIdentity;
+
+/// Runs under way at one time that this node has started.
+const OWN_RUNS: usize = 4;
+
+/// How many of them may be for one set. Runs side by side share their waits for the disk.
+const RUNS_PER_SET: usize = 2;
+
+/// Runs under way at one time, whoever started them.
+const MAX_RUNS: usize = 64;
+
+/// How many of them one other node may have started. It has [`OWN_RUNS`] at a time, and some that it has given up may still wait here.
+const RUNS_PER_LEADER: usize = 4 * OWN_RUNS;
+
+/// Messages of one node for runs that have not started here yet.
+const MAX_EARLY: usize = 16;
+
+/// An entry that was not used for so long, in milliseconds, is made anew: its peers may have lost theirs.
+const MAX_AGE_MS: u64 = 900_000;
+
+/// How long an opened signature may wait for its second round, in milliseconds.
+const OPENED_MS: u64 = 60_000;
+
+/// Opened signatures that wait at one time.
+const MAX_OPENED: usize = 1_024;
+
+/// How long an answered signature can be explained, in milliseconds.
+const ANSWERED_MS: u64 = 60_000;
+
+/// Answered signatures that can be explained at one time.
+const MAX_ANSWERED: usize = 1_024;
+
+/// Explanations given within [`EXPLAIN_MS`]: whoever has a liar at his command learns group elements of that many spent sessions.
+const MAX_EXPLAINED: usize = 16;
+
+/// Over how long explanations are counted, in milliseconds.
+const EXPLAIN_MS: u64 = 3_600_000;
+
+/// How often a node is greeted again that another setup is in use at.
+const NUDGE: Duration = Duration::from_secs(1);
+
+/// An entry and when it was made.
+struct PooledEntry {
+    entry: PoolEntry,
+    at_ms: u64,
+}
+
+/// The pool of one set of signers.
+#[derive(Default)]
+struct Pool {
+    entries: BTreeMap<SessionId, PooledEntry>,
+    /// How many a coordinator wants there to be, for the moment.
+    wanted: usize,
+    /// The number of the last run that this node has started for the set.
+    turn: u64,
+}
+
+/// A run under way.
+struct Run {
+    signers: BTreeSet<NodeId>,
+    own: bool,
+    inbox: mpsc::Sender<Inbound>,
+    /// Everything said so far, to be said again when a session between nodes had to be replaced.
+    said: Vec<Outbound>,
+}
+
+/// A signature between its two online rounds.
+pub(crate) struct OpenedSignature {
+    pub(crate) opened: Opened,
+    /// The verdict: looked at again before the second message leaves.
+    pub(crate) approved: Box<Approved>,
+    /// The share it was opened with.
+    pub(crate) key: Arc<ActiveShare>,
+    pub(crate) pairs: BTreeMap<NodeId, PairId>,
+    pub(crate) since_ms: u64,
+    /// How often all nonces had been dropped when its entry was taken.
+    pub(crate) losses: u64,
+}
+
+/// A signature that this node has answered, and can still explain.
+struct AnsweredSignature {
+    responded: Responded,
+    pairs: BTreeMap<NodeId, PairId>,
+    since_ms: u64,
+}
+
+/// Everything about ECDSA that is in memory only.
+#[derive(Default)]
+pub(crate) struct PoolTable {
+    pools: BTreeMap<BTreeSet<NodeId>, Pool>,
+    runs: BTreeMap<[u8; 32], Run>,
+    early: VecDeque<(NodeId, RunMessage)>,
+    opened: BTreeMap<SessionId, OpenedSignature>,
+    answered: BTreeMap<SessionId, AnsweredSignature>,
+    /// When the last explanations were given, on the boot clock.
+    explained: VecDeque<u64>,
+    /// What every peer has said of itself last.
+    greetings: BTreeMap<NodeId, Greeting>,
+    /// When this node last greeted a peer that it does not agree with.
+    nudged: BTreeMap<NodeId, Instant>,
+    /// Sets whose list of entries has changed since it was last announced.
+    changed: BTreeSet<BTreeSet<NodeId>>,
+    /// How many runs this node has started.
+    turns: u64,
+    /// An entry was made or taken, so that another run may be due. A run that fails does not say so: the next one waits for a tick.
+    moved: Arc<Notify>,
+}
+
+impl PoolTable {
+    /// Drops what would only take up room after a peer has dropped its nonces. Runs that the peer has started may be new ones.
+    pub(crate) fn forget_entries_with(&mut self, peer: &NodeId) {
+        for (set, pool) in &mut self.pools {
+            if set.contains(peer) && !pool.entries.is_empty() {
+                pool.entries.clear();
+                self.changed.insert(set.clone());
+            }
+        }
+        self.runs.retain(|_, run| !(run.own && run.signers.contains(peer)));
+    }
+
+    /// Drops everything that depends on a peer.
+    pub(crate) fn forget_peer(&mut self, peer: &NodeId) {
+        self.forget_entries_with(peer);
+        self.runs.retain(|_, run| !run.signers.contains(peer));
+        self.early.retain(|(from, _)| from != peer);
+        self.opened.retain(|_, waiting| !waiting.pairs.contains_key(peer));
+        self.answered.retain(|_, answered| !answered.pairs.contains_key(peer));
+    }
+
+    /// Drops everything that holds a nonce.
+    pub(crate) fn forget_all(&mut self) {
+        let peers: BTreeSet<NodeId> = self.pools.keys().flatten().copied().collect();
+        peers.iter().for_each(|peer| self.forget_peer(peer));
+        self.runs.clear();
+        self.opened.clear();
+        self.answered.clear();
+    }
+
+    /// Drops every signature by a key that waits for its second round: the share it was opened with is worthless.
+    pub(crate) fn forget_key(&mut self, key: &[u8; 32]) {
+        self.opened.retain(|_, waiting| waiting.key.share.public().key_id().as_bytes() != key);
+    }
+
+    /// Notes which start of a peer speaks, and says whether this is the first word of it. Entries of an earlier one are dead.
+    pub(crate) fn greet(&mut self, peer: NodeId, greeting: Greeting) -> bool {
+        let before = self.greetings.insert(peer, greeting);
+        let first = before.is_none_or(|before| before.boot != greeting.boot);
+        if first && before.is_some() {
+            self.forget_peer(&peer);
+        }
+        first
+    }
+
+    /// What a peer has said of itself last.
+    pub(crate) fn greeting(&self, peer: &NodeId) -> Option<&Greeting> {
+        self.greetings.get(peer)
+    }
+
+    /// Whether it is time to greet a peer again that this node does not agree with.
+    pub(crate) fn nudge(&mut self, peer: NodeId) -> bool {
+        let due = self.nudged.get(&peer).is_none_or(|last| last.elapsed() >= NUDGE);
+        if due {
+            self.nudged.insert(peer, Instant::now());
+        }
+        due
+    }
+
+    fn pool(&mut self, signers: &BTreeSet<NodeId>) -> &mut Pool {
+        self.pools.entry(signers.clone()).or_default()
+    }
+
+    fn size(&self, signers: &BTreeSet<NodeId>) -> usize {
+        let entries = self.pools.get(signers).map_or(0, |pool| pool.entries.len());
+        entries.saturating_add(self.running(signers))
+    }
+
+    fn running(&self, signers: &BTreeSet<NodeId>) -> usize {
+        self.runs.values().filter(|run| run.signers == *signers).count()
+    }
+
+    /// Whether a run of the node that `leads` certain sets can be joined. One that ends none of its runs must not keep the others' out.
+    fn has_room(&self, leads: impl Fn(&BTreeSet<NodeId>) -> bool) -> bool {
+        let its = self.runs.values().filter(|run| leads(&run.signers));
+        self.runs.len() < MAX_RUNS && its.count() < RUNS_PER_LEADER
+    }
+
+    /// Leaves as many sets as there is room for. Runs with a node that is gone last until they time out: a set of which none is under way comes
+    /// first, and then the one whose turn was longest ago, so that these runs never take all the room.
+    fn select_runs(&mut self, due: &mut Vec<BTreeSet<NodeId>>, room: usize) {
+        due.retain(|signers| self.running(signers) < RUNS_PER_SET);
+        due.sort_by_cached_key(|signers| {
+            let turn = self.pools.get(signers).map_or(0, |pool| pool.turn);
+            (self.running(signers), turn)
+        });
+        due.truncate(room);
+        for signers in due {
+            self.turns = self.turns.saturating_add(1);
+            let turn = self.turns;
+            self.pool(signers).turn = turn;
+        }
+    }
+
+    pub(crate) fn keep(&mut self, entry: PoolEntry, at_ms: u64) {
+        let signers = entry.signers().clone();
+        let pool = self.pool(&signers);
+        pool.entries.insert(entry.name(), PooledEntry { entry, at_ms });
+        self.changed.insert(signers);
+        self.moved.notify_one();
+    }
+
+    /// The set and the pair setups of an entry.
+    pub(crate) fn look(&self, name: &SessionId) -> Option<&PoolEntry> {
+        let mut pools = self.pools.values();
+        pools.find_map(|pool| pool.entries.get(name).map(|kept| &kept.entry))
+    }
+
+    /// Takes an entry; it is gone from here whatever follows.
+    pub(crate) fn take(&mut self, name: &SessionId) -> Option<PoolEntry> {
+        let mut pools = self.pools.iter_mut();
+        let (set, kept) =
+            pools.find_map(|(set, pool)| Some((set.clone(), pool.entries.remove(name)?)))?;
+        self.changed.insert(set);
+        self.moved.notify_one();
+        Some(kept.entry)
+    }
+
+    /// Keeps a signature until its second round.
+    pub(crate) fn wait(&mut self, name: SessionId, waiting: OpenedSignature) {
+        make_room(&mut self.opened, MAX_OPENED, |held| held.since_ms);
+        self.opened.insert(name, waiting);
+    }
+
+    /// Keeps what a response can be explained with, should the signature not verify.
+    pub(crate) fn answered(
+        &mut self,
+        name: SessionId,
+        responded: Responded,
+        pairs: BTreeMap<NodeId, PairId>,
+        since_ms: u64,
+    ) {
+        make_room(&mut self.answered, MAX_ANSWERED, |held| held.since_ms);
+        let answered = AnsweredSignature { responded, pairs, since_ms };
+        self.answered.insert(name, answered);
+    }
+
+    /// Takes what a response can be explained with; it is gone from here whatever follows. The setups that it depends on come with it.
+    pub(crate) fn take_answered(
+        &mut self,
+        name: &SessionId,
+    ) -> Option<(Responded, BTreeMap<NodeId, PairId>)> {
+        let answered = self.answered.remove(name)?;
+        Some((answered.responded, answered.pairs))
+    }
+
+    /// Whether one more explanation may be given now; if so, it is counted.
+    pub(crate) fn may_explain(&mut self, now_ms: u64) -> bool {
+        self.explained.retain(|at_ms| now_ms.saturating_sub(*at_ms) < EXPLAIN_MS);
+        let may = self.explained.len() < MAX_EXPLAINED;
+        if may {
+            self.explained.push_back(now_ms);
+        }
+        may
+    }
+
+    /// Takes a signature that waits for its second round; it is gone from here whatever follows.
+    pub(crate) fn take_opened(&mut self, name: &SessionId) -> Option<OpenedSignature> {
+        self.opened.remove(name)
+    }
+
+    /// Drops what is too old.
+    pub(crate) fn age(&mut self, now_ms: u64) {
+        for (set, pool) in &mut self.pools {
+            let before = pool.entries.len();
+            pool.entries.retain(|_, kept| now_ms.saturating_sub(kept.at_ms) < MAX_AGE_MS);
+            if pool.entries.len() != before {
+                self.changed.insert(set.clone());
+            }
+        }
+        self.opened.retain(|_, held| now_ms.saturating_sub(held.since_ms) < OPENED_MS);
+        self.answered.retain(|_, held| now_ms.saturating_sub(held.since_ms) < ANSWERED_MS);
+    }
+
+    pub(crate) fn list(&self, local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> PoolEntries {
+        let entries = self.pools.get(signers).into_iter().flat_map(|pool| pool.entries.keys());
+        PoolEntries {
+            signers: indices(local, signers),
+            boot_id: local.boot.to_vec().into(),
+            entries: entries.map(|name| name.as_bytes().to_vec().into()).collect(),
+        }
+    }
+
+    /// Says again everything that runs have said to a node.
+    pub(crate) fn messages_sent_to(&self, local: &NodeIdentity, node: &NodeId) -> Vec<Vec<u8>> {
+        let mut messages = Vec::new();
+        for (pool, run) in &self.runs {
+            let mine = run.said.iter().filter(|said| said.to == Recipient::One(*node));
+            messages.extend(mine.map(|said| {
+                RunMessage {
+                    pool: *pool,
+                    signers: signer_mask(&local.roster, &run.signers),
+                    envelope: said.bytes.clone(),
+                }
+                .encode()
+            }));
+        }
+        messages
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    pub(crate) fn states(&self, local: &NodeIdentity, target: u64) -> Vec<PoolState> {
+        let count = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
+        let state = |(signers, pool): (&BTreeSet<NodeId>, &Pool)| PoolState {
+            signers: indices(local, signers),
+            entries: count(pool.entries.len()),
+            target: u32::try_from(target).unwrap_or(u32::MAX),
+        };
+        self.pools.iter().map(state).collect()
+    }
+
+    pub(super) fn change_signal(&self) -> Arc<Notify> {
+        Arc::clone(&self.moved)
+    }
+
+    /// Returns the entries of every set whose list has changed since the last call.
+    pub(super) fn take_changed(&mut self, local: &NodeIdentity) -> Vec<PoolEntries> {
+        let changed = core::mem::take(&mut self.changed);
+        changed.iter().map(|signers| self.list(local, signers)).collect()
+    }
+
+    pub(super) fn mark_all_changed(&mut self) {
+        self.changed.extend(self.pools.keys().cloned());
+    }
+
+    /// Asks for `count` more entries for a set, up to `most` in all. Returns its present entries.
+    pub(crate) fn request(
+        &mut self,
+        local: &NodeIdentity,
+        signers: &BTreeSet<NodeId>,
+        count: usize,
+        most: usize,
+    ) -> PoolEntries {
+        let pool = self.pool(signers);
+        pool.wanted = pool.entries.len().saturating_add(count).min(most);
+        self.list(local, signers)
+    }
+
+    /// Chooses the sets for which this node starts a run now, among `all` and those that have a pool.
+    /// Also returns the peers for which `mismatched` holds a run back.
+    pub(crate) fn plan_runs(
+        &mut self,
+        local: &NodeIdentity,
+        committees: &BTreeSet<Committee>,
+        mut all: BTreeSet<BTreeSet<NodeId>>,
+        target: usize,
+        mismatched: impl Fn(&Self, &BTreeSet<NodeId>) -> Vec<NodeId>,
+    ) -> (Vec<BTreeSet<NodeId>>, BTreeSet<NodeId>) {
+        let (mut due, mut disagreeing) = (Vec::new(), BTreeSet::new());
+        let pooled = self.pools.keys();
+        all.extend(pooled.filter(|set| is_quorum(committees, set)).cloned());
+        let room = OWN_RUNS.saturating_sub(self.runs.values().filter(|run| run.own).count());
+        for signers in all {
+            let size = self.size(&signers);
+            let goal = target.max(self.pool(&signers).wanted);
+            if size < goal && leads(local, &signers) {
+                let apart = mismatched(self, &signers);
+                if apart.is_empty() {
+                    due.push(signers);
+                } else {
+                    disagreeing.extend(apart);
+                }
+            } else if size >= goal {
+                self.pool(&signers).wanted = 0;
+            }
+        }
+        self.select_runs(&mut due, room);
+        (due, disagreeing)
+    }
+
+    /// Returns the runs whose early messages are waiting and that can be joined now.
+    pub(crate) fn joinable(
+        &self,
+        local: &NodeIdentity,
+        committees: &BTreeSet<Committee>,
+        most: usize,
+    ) -> BTreeMap<[u8; 32], BTreeSet<NodeId>> {
+        let held = self.early.iter().filter_map(|(from, message)| {
+            let signers = signers_of_mask(&local.roster, message.signers)?;
+            self.may_join(local, committees, &signers, from, most)
+                .then_some((message.pool, signers))
+        });
+        held.collect()
+    }
+
+    /// Whether a run that another node has started is one to join now.
+    fn may_join(
+        &self,
+        local: &NodeIdentity,
+        committees: &BTreeSet<Committee>,
+        signers: &BTreeSet<NodeId>,
+        from: &NodeId,
+        most: usize,
+    ) -> bool {
+        leader(local, signers) == Some(*from)
+            && *from != local.node
+            && is_quorum(committees, signers)
+            && self.has_room(|set| leader(local, set) == Some(*from))
+            && self.size(signers) < most
+    }
+
+    /// Passes a message to its run, or keeps it until the run starts. Returns the run if it should be
+    /// joined now.
+    pub(crate) fn deliver(
+        &mut self,
+        local: &NodeIdentity,
+        committees: &BTreeSet<Committee>,
+        signers: &BTreeSet<NodeId>,
+        from: NodeId,
+        message: RunMessage,
+        most: usize,
+    ) -> Option<[u8; 32]> {
+        if let Some(run) = self.runs.get(&message.pool) {
+            let inbound = Inbound { from, bytes: message.envelope };
+            if run.signers == *signers && run.inbox.try_send(inbound).is_err() {
+                tracing::warn!(peer = %from, "too many messages wait for a run");
+            }
+            return None;
+        }
+        let may_join = self.may_join(local, committees, signers, &from, most);
+        let pool = message.pool;
+        let of_sender = self.early.iter().filter(|(sender, _)| *sender == from);
+        if of_sender.count() >= MAX_EARLY {
+            let oldest = self.early.iter().position(|(sender, _)| *sender == from);
+            oldest.and_then(|oldest| self.early.remove(oldest));
+        }
+        self.early.push_back((from, message));
+        may_join.then_some(pool)
+    }
+
+    /// Registers a run and passes it its early messages. Returns false if it is already under way.
+    pub(crate) fn begin_run(
+        &mut self,
+        pool: [u8; 32],
+        signers: &BTreeSet<NodeId>,
+        own: bool,
+        sender: mpsc::Sender<Inbound>,
+    ) -> bool {
+        if self.runs.contains_key(&pool) {
+            return false;
+        }
+        let early = core::mem::take(&mut self.early);
+        let (mine, rest) = early.into_iter().partition(|(_, held)| held.pool == pool);
+        self.early = rest;
+        let mine: VecDeque<(NodeId, RunMessage)> = mine;
+        for (from, message) in mine {
+            let _ = sender.try_send(Inbound { from, bytes: message.envelope });
+        }
+        let run = Run { signers: signers.clone(), own, inbox: sender, said: Vec::new() };
+        self.runs.insert(pool, run);
+        true
+    }
+
+    /// Keeps a run's message, to send it again in a new session. Returns false if the run is gone.
+    pub(crate) fn note_sent(&mut self, pool: &[u8; 32], message: Outbound) -> bool {
+        self.runs.get_mut(pool).map(|run| run.said.push(message)).is_some()
+    }
+
+    /// Removes a run whose task has ended. A newer run under the same name stays.
+    pub(crate) fn end_run(&mut self, pool: &[u8; 32]) {
+        self.runs.retain(|name, run| name != pool || !run.inbox.is_closed());
+    }
+}
+
+/// Lets the oldest go if there are as many as there may be.
+fn make_room<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
+    if held.len() >= most {
+        let oldest = held.iter().min_by_key(|(_, item)| since_ms(item));
+        if let Some(oldest) = oldest.map(|(name, _)| *name) {
+            held.remove(&oldest);
+        }
+    }
+}
+
+fn indices(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> Vec<u32> {
+    let mut list: Vec<u32> = signers
+        .iter()
+        .filter_map(|node| local.roster.index(node))
+        .map(|index| index.get().into())
+        .collect();
+    list.sort_unstable();
+    list
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_ends_no_run_leaves_room_for_the_others() {
+        let [hostile, honest, me] = [1, 2, 3].map(|byte| NodeId::from_bytes([byte; 32]));
+        let (mut pools, (inbox, _messages)) = (PoolTable::default(), mpsc::channel(1));
+        for name in 0..=u8::MAX {
+            if pools.has_room(|set| set.contains(&hostile)) {
+                let run = Run {
+                    signers: [hostile, me].into(),
+                    own: false,
+                    inbox: inbox.clone(),
+                    said: Vec::new(),
+                };
+                pools.runs.insert([name; 32], run);
+            }
+        }
+        assert!(pools.runs.len() >= OWN_RUNS);
+        assert!(pools.has_room(|set| set.contains(&honest)));
+    }
+
+    #[test]
+    fn runs_with_a_node_that_is_gone_do_not_take_all_the_room() {
+        let set = |other: u8| [1, other].map(|byte| NodeId::from_bytes([byte; 32])).into();
+        let (gone, here): (BTreeSet<NodeId>, BTreeSet<NodeId>) = (set(2), set(3));
+        let mut pools = PoolTable::default();
+        let (inbox, _messages) = mpsc::channel(1);
+        let run = Run { signers: gone.clone(), own: true, inbox, said: Vec::new() };
+        pools.runs.insert([9; 32], run);
+        let mut due = vec![gone.clone(), here.clone()];
+        pools.select_runs(&mut due, 1);
+        assert_eq!(due.as_slice(), core::slice::from_ref(&here), "nothing is under way for it");
+        pools.runs.clear();
+        let mut due = vec![here, gone.clone()];
+        pools.select_runs(&mut due, 1);
+        assert_eq!(due, [gone], "the other one had its turn");
+    }
+}

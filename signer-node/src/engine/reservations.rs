@@ -1,0 +1,227 @@
+//! Quota reservations for other signers: proofs, non-signing commitments, refunds and archiving.
+
+use std::sync::Arc;
+
+use quorate_audit::Kind;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::convert::array;
+use quorate_proto::link;
+use quorate_proto::v1::{
+    self, Announce, Booked, GiveBack, Kept, Receipt as ReceiptFrame, RoomQuery, Waive,
+};
+
+use crate::config::Limits;
+use crate::engine::announcements::Announcements;
+use crate::engine::audit::AuditLog;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::shared::SharedState;
+use crate::engine::state::authorize::SigningEvidence;
+use crate::engine::state::effects::Capacity;
+use crate::engine::state::keyring::known_key::place_of;
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::engine::state::limits::ledger::row::{LedgerRow, Vouched};
+use crate::engine::state::limits::proofs::{MAX_PROOFS, Refund};
+use crate::engine::state::limits::read_parts;
+use crate::failure::Refusal;
+use crate::store::{Pending, StoreError};
+
+/// The most meters of one query.
+const MAX_METERS: usize = 1_024;
+
+/// How many requests leave the ledger in one transaction.
+const STEP: usize = 128;
+
+/// How many such steps one tick takes at most: a node that slept, or an older store, has many to do.
+const STEPS: usize = 8;
+
+/// Handles the calls about spending limits, and archives finished requests.
+pub(crate) struct Reservations {
+    /// Held while requests that are over leave the ledger.
+    archiving: tokio::sync::Mutex<()>,
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    audit: Arc<AuditLog>,
+    announcements: Arc<Announcements>,
+    state: Arc<SharedState>,
+}
+
+impl Reservations {
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        audit: &Arc<AuditLog>,
+        announcements: &Arc<Announcements>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            archiving: tokio::sync::Mutex::new(()),
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            audit: Arc::clone(audit),
+            announcements: Arc::clone(announcements),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Books parts of a request for others to rely on, and vouches for them. The request is judged as by a signer.
+    pub(crate) async fn reserve_for_signers(
+        &self,
+        call: &Announce,
+    ) -> Result<ReceiptFrame, Refusal> {
+        let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+        let asked = read_parts(&call.parts)?;
+        let (seen, voucher, pending, approved, audit_context) = {
+            let mut state = self.state.lock();
+            let public =
+                state.keyring.public_key_of(&signed, call.sharing.as_ref(), call.key.as_ref())?;
+            let evidence = SigningEvidence {
+                signed_intent: &call.signed_intent,
+                approvals: &call.approvals,
+                receipts: &call.receipts,
+                epoch: public.epoch().0,
+                sharing: call.sharing.as_ref(),
+                replaced: &call.replaced,
+                turn: 0,
+            };
+            let authorization =
+                state.authorize_as(LimitRole::Voucher(&asked), &signed, &evidence, &public)?;
+            self.state.check_space()?;
+            let vouched = Vouched {
+                key: *public.key_id().as_bytes(),
+                place: place_of(&public),
+                members: state.keyring.members_of(&public),
+            };
+            let (place, now) = (vouched.place, state.now()?);
+            let audit_context = authorization.audit_context;
+            let (approved, effects) = state.reserve(authorization, None, Some(vouched), Vec::new());
+            let pending = self.state.commit(&state, effects);
+            let seen = state.requests.intents().get(approved.digest()).cloned();
+            let seen = seen.ok_or_else(|| Refusal::internal("an intent was not noted"))?;
+            // What is booked for the request later on may not be on disk when this is.
+            let voucher = state.limits.voucher(now, &approved, place);
+            (seen, voucher, pending, approved, audit_context)
+        };
+        pending.durable().await?;
+        self.audit.note_vouched(&approved, audit_context);
+        Ok(ReceiptFrame {
+            signed_receipt: self.announcements.receipt(&seen),
+            voucher: voucher.encode().into(),
+        })
+    }
+
+    /// Gives this node's word that it has signed no part of a request and never will.
+    pub(crate) async fn waive(&self, call: &Waive) -> Result<v1::Waiver, Refusal> {
+        let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+        let (intent, digest) = (signed.intent(), signed.digest());
+        let sharing =
+            call.sharing.as_ref().ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
+        let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
+        if let Some(pending) = self.queue_waiver(&signed, &row)? {
+            match pending.durable().await {
+                // Another call was faster: the row is there.
+                Ok(_) | Err(StoreError::Conflict { .. }) => self.state.lock().limits.record(&row),
+                Err(error) => return Err(error.into()),
+            }
+            self.audit.note_request(Kind::REQUEST, "waived", digest);
+        }
+        let local = &self.local;
+        let mut waiver = link::Waiver {
+            intent: digest,
+            node_id: *local.node.as_bytes(),
+            key_id: intent.key_id,
+            sharing: (sharing.epoch, sharing.attempt),
+            signature: [0; 64],
+        };
+        let digest = waiver.digest(local.cluster.cluster_id.as_str());
+        waiver.signature = local.identity.sign(&digest);
+        Ok(v1::Waiver { waiver: waiver.encode().into() })
+    }
+
+    /// Forgets what was booked for a request that none of those who could have signed it has signed or will sign.
+    pub(crate) async fn refund(&self, call: &GiveBack) -> Result<Kept, Refusal> {
+        if call.waivers.len() > MAX_PROOFS {
+            return Err(Refusal::malformed("too many waivers"));
+        }
+        let intent = array("intent digest", &call.intent_digest).map_err(Refusal::malformed)?;
+        let pending = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            match state.limits.refund(intent, &call.waivers, now)? {
+                Refund::Unchanged(kept) => return Ok(kept),
+                Refund::Granted(effects) => self.state.commit(&state, effects),
+            }
+        };
+        pending.durable().await?;
+        tracing::info!(request = %hex::encode(intent), "what was booked for a request is given back");
+        self.audit.note_request(Kind::BOOKING, "given-back", intent);
+        Ok(Kept::default())
+    }
+
+    /// Stops signing a request and queues the row that says so; `None` if that is durable already.
+    fn queue_waiver(
+        &self,
+        signed: &SignedIntent,
+        row: &LedgerRow,
+    ) -> Result<Option<Pending>, Refusal> {
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        let capacity = Capacity {
+            live_intents: self.limits.live_intents,
+            check_space: &|| self.state.check_space(),
+        };
+        let effects = state.begin_waiver(signed, row, now, &capacity)?;
+        Ok((!effects.is_empty()).then(|| self.state.commit(&state, effects)))
+    }
+
+    /// Reports how much is reserved on some limit counters.
+    pub(crate) fn usage(&self, call: &RoomQuery) -> Result<Booked, Refusal> {
+        if call.meters.len() > MAX_METERS {
+            return Err(Refusal::malformed("too many meters"));
+        }
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        state.limits.usage(call, now)
+    }
+
+    /// Moves requests that are over out of the ledger.
+    pub(crate) async fn archive_finished_requests(&self) -> Result<(), Refusal> {
+        // One at a time: each reads the totals that the one before has written.
+        let Ok(_turn) = self.archiving.try_lock() else {
+            return Ok(());
+        };
+        for _ in 0..STEPS {
+            if !self.archive_batch().await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// False if there is nothing left to do.
+    async fn archive_batch(&self) -> Result<bool, Refusal> {
+        let (finished, archive, now_ms) = {
+            let state = self.state.lock();
+            let archive = state.limits.ledger().archive();
+            // What could not be written is tried again first.
+            let finished = if archive.unwritten().is_empty() {
+                state.limits.ledger().finished(STEP)
+            } else {
+                Vec::new()
+            };
+            (finished, archive.clone(), state.mark().witnessed_ms)
+        };
+        if finished.is_empty() && archive.unwritten().is_empty() {
+            return Ok(false);
+        }
+        // Records are read without the lock: nobody else changes them.
+        let changed = archive.with(&finished, now_ms)?;
+        let pending = {
+            let mut state = self.state.lock();
+            let changes = state.limits.archive(finished.len(), changed);
+            self.state.commit(&state, changes)
+        };
+        pending.durable().await?;
+        self.state.lock().limits.mark_archived();
+        Ok(true)
+    }
+}

@@ -1,0 +1,142 @@
+//! The state lock, and the store that state changes are committed to.
+
+mod authorize;
+mod clock;
+
+use core::ops::{Deref, DerefMut};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::clock::Clock;
+use crate::engine::audit::AuditLog;
+use crate::engine::ceremony_table::CeremonyTable;
+use crate::engine::clone_detection::CloneDetector;
+use crate::engine::clone_detection::confirmations::PendingConfirmation;
+use crate::engine::state::State;
+use crate::engine::state::effects::{Effects, Lookup};
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::store::{Pending, Store, StoreError, Table};
+
+/// The lock around [`LockedState`], and the store.
+pub(crate) struct SharedState {
+    locked: Mutex<LockedState>,
+    store: Store,
+    /// The free disk space below which new work is refused.
+    min_free_bytes: u64,
+}
+
+impl SharedState {
+    pub(crate) const fn new(locked: LockedState, store: Store, min_free_bytes: u64) -> Self {
+        Self { locked: Mutex::new(locked), store, min_free_bytes }
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, LockedState> {
+        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) const fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Queues rows for the disk. Taking the locked state keeps them in the order of the decisions.
+    pub(crate) fn commit(&self, state: &LockedState, effects: impl Into<Effects>) -> Pending {
+        self.store.commit(effects.into().into_rows(), state.mark())
+    }
+
+    /// Waits until the changes are durable.
+    pub(crate) async fn commit_now(&self, changes: impl Into<Effects>) -> Result<(), Refusal> {
+        let pending = {
+            let state = self.lock();
+            self.commit(&state, changes)
+        };
+        pending.durable().await?;
+        Ok(())
+    }
+
+    /// Refuses early while the disk still has room for what is already under way.
+    pub(crate) fn check_space(&self) -> Result<(), Refusal> {
+        if self.store.free_bytes() >= self.min_free_bytes {
+            return Ok(());
+        }
+        Err(Refusal::unavailable(
+            "the store's file system is nearly full",
+            "free space on this node",
+        ))
+    }
+
+    /// One change of a key at a time.
+    pub(crate) fn key_lock(&self, key: &[u8; 32]) -> Arc<tokio::sync::Mutex<()>> {
+        let mut state = self.lock();
+        Arc::clone(state.key_locks.entry(*key).or_default())
+    }
+
+    /// Waits for the answers. They may have had the nonces dropped: the caller looks at that afterwards.
+    pub(crate) async fn await_confirmation(
+        &self,
+        pending: PendingConfirmation,
+    ) -> Result<(), Refusal> {
+        if let Some(unanswered) = pending.wait().await? {
+            self.lock().clones.forget_silent_peers(unanswered);
+        }
+        Ok(())
+    }
+}
+
+impl Lookup for Store {
+    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        Self::lookup(self, table, key)
+    }
+}
+
+/// The data under the state lock: the decision [`State`], which it dereferences to, and the
+/// runtime state that must change in the same step.
+pub(crate) struct LockedState {
+    time: Arc<HostTime>,
+    audit: Arc<AuditLog>,
+    clock: Clock,
+    pub(crate) clones: CloneDetector,
+    pub(crate) ceremonies: CeremonyTable,
+    /// Pool entries that are spent, until that is on disk.
+    pub(crate) spent: BTreeSet<[u8; 32]>,
+    /// Per-key locks that serialise changes.
+    key_locks: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,
+    /// Last, because it keeps the store open: the audit log must be released first.
+    state: State,
+}
+
+impl Deref for LockedState {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl DerefMut for LockedState {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
+}
+
+impl LockedState {
+    pub(crate) fn new(
+        state: State,
+        clock: Clock,
+        clones: CloneDetector,
+        ceremonies: CeremonyTable,
+        time: &Arc<HostTime>,
+        audit: &Arc<AuditLog>,
+    ) -> Self {
+        Self {
+            time: Arc::clone(time),
+            audit: Arc::clone(audit),
+            clock,
+            clones,
+            ceremonies,
+            spent: BTreeSet::new(),
+            key_locks: BTreeMap::new(),
+            state,
+        }
+    }
+}

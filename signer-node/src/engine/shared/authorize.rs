@@ -1,0 +1,86 @@
+//! Authorization at the current time: connects the decision state to the clock.
+
+use std::sync::Arc;
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
+use tonic::codegen::Bytes;
+
+use super::LockedState;
+use crate::clock::Now;
+use crate::engine::active_share::ActiveShare;
+use crate::engine::state::State;
+use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
+use crate::engine::state::effects::PeerTimes;
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::failure::Refusal;
+
+impl LockedState {
+    /// Decides about a request from this node's own state and what the call shows, as a signer. The same for every kind of signature.
+    pub(crate) fn authorize_signer(
+        &mut self,
+        evidence: &SigningEvidence<'_>,
+        vouchers: &[Bytes],
+    ) -> Result<(Arc<ActiveShare>, Authorization), Refusal> {
+        let signed = SignedIntent::decode(evidence.signed_intent).map_err(Refusal::malformed)?;
+        let key = self.key_for(&signed, evidence)?;
+        let public = key.share.public();
+        let vouchers = self.at_current_time(|state, now, peer_times| {
+            state.limits.open_vouchers(now, &signed, public, vouchers, peer_times)
+        })?;
+        let authorization =
+            self.authorize_as(LimitRole::Signer(&vouchers), &signed, evidence, public)?;
+        self.requests.note_turn(signed.digest(), evidence.turn);
+        Ok((key, authorization))
+    }
+
+    /// Evaluates a request for this node's role in it. Nothing is debited yet.
+    pub(crate) fn authorize_as(
+        &mut self,
+        role: LimitRole<'_>,
+        signed: &SignedIntent,
+        evidence: &SigningEvidence<'_>,
+        public: &PublicKeyPackage,
+    ) -> Result<Authorization, Refusal> {
+        let approvals = evidence.decode_approvals()?;
+        let candidate = Candidate { signed, approvals: &approvals, evidence, public, role };
+        self.at_current_time(|state, now, peer_times| state.authorize(candidate, now, peer_times))
+    }
+
+    /// Looks again, after the wait for the disk, at what may have turned against a verdict in the meantime: an order to stop that
+    /// was answered during the wait is not followed by a share.
+    ///
+    /// # Errors
+    /// `Frozen`, `Denied` for a request that has expired, `Stale` if another policy is in force, another sharing is active or all nonces were
+    /// dropped more often than `losses` says. The debit stays.
+    pub(crate) fn still_allowed(
+        &mut self,
+        approved: &Approved,
+        key: &Arc<ActiveShare>,
+        losses: u64,
+    ) -> Result<(), Refusal> {
+        let now = self.now()?;
+        if self.clones.losses() != losses {
+            return Err(Refusal::stale(
+                "all nonces were dropped meanwhile, in case this node is a copy",
+            ));
+        }
+        self.check_unchanged(approved, key, now)
+    }
+
+    /// Runs a decision at the current time. The times of peers that it verifies count for the clock
+    /// even if it refuses.
+    fn at_current_time<T>(
+        &mut self,
+        decide: impl FnOnce(&mut State, Now, &mut PeerTimes) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let now = self.now()?;
+        let mut peer_times = PeerTimes::new();
+        let result = decide(&mut self.state, now, &mut peer_times);
+        for (node, time_ms) in peer_times {
+            self.time.observe_peer_time(node, time_ms);
+        }
+        result
+    }
+}

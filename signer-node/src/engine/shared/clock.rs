@@ -1,0 +1,74 @@
+//! Reading the time under the state lock. Every reading also checks for a resumed VM snapshot.
+
+use quorate_core::id::NodeId;
+use quorate_proto::v1::ClockState;
+
+use super::LockedState;
+use crate::clock::{ClockFault, Mark, Now, Reading};
+use crate::engine::clone_detection::wire::MarkerMessage;
+use crate::failure::Refusal;
+
+impl LockedState {
+    /// The time, where it is believed.
+    pub(crate) fn now(&mut self) -> Result<Now, Refusal> {
+        let waited = self.clock.wait().is_some();
+        let now = self.read_clocks().and_then(|reading| {
+            let others_ms = self.time.peer_time(reading.boot_ms);
+            self.clock.now_among(reading, others_ms)
+        });
+        match &now {
+            Err(fault) if !waited => {
+                tracing::error!(%fault, "clock alarm: everything that depends on time is refused");
+                self.audit.note_clock("fault", Some(fault.to_string()));
+            }
+            Ok(_) if waited => {
+                tracing::warn!("the clock is believed again");
+                self.audit.note_clock("believed", None);
+            }
+            _ => {}
+        }
+        Ok(now?)
+    }
+
+    /// Why this node waits for its clock, for its status.
+    pub(crate) fn clock_state(&self, refusal: &Refusal) -> ClockState {
+        let wait = self.clock.wait();
+        ClockState {
+            fault: refusal.to_string(),
+            since_ms: wait.map_or(0, |wait| wait.since_ms),
+            until_ms: wait.map_or(0, |wait| wait.until_ms),
+        }
+    }
+
+    /// Reads the host's clocks, dropping all nonces first if this memory may be a copy.
+    pub(crate) fn read_clocks(&mut self) -> Result<Reading, ClockFault> {
+        self.clones.read_clocks(&self.state.keyring)
+    }
+
+    /// Returns the last trusted time, which every commit stores.
+    pub(crate) fn mark(&self) -> Mark {
+        self.clock.mark()
+    }
+
+    /// Accepts the operator's confirmation that the host's clock was right at `confirmed`.
+    pub(crate) fn settle_clock(&mut self, confirmed: Reading) -> Result<(), Refusal> {
+        let reading = self.time.read()?;
+        self.clock.settle(confirmed, reading)?;
+        Ok(())
+    }
+
+    /// Sends the peers a liveness marker that nobody waits for.
+    pub(crate) fn publish_marker(&mut self) {
+        self.clones.publish_marker(&self.state.keyring);
+    }
+
+    /// Sends the open liveness markers again in a new session.
+    pub(crate) fn resend_markers(&mut self, peer: &NodeId) {
+        self.clones.resend_markers(&self.state.keyring, peer);
+    }
+
+    /// Handles a peer's liveness marker, or its answer to one.
+    pub(crate) fn on_marker(&mut self, from: NodeId, message: MarkerMessage) {
+        self.clones.on_marker(&self.state.keyring, from, message);
+    }
+}

@@ -1,0 +1,191 @@
+//! Keeps the ECDSA pools full: starts preprocessing runs, and joins those of other nodes.
+
+mod run;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_proto::v1::{FillPool, PoolEntries};
+
+use crate::config::Limits;
+use crate::engine::dialer::Dialer;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::pairs::Pairs;
+use crate::engine::pairs::table::PairTable;
+use crate::engine::peers::Peers;
+use crate::engine::pools::Pools;
+use crate::engine::pools::signers::{Committee, committees, is_quorum, signer_set, signer_sets};
+use crate::engine::pools::table::PoolTable;
+use crate::engine::pools::wire::{RunMessage, signers_of_mask};
+use crate::engine::shared::SharedState;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::seal::Vault;
+
+/// Starts and joins the runs that make pool entries.
+pub(crate) struct Preprocessor {
+    local: Arc<NodeIdentity>,
+    limits: Arc<Limits>,
+    vault: Arc<Vault>,
+    time: Arc<HostTime>,
+    peers: Arc<Peers>,
+    pools: Arc<Pools>,
+    pairs: Arc<Pairs>,
+    dialer: Arc<Dialer>,
+    state: Arc<SharedState>,
+}
+
+impl Preprocessor {
+    #[expect(clippy::too_many_arguments, reason = "one argument for each dependency")]
+    pub(crate) fn new(
+        local: &Arc<NodeIdentity>,
+        limits: &Arc<Limits>,
+        vault: &Arc<Vault>,
+        time: &Arc<HostTime>,
+        peers: &Arc<Peers>,
+        pools: &Arc<Pools>,
+        pairs: &Arc<Pairs>,
+        dialer: &Arc<Dialer>,
+        state: &Arc<SharedState>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            local: Arc::clone(local),
+            limits: Arc::clone(limits),
+            vault: Arc::clone(vault),
+            time: Arc::clone(time),
+            peers: Arc::clone(peers),
+            pools: Arc::clone(pools),
+            pairs: Arc::clone(pairs),
+            dialer: Arc::clone(dialer),
+            state: Arc::clone(state),
+        })
+    }
+
+    /// Drops old entries, dials missing peers and starts the runs that the pools lack.
+    pub(crate) fn fill_pools(self: &Arc<Self>) {
+        let needs_sessions = {
+            let mut state = self.state.lock();
+            let reading = state.read_clocks();
+            let aged = reading.map(|reading| self.pools.lock().age(reading.boot_ms));
+            aged.is_ok() && state.keyring.has_shares()
+        };
+        // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
+        if needs_sessions {
+            self.dialer.redial();
+        }
+        self.refill_pools();
+    }
+
+    pub(crate) fn fill_pool(self: &Arc<Self>, call: &FillPool) -> Result<PoolEntries, Refusal> {
+        let signers = signer_set(&self.local, &call.signers)?;
+        if !is_quorum(&committees(&self.state.lock().keyring), &signers) {
+            return Err(Refusal::unknown("an ECDSA key with these signers"));
+        }
+        let count = usize::try_from(call.count).unwrap_or(usize::MAX);
+        let most = self.most_entries();
+        let list = self.pools.lock().request(&self.local, &signers, count, most);
+        self.fill_pools();
+        Ok(list)
+    }
+
+    fn target(&self) -> usize {
+        usize::try_from(self.limits.pool_entries).unwrap_or(usize::MAX)
+    }
+
+    /// The most entries of one set, however many are asked for.
+    fn most_entries(&self) -> usize {
+        self.target().saturating_mul(4).max(64)
+    }
+
+    /// As [`Self::fill_pools`], but dials nobody and drops nothing, so that it can follow every entry.
+    pub(crate) fn refill_pools(self: &Arc<Self>) {
+        let (committees, reading) = {
+            let mut state = self.state.lock();
+            (committees(&state.keyring), state.read_clocks())
+        };
+        if reading.is_err() || committees.is_empty() {
+            return;
+        }
+        let local = &self.local;
+        let all: BTreeSet<BTreeSet<NodeId>> =
+            committees.iter().flat_map(|committee| signer_sets(local, committee)).collect();
+        self.join_early(&committees);
+        let (due, disagreeing) = {
+            let pairs = self.pairs.read();
+            let mismatched = |pools: &PoolTable, signers: &BTreeSet<NodeId>| {
+                self.mismatched_peers(&pairs, pools, signers)
+            };
+            self.pools.lock().plan_runs(local, &committees, all, self.target(), mismatched)
+        };
+        for peer in disagreeing {
+            if self.pools.lock().nudge(peer) {
+                self.pairs.greet(&peer);
+            }
+        }
+        for signers in due {
+            let mut pool = [0; 32];
+            if crate::seal::random(&mut pool).is_ok() {
+                self.start_run(&signers, pool, true);
+            }
+        }
+        self.pools.announce();
+    }
+
+    /// The signers that have another setup with this node than it has with them, or have not said.
+    fn mismatched_peers(
+        &self,
+        pairs: &PairTable,
+        pools: &PoolTable,
+        signers: &BTreeSet<NodeId>,
+    ) -> Vec<NodeId> {
+        let peers = signers.iter().filter(|node| **node != self.local.node);
+        peers
+            .filter(|peer| pairs.live(peer).is_some() && !agrees(pairs, pools, peer))
+            .copied()
+            .collect()
+    }
+
+    /// Joins the runs whose first messages came before this node could take part: its key was not active yet, or its pool full.
+    fn join_early(self: &Arc<Self>, committees: &BTreeSet<Committee>) {
+        let local = &self.local;
+        let due = self.pools.lock().joinable(local, committees, self.most_entries());
+        for (pool, signers) in due {
+            self.start_run(&signers, pool, false);
+        }
+    }
+
+    /// Takes a message of a run, and joins the run if the set's first node has started it.
+    pub(crate) fn on_run_message(self: &Arc<Self>, from: NodeId, bytes: &[u8]) {
+        let local = &self.local;
+        let Ok(message) = RunMessage::decode(bytes) else {
+            tracing::warn!(peer = %from, "a peer's message was malformed");
+            return;
+        };
+        let Some(signers) = signers_of_mask(&local.roster, message.signers)
+            .filter(|set| set.contains(&local.node) && set.contains(&from))
+        else {
+            return;
+        };
+        let committees = committees(&self.state.lock().keyring);
+        let join = self.pools.lock().deliver(
+            local,
+            &committees,
+            &signers,
+            from,
+            message,
+            self.most_entries(),
+        );
+        if let Some(pool) = join {
+            self.start_run(&signers, pool, false);
+        }
+    }
+}
+
+/// Whether both nodes use the same setup, as far as the other has said.
+fn agrees(pairs: &PairTable, pools: &PoolTable, peer: &NodeId) -> bool {
+    match (pairs.live(peer), pools.greeting(peer)) {
+        (Some(live), Some(theirs)) => *live.name().as_bytes() == theirs.name,
+        _ => false,
+    }
+}

@@ -1,0 +1,197 @@
+//! Putting the state together from the store; whatever does not fit stops the start.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_core::id::PartyIndex;
+use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::roster::{Member, Roster};
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::channel::nested::TunnelIdentity;
+use quorate_service::record::Recorder;
+
+use crate::clock::{Clock, ClockFault, Mark};
+use crate::config::Config;
+use crate::engine::audit::open_recorder;
+use crate::engine::ceremony_table::CeremonyTable;
+use crate::engine::ceremony_table::load::load_ceremonies;
+use crate::engine::clone_detection::{SnapshotDetector, check_confirmations};
+use crate::engine::identity::NodeIdentity;
+use crate::engine::key_store::load::{load_backup_origin, load_keys, load_lost_nodes};
+use crate::engine::pairs::failure_file::FailureFile;
+use crate::engine::pairs::load::restore_pairs;
+use crate::engine::pairs::table::PairTable;
+use crate::engine::state::State;
+use crate::engine::state::effects::{Lookup, damaged_row};
+use crate::engine::state::governance::Governance;
+use crate::engine::state::governance::load::load_book;
+use crate::engine::state::keyring::Keyring;
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::keyring::retirement::load_retirements;
+use crate::engine::state::limits::LimitState;
+use crate::engine::state::limits::holders::NodeHistory;
+use crate::engine::state::limits::load::load_ledger;
+use crate::engine::state::requests::Requests;
+use crate::engine::state::requests::intents::{IntentRecord, Intents};
+use crate::engine::time::TimeSource;
+use crate::init::open_identity;
+use crate::seal::{self, Owner, SealError, Vault, random};
+use crate::store::{Change, Contents, Store, StoreError, Table};
+
+/// Why a node did not start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// The clock cannot be read.
+    #[error(transparent)]
+    Clock(#[from] ClockFault),
+    /// The cluster file is unreadable, or does not name this node.
+    #[error("{path}: {reason}")]
+    Cluster {
+        /// The file.
+        path: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The store is damaged, locked, or belongs to somebody else.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The audit log was edited or cut, or cannot be written.
+    #[error(transparent)]
+    Record(#[from] quorate_service::record::OpenError),
+}
+
+impl From<SealError> for OpenError {
+    fn from(error: SealError) -> Self {
+        Self::Store(error.into())
+    }
+}
+
+/// The contents of a node's store, ready to be wired into components.
+pub(crate) struct Loaded {
+    pub(crate) local: Arc<NodeIdentity>,
+    pub(crate) tunnel: TunnelIdentity,
+    pub(crate) recorder: Recorder,
+    pub(crate) store: Store,
+    pub(crate) vault: Arc<Vault>,
+    pub(crate) seals: seal::Watch,
+    pub(crate) clock: Clock,
+    pub(crate) detector: SnapshotDetector,
+    pub(crate) state: State,
+    pub(crate) ceremonies: CeremonyTable,
+    pub(crate) pair_table: PairTable,
+    pub(crate) failure_file: FailureFile,
+}
+
+/// Opens the store and the audit log, and rebuilds the state.
+pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenError> {
+    let (cluster, roster) = read_cluster(&config.cluster)?;
+    let refuse =
+        |reason: String| OpenError::Cluster { path: config.cluster.display().to_string(), reason };
+    let index = PartyIndex::new(config.index).map_err(|error| refuse(error.to_string()))?;
+    let node = roster.node_id(index).ok_or_else(|| refuse(format!("there is no node {index}")))?;
+    check_confirmations(&config.snapshots, &cluster).map_err(refuse)?;
+    let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
+    let ((store, contents, vault), seals) = seal::start(config, &owner)?;
+    let seed = open_identity(&contents, &vault)?;
+    let tunnel = TunnelIdentity::from_seed(&seed).map_err(|error| refuse(error.to_string()))?;
+    let identity = IdentityKey::from_seed(seed);
+    if identity.public().node_id() != node {
+        return Err(refuse(format!("node {index} has another identity than this store")));
+    }
+    let mut boot = [0; 16];
+    random(&mut boot)?;
+    let mut challenge = [0; 32];
+    random(&mut challenge)?;
+    let local =
+        Arc::new(NodeIdentity { cluster, roster, node, index, identity: Arc::new(identity), boot });
+    let clock = Clock::resume(config.clock, contents.mark, time()?);
+    let born_ms = clock.mark().witnessed_ms;
+    let (nodes, mut new) = NodeHistory::read(&contents, &local.cluster, born_ms)?;
+    let mark = clock.mark();
+    let detector = SnapshotDetector::new(&config.snapshots)?;
+    let retirements = load_retirements(&contents)?;
+    let governance = Governance::new(load_book(&contents, &local.cluster, retirements)?);
+    let intents = load_intents(&contents)?;
+    let keyring = load_keyring(&local, &contents, &vault, challenge)?;
+    let mut ledger = load_ledger(&contents, &keyring)?;
+    let ceremonies = load_ceremonies(&contents)?;
+    let disk: Arc<dyn Lookup> = Arc::new(store.clone());
+    ledger.open_archive(Arc::clone(&disk))?;
+    if !new.is_empty() && nodes.lacks_history(&governance, &keyring) {
+        new.push(append_sharing_record(&SharingRecord::Late { before_ms: born_ms }));
+        ledger.late(born_ms);
+    }
+    write_first(&store, new, mark)?;
+    let limits = LimitState::new(Arc::clone(&local), ledger, nodes, &governance);
+    let requests = Requests::new(Arc::clone(&local), intents, disk);
+    let state = State::new(Arc::clone(&local), governance, keyring, limits, requests);
+    let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
+    let recorder = open_recorder(config, &local, time)?;
+    Ok(Loaded {
+        local,
+        tunnel,
+        recorder,
+        store,
+        vault,
+        seals,
+        clock,
+        detector,
+        state,
+        ceremonies,
+        pair_table,
+        failure_file,
+    })
+}
+
+fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {
+    let mut intents = Intents::default();
+    for row in contents.rows(Table::Intents) {
+        intents.record(IntentRecord::decode(&row.body).map_err(damaged_row(Table::Intents, row))?);
+    }
+    Ok(intents)
+}
+
+fn load_keyring(
+    local: &Arc<NodeIdentity>,
+    contents: &Contents,
+    vault: &Vault,
+    challenge: [u8; 32],
+) -> Result<Keyring, StoreError> {
+    let origin = load_backup_origin(contents)?;
+    let lost =
+        load_lost_nodes(contents)?.into_iter().filter_map(|number| PartyIndex::new(number).ok());
+    let lost = lost.filter_map(|index| local.roster.node_id(index)).collect();
+    let (keys, shares) = load_keys(contents, vault)?;
+    Ok(Keyring::new(Arc::clone(local), keys, shares, origin, lost, challenge))
+}
+
+/// Writes what must be on disk before this start of the node writes anything else: a later start would take the store for a new one.
+fn write_first(store: &Store, changes: Vec<Change>, mark: Mark) -> Result<(), StoreError> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let pending = store.commit(changes, mark);
+    // The caller may be a task of the runtime, which must not block on a channel.
+    let written =
+        std::thread::scope(|scope| scope.spawn(|| pending.durable_blocking().map(|_| ())).join());
+    written.unwrap_or_else(|_| {
+        Err(StoreError::Unavailable { reason: "the writer has stopped".to_owned() })
+    })
+}
+
+pub(crate) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenError> {
+    let refuse = |reason: String| OpenError::Cluster { path: path.display().to_string(), reason };
+    let text =
+        quorate_proto::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
+    let cluster = ClusterFile::parse(text.as_bytes()).map_err(|error| refuse(error.to_string()))?;
+    let members = cluster.nodes.iter().map(|entry| {
+        let index = PartyIndex::new(entry.index).map_err(|error| refuse(error.to_string()))?;
+        let identity = IdentityPublic::from_bytes(&entry.identity)
+            .map_err(|error| refuse(error.to_string()))?;
+        Ok(Member { index, identity, exchange: entry.exchange })
+    });
+    let members = members.collect::<Result<Vec<_>, OpenError>>()?;
+    let roster = Roster::new(members).map_err(|error| refuse(error.to_string()))?;
+    Ok((cluster, roster))
+}

@@ -1,0 +1,100 @@
+//! The node's decision state: governance, keys, limits and requests.
+//!
+//! Everything here is synchronous and deterministic. The time is an argument, stored rows are read
+//! through [`effects::Lookup`], and rows to write are returned as [`Effects`]. The caller holds one
+//! lock around [`State`], so a check and its debit are one step, and queues the effects before it
+//! unlocks.
+
+pub(crate) mod authorize;
+pub(crate) mod effects;
+pub(crate) mod governance;
+pub(crate) mod keyring;
+pub(crate) mod limits;
+pub(crate) mod requests;
+mod retention;
+
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::transaction::Memory;
+
+use self::effects::{Capacity, Effects};
+use self::governance::Governance;
+use self::governance::decision::Decision;
+use self::keyring::Keyring;
+use self::limits::LimitState;
+use self::requests::Requests;
+use self::requests::intents::SeenIntent;
+use self::retention::expired_rows;
+use crate::clock::Now;
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+
+/// The state that decides whether this node signs.
+pub(crate) struct State {
+    local: Arc<NodeIdentity>,
+    pub(crate) governance: Governance,
+    pub(crate) keyring: Keyring,
+    pub(crate) limits: LimitState,
+    pub(crate) requests: Requests,
+    /// What transactions say that need many signatures.
+    decoded: Memory,
+}
+
+impl State {
+    pub(crate) fn new(
+        local: Arc<NodeIdentity>,
+        governance: Governance,
+        keyring: Keyring,
+        limits: LimitState,
+        requests: Requests,
+    ) -> Self {
+        Self { local, governance, keyring, limits, requests, decoded: Memory::default() }
+    }
+
+    /// Puts a governance decision into force, including the quota holders that it names.
+    pub(crate) fn apply_decision(&mut self, decision: &Decision) {
+        self.governance.apply(decision);
+        self.limits.update_holders(&self.governance);
+    }
+
+    /// Records the first announcement of a request. There are no effects for a known request.
+    pub(crate) fn admit(
+        &mut self,
+        signed: &SignedIntent,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<(SeenIntent, Effects), Refusal> {
+        self.requests.admit(&self.governance, &self.limits, now, signed, capacity)
+    }
+
+    /// Withdraws a request. There are no effects if it is unknown or already withdrawn.
+    pub(crate) fn withdraw(&mut self, digest: [u8; 32]) -> Result<Effects, Refusal> {
+        self.requests.withdraw(&self.limits, digest)
+    }
+
+    /// Returns whether this node knows every idempotency key that is still remembered.
+    pub(crate) fn knows_all_keys(&self, now: Now) -> bool {
+        self.requests.knows_all_keys(&self.governance, &self.limits, now)
+    }
+
+    /// Returns the peers to ask for idempotency keys, each with its next bucket; `None` if no sync is due.
+    pub(crate) fn plan_key_sync(&mut self, now: Now) -> Option<Vec<(NodeId, u16)>> {
+        self.requests.plan_sync(&self.governance, &self.limits, now)
+    }
+
+    /// From here on it is known which windows reach back too far.
+    pub(crate) fn settle(&mut self, before_ms: u64) {
+        if self.keyring.settle(before_ms) {
+            self.limits.mark_lost_before(before_ms);
+        }
+    }
+
+    /// Forgets expired requests, and removes the stored rows that are no longer needed.
+    pub(crate) fn expire(&mut self, now: Now) -> Effects {
+        self.requests.expire(now);
+        self.limits.compact(now);
+        expired_rows(now.witnessed_ms, self.governance.key_retention_ms(now)).into()
+    }
+}

@@ -1,0 +1,399 @@
+//! Decides whether this node may contribute to a signature, and debits the request.
+
+mod late_blockhash;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::id::{NodeId, Purpose};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::{Chain, Family};
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::evaluate::{
+    Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict, evaluate,
+};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::Earlier;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::v1::{self, FailureCode};
+use tonic::codegen::Bytes;
+
+use self::late_blockhash::check_late_blockhash;
+use super::State;
+use super::effects::{Capacity, Effects, PeerTimes};
+use super::keyring::known_key::KnownKey;
+use super::limits::ledger::KEEP_MS;
+use super::limits::ledger::check::{LimitCheck, LimitRole};
+use super::limits::ledger::row::{LedgerRow, Reservation, Vouched};
+use super::requests::intents::SeenIntent;
+use crate::clock::Now;
+use crate::engine::active_share::ActiveShare;
+use crate::failure::{Cause, Refusal};
+use crate::store::Change;
+
+/// The most statements or receipts of one call.
+const MAX_EVIDENCE: usize = 256;
+
+/// What a coordinator shows for a signature.
+pub(crate) struct SigningEvidence<'a> {
+    pub(crate) signed_intent: &'a [u8],
+    pub(crate) approvals: &'a [Bytes],
+    pub(crate) receipts: &'a [Bytes],
+    pub(crate) epoch: u32,
+    pub(crate) sharing: Option<&'a v1::Sharing>,
+    /// The signed intent of an earlier version; empty for none.
+    pub(crate) replaced: &'a [u8],
+    /// How often coordinators have taken the request over from each other.
+    pub(crate) turn: u32,
+}
+
+impl SigningEvidence<'_> {
+    pub(crate) fn decode_approvals(&self) -> Result<Vec<SignedStatement>, Refusal> {
+        if self.approvals.len() > MAX_EVIDENCE || self.receipts.len() > MAX_EVIDENCE {
+            return Err(Refusal::malformed("too many approvals or receipts"));
+        }
+        self.approvals
+            .iter()
+            .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed))
+            .collect()
+    }
+}
+
+/// A decoded request, with everything that is presented for it.
+pub(crate) struct Candidate<'a> {
+    pub(crate) signed: &'a SignedIntent,
+    pub(crate) approvals: &'a [SignedStatement],
+    pub(crate) evidence: &'a SigningEvidence<'a>,
+    pub(crate) public: &'a PublicKeyPackage,
+    pub(crate) role: LimitRole<'a>,
+}
+
+/// What an entry says of a verdict beside the verdict itself.
+#[derive(Clone, Copy)]
+pub(crate) struct AuditContext {
+    pub(crate) policy_version: u64,
+    pub(crate) epoch: u32,
+    /// No share for the request has left this node before.
+    pub(crate) is_first: bool,
+}
+
+/// A request that this node's policy approves, at this moment, and what the node books for it.
+pub(crate) struct Authorization {
+    pub(crate) approved: Box<Approved>,
+    pub(crate) now: Now,
+    pub(crate) audit_context: AuditContext,
+    unannounced: Option<SeenIntent>,
+    /// Of how many signers this node books the share of one; zero for none.
+    threshold: u16,
+    /// The meters on which it books another part.
+    parts: BTreeMap<Meter, Part>,
+    /// What the chain takes at most one of; see [`LimitCheck::version`].
+    version: [u8; 32],
+}
+
+impl State {
+    /// The active share of the intent's key, if the call is for its sharing and the chain for its purpose.
+    ///
+    /// Refuses a coordinator from which another has taken the request over.
+    pub(crate) fn key_for(
+        &self,
+        signed: &SignedIntent,
+        evidence: &SigningEvidence<'_>,
+    ) -> Result<Arc<ActiveShare>, Refusal> {
+        if !self.requests.intents().is_in_turn(&signed.digest(), evidence.turn) {
+            return Err(Refusal::stale("another coordinator has taken this request over"));
+        }
+        let intent = signed.intent();
+        let key = self.keyring.signing_share(&intent.key_id, evidence.epoch, evidence.sharing)?;
+        let public = key.share.public();
+        let chain = Chain::parse(&intent.chain).map_err(Refusal::malformed)?;
+        if !chain_accepts(chain, public.purpose()) {
+            return Err(Refusal::denied(format!(
+                "the key is for {}, which {chain} does not use",
+                public.purpose()
+            )));
+        }
+        Ok(key)
+    }
+
+    /// Decides about a request, whatever this node is to it.
+    pub(crate) fn authorize(
+        &mut self,
+        candidate: Candidate<'_>,
+        now: Now,
+        peer_times: &mut PeerTimes,
+    ) -> Result<Authorization, Refusal> {
+        let Candidate { signed, approvals, evidence, public, role } = candidate;
+        let digest = signed.digest();
+        let first_seen_ms =
+            self.requests.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        let earlier = self.earlier(now, evidence, public, peer_times)?;
+        let threshold = public.params().threshold();
+        let limit_check = LimitCheck {
+            ledger: self.limits.ledger(),
+            keepers: self.limits.quota_holders(),
+            me: self.local.index.get(),
+            intent: digest,
+            now,
+            threshold,
+            highest: threshold.max(self.local.cluster.threshold),
+            role,
+            is_member: self.keyring.contains_key(&signed.intent().key_id),
+            earlier,
+            reached_ms: self.governance.book().reached(&now.into()),
+        };
+        let facts = Facts {
+            now_ms: now.wall_ms,
+            first_seen_ms,
+            frozen: self.governance.frozen(now),
+            ledger: &limit_check,
+            share_of_limit: Fraction::WHOLE,
+        };
+        let approved = self.evaluate_policy(now, public, signed, approvals, &facts)?;
+        check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
+        let is_signer = matches!(limit_check.role, LimitRole::Signer(_))
+            || self.limits.ledger().may_be_signed(&digest);
+        let threshold = if is_signer && limit_check.is_keeper() { threshold } else { 0 };
+        let threshold = self.limits.ledger().lasting_threshold(&digest, threshold);
+        let parts = limit_check.parts(approved.metered(), threshold);
+        let version = limit_check.version(approved.conflicts());
+        let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
+        let unannounced = self.requests.unannounced(&self.limits, now, signed, seen_ms)?;
+        let audit_context = AuditContext {
+            policy_version: self.governance.active(&now)?.document().version(),
+            epoch: public.epoch().0,
+            is_first: !self.limits.ledger().may_be_signed(&digest),
+        };
+        Ok(Authorization { approved, audit_context, now, unannounced, threshold, parts, version })
+    }
+
+    /// The earlier version that a call shows, unless this node knows it to be void. What people signed about it is among the call's
+    /// approvals.
+    fn earlier(
+        &self,
+        now: Now,
+        evidence: &SigningEvidence<'_>,
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Result<Option<Earlier>, Refusal> {
+        if evidence.replaced.is_empty() {
+            return Ok(None);
+        }
+        let signed = SignedIntent::decode(evidence.replaced).map_err(Refusal::malformed)?;
+        let digest = signed.digest();
+        let is_void =
+            self.requests.intents().withdrawn(&digest) || self.limits.ledger().is_waived(&digest);
+        // What this node knew of it may have been lost with its store.
+        let lost_ms = match self.limits.ledger().lost_ms() {
+            0 => 0,
+            lost_ms => now.on_wall(lost_ms).saturating_add(MAX_SKEW_MS),
+        };
+        if is_void || signed.intent().created_ms <= lost_ms {
+            return Ok(None);
+        }
+        let first_seen_ms =
+            self.requests.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        Ok(Some(Earlier {
+            signed,
+            approvals: Vec::new(),
+            first_seen_ms: first_seen_ms.unwrap_or(now.wall_ms),
+        }))
+    }
+
+    /// Books what a request takes, with everything else that must be on disk before anything about it leaves.
+    pub(crate) fn reserve(
+        &mut self,
+        authorization: Authorization,
+        package: Option<[u8; 32]>,
+        vouched: Option<Vouched>,
+        also: Vec<Change>,
+    ) -> (Box<Approved>, Effects) {
+        let approved = authorization.approved;
+        let digest = *approved.digest();
+        let entry = Reservation {
+            intent: digest,
+            number: self.limits.ledger().next_number(&digest),
+            package,
+            at_ms: authorization.now.witnessed_ms,
+            expires_ms: approved.intent().expires_ms,
+            raw: *approved.raw_digest(),
+            conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
+            version: authorization.version,
+            debits: approved.debits().to_vec(),
+            threshold: authorization.threshold,
+            parts: authorization.parts,
+            vouched,
+        };
+        let mut rows = also;
+        let row = LedgerRow::Booked(entry);
+        rows.push(row.append());
+        self.limits.record(&row);
+        rows.extend(
+            self.requests.bind(&self.limits, digest, authorization.unannounced).into_rows(),
+        );
+        (approved, rows.into())
+    }
+
+    /// What the policy in force says.
+    fn evaluate_policy(
+        &self,
+        now: Now,
+        public: &PublicKeyPackage,
+        signed: &SignedIntent,
+        approvals: &[SignedStatement],
+        facts: &Facts<'_>,
+    ) -> Result<Box<Approved>, Refusal> {
+        let digest = signed.digest();
+        if self.requests.intents().withdrawn(&digest) || self.limits.ledger().is_waived(&digest) {
+            return Err(Refusal::denied("the request was withdrawn"));
+        }
+        let lost_ms = self.limits.ledger().lost_ms();
+        if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
+            let message = "the request is older than this node's return from a backup, and may have been withdrawn here";
+            let hint = "other nodes may sign it, or may have signed it already";
+            return Err(Refusal::new(FailureCode::Denied, message, hint));
+        }
+        let active = self.governance.active(&now)?;
+        let keys = PackageKeys(public).remembering(&self.decoded);
+        match evaluate(active, &keys, signed, approvals, facts) {
+            Verdict::Approved(approved) => Ok(approved),
+            Verdict::Denied(denied) => {
+                let (code, hint) = refusal_code(&denied.reasons);
+                let message = "this node's policy refuses the request";
+                Err(Refusal::new(code, message, hint).with_reasons(sentences(&denied.reasons)))
+            }
+            Verdict::Needs(needs) => {
+                let hint = "gather the missing approvals or wait, then ask again";
+                let lacks = |reason: &Reason| reason.code == Code::ApprovalsMissing;
+                let (message, cause) = if needs.reasons.iter().any(lacks) {
+                    ("approvals are missing", Cause::ApprovalsMissing)
+                } else {
+                    ("time is missing", Cause::Unspecified)
+                };
+                let refusal = Refusal::new(FailureCode::NotYet, message, hint).with_cause(cause);
+                Err(refusal.with_reasons(sentences(&needs.reasons)))
+            }
+        }
+    }
+
+    /// Checks that enough quota holders have acknowledged the request's idempotency key.
+    pub(crate) fn check_acknowledged(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        signers: impl Iterator<Item = NodeId>,
+    ) -> Result<(), Refusal> {
+        self.requests.check_acknowledged(
+            &self.governance,
+            &self.limits,
+            now,
+            digest,
+            receipts,
+            signers,
+        )
+    }
+
+    /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken
+    /// an authorization.
+    pub(crate) fn check_unchanged(
+        &self,
+        approved: &Approved,
+        key: &Arc<ActiveShare>,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        if self.governance.frozen(now) {
+            let hint = "signing is stopped; it takes a signed unfreeze";
+            return Err(Refusal::new(FailureCode::Frozen, "this node was stopped meanwhile", hint));
+        }
+        if approved.intent().expires_ms <= now.wall_ms {
+            return Err(Refusal::denied("the intent expired meanwhile"));
+        }
+        if self.governance.active(&now)?.hash() != approved.policy() {
+            return Err(Refusal::stale("another policy came into force meanwhile"));
+        }
+        let same = self
+            .keyring
+            .share(&approved.intent().key_id)
+            .is_some_and(|active| Arc::ptr_eq(active, key));
+        if !same {
+            return Err(Refusal::stale("another sharing became active meanwhile"));
+        }
+        let held = self.keyring.get(&approved.intent().key_id);
+        held.map_or(Ok(()), KnownKey::in_use)
+    }
+
+    /// Stops signing a request, unless this node may have signed it; no effects if that is on disk already.
+    pub(crate) fn begin_waiver(
+        &mut self,
+        signed: &SignedIntent,
+        row: &LedgerRow,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<Effects, Refusal> {
+        let (intent, digest) = (signed.intent(), signed.digest());
+        if self.limits.ledger().is_waiver_durable(&digest) {
+            return Ok(Effects::default());
+        }
+        let forgotten = intent.expires_ms.saturating_add(KEEP_MS) <= now.wall_ms
+            || intent.created_ms <= self.limits.unknown_until_ms(now)
+            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
+        if self.limits.ledger().may_be_signed(&digest) || forgotten {
+            let message = "a share for this request may have left";
+            let hint = "what is booked for it counts until no window reaches it";
+            return Err(Refusal::new(FailureCode::Conflict, message, hint));
+        }
+        if self.requests.intents().get(&digest).is_none() {
+            self.governance.check_origin(&self.local, now, signed)?;
+        }
+        // A node that loses its store refuses what is older than its return, and relies on times that are not ahead.
+        if intent.created_ms > now.wall_ms {
+            let message = "by this node's clock the request is not made yet";
+            return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
+        }
+        if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
+            >= capacity.live_intents
+        {
+            return Err(Refusal::unavailable(
+                "too many requests are waived",
+                "wait until some have expired, or raise limits.live_intents",
+            ));
+        }
+        (capacity.check_space)()?;
+        self.limits.begin_waiver(digest, intent.expires_ms);
+        Ok(vec![row.append()].into())
+    }
+}
+
+/// Whether a chain takes signatures of keys that were made for a purpose.
+const fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
+    match chain.family() {
+        Family::Bitcoin => matches!(purpose, Purpose::Bip340 | Purpose::Ecdsa),
+        Family::Ethereum => matches!(purpose, Purpose::Ecdsa),
+        Family::Solana => matches!(purpose, Purpose::Ed25519),
+    }
+}
+
+fn sentences(reasons: &[Reason]) -> Vec<String> {
+    reasons.iter().map(ToString::to_string).collect()
+}
+
+fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
+    if reasons.iter().any(|reason| reason.code == Code::Frozen) {
+        (FailureCode::Frozen, "signing is stopped; it takes a signed unfreeze")
+    } else if reasons.iter().all(|reason| reason.code == Code::AddressCoolingOff) {
+        (FailureCode::NotYet, "ask again later: time in which this node was off does not count")
+    } else if reasons.iter().any(|reason| reason.code == Code::Conflict) {
+        (FailureCode::Conflict, "another request uses the same; follow that one")
+    } else if reasons.iter().all(|reason| reason.code == Code::Limit) {
+        (
+            FailureCode::Limit,
+            "ask for this node's bookings, and have nodes with room vouch for the rest",
+        )
+    } else {
+        (FailureCode::Denied, "this request will not be signed as it is")
+    }
+}

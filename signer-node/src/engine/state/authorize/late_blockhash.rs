@@ -1,0 +1,58 @@
+//! Messages whose blockhash was left open: approved once, and good for one signature only.
+//!
+//! Each node takes one blockhash for a request. That bounds the whole key as long as any two sets of signers share a node that knows
+//! which one it was.
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::{Chain, Family};
+use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
+use quorate_policy::solana;
+use quorate_proto::v1::FailureCode;
+
+use crate::engine::state::keyring::Keyring;
+use crate::engine::state::limits::ledger::Ledger;
+use crate::failure::Refusal;
+
+fn refused(message: &str, hint: &str) -> Refusal {
+    Refusal::new(FailureCode::Denied, message, hint)
+}
+
+/// Whether this node may sign the message with the blockhash that was put in.
+///
+/// # Errors
+/// `Conflict` for a second blockhash, `Denied` where another quorum might have signed one without this node's knowledge.
+pub(super) fn check_late_blockhash(
+    keyring: &Keyring,
+    ledger: &Ledger,
+    public: &PublicKeyPackage,
+    approved: &Approved,
+) -> Result<(), Refusal> {
+    let intent = approved.intent();
+    let on_solana = Chain::parse(&intent.chain).is_ok_and(|chain| chain.family() == Family::Solana);
+    if !on_solana || !solana::is_open(&intent.raw_tx) {
+        return Ok(());
+    }
+    if ledger.has_other_bytes(approved.digest(), approved.raw_digest()) {
+        return Err(Refusal::new(
+            FailureCode::Conflict,
+            "this node has accepted another blockhash for the request",
+            "a request takes only one blockhash; it may have been signed with the first, so check the chain",
+        ));
+    }
+    let params = public.params();
+    if params.threshold().saturating_mul(2) <= params.parties() {
+        let message = "two sets of signers of this key need not share a node, so each could take a blockhash of its own";
+        return Err(refused(message, "use a durable nonce with this key"));
+    }
+    // The holders of older shares may have signed it with another one.
+    let held = keyring.get(&intent.key_id);
+    let renewed_ms = held
+        .filter(|held| held.lineage.active().epoch().0 > 0)
+        .map_or(0, |held| held.since_ms.saturating_add(MAX_SKEW_MS));
+    if intent.created_ms <= renewed_ms {
+        let message = "the key has got new shares since the request was made, or less than five minutes before";
+        let hint = "it may have been signed with the earlier shares, so check the chain; open blockhashes work again five minutes after new shares";
+        return Err(refused(message, hint));
+    }
+    Ok(())
+}

@@ -1,0 +1,57 @@
+//! The boundary between the decision state and the disk.
+
+use core::fmt::Debug;
+
+use quorate_core::id::NodeId;
+
+use crate::codec::Malformed;
+use crate::failure::Refusal;
+use crate::store::{Change, Row, StoreError, Table};
+
+/// Rows that a state change must write. Queue them before releasing the state lock, so that they
+/// reach the disk in the order of the decisions, and answer only when they are durable.
+#[derive(Debug, Default)]
+#[must_use = "the rows must be committed before the state lock is released"]
+pub(crate) struct Effects {
+    rows: Vec<Change>,
+}
+
+impl Effects {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    pub(crate) fn into_rows(self) -> Vec<Change> {
+        self.rows
+    }
+}
+
+impl From<Vec<Change>> for Effects {
+    fn from(rows: Vec<Change>) -> Self {
+        Self { rows }
+    }
+}
+
+/// Read access to rows that are not kept in memory: idempotency keys and archived totals.
+pub(crate) trait Lookup: Debug + Send + Sync {
+    /// Returns the body of a row of a keyed table.
+    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
+}
+
+/// The bounds on new work.
+pub(crate) struct Capacity<'a> {
+    /// The maximum number of live requests, and of waived ones.
+    pub(crate) live_intents: u64,
+    /// Refuses if the disk is nearly full.
+    pub(crate) check_space: &'a dyn Fn() -> Result<(), Refusal>,
+}
+
+/// Wall times that other nodes have signed, in Unix milliseconds. The caller passes them to the
+/// clock even if the call is refused.
+pub(crate) type PeerTimes = Vec<(NodeId, u64)>;
+
+/// A row whose bytes are authentic and still do not decode was written by other software.
+pub(crate) fn damaged_row(table: Table, row: &Row) -> impl Fn(Malformed) -> StoreError {
+    let number = row.number;
+    move |error| StoreError::Damaged { table: table.name(), row: number, what: error.to_string() }
+}

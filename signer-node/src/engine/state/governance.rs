@@ -1,0 +1,265 @@
+//! The node's governance state: the policy in force, freezes and suspended credentials.
+
+pub(crate) mod decision;
+pub(crate) mod freezes;
+pub(crate) mod load;
+pub(crate) mod policies;
+mod refused;
+pub(crate) mod replication;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_policy::document::{Document, Wallet};
+use quorate_policy::governance::{Installed, Phase};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::records::{Book, Record, RecordError, RecordId, RestrictionError};
+use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
+
+use self::decision::Decision;
+use self::replication::ReplicationState;
+use super::effects::Effects;
+use crate::clock::Now;
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+use crate::store::Change;
+
+/// The most freezes that a status names.
+const MAX_STANDING: usize = 32;
+
+/// The governance records of this node.
+#[derive(Debug)]
+pub(crate) struct Governance {
+    book: Arc<Book>,
+    /// The rows of urgent records that the disk has not taken yet. They hold all the same.
+    unwritten: Vec<Change>,
+    replication: ReplicationState,
+}
+
+impl Governance {
+    pub(crate) fn new(book: Book) -> Self {
+        Self {
+            book: Arc::new(book),
+            unwritten: Vec::new(),
+            replication: ReplicationState::default(),
+        }
+    }
+
+    pub(crate) fn book(&self) -> &Book {
+        &self.book
+    }
+
+    /// The book, for use without the lock of the state.
+    pub(crate) fn shared(&self) -> Arc<Book> {
+        Arc::clone(&self.book)
+    }
+
+    /// One hash over the records, to compare with other parties.
+    pub(crate) fn digest(&self, now: Option<Now>) -> [u8; 32] {
+        now.map_or_else(|| self.book.summary(), |now| self.book.digest(&now.into()))
+    }
+
+    pub(super) fn apply(&mut self, decision: &Decision) {
+        self.book = Arc::new(decision.book.clone());
+        self.replication.forget_refused();
+    }
+
+    /// The policy in force.
+    ///
+    /// # Errors
+    /// `Denied` while there is none: nothing is allowed without a policy.
+    pub(crate) fn active(&self, now: &Now) -> Result<&Installed, Refusal> {
+        self.book.in_force(&(*now).into()).ok_or_else(|| {
+            let hint = "install a signed policy first";
+            Refusal::new(FailureCode::Denied, "this node has no policy", hint)
+        })
+    }
+
+    pub(crate) fn frozen(&self, now: Now) -> bool {
+        self.book.phase(&now.into()) != Phase::Running
+    }
+
+    /// The keepers of the limits that each document names, if it does, and from when on; witnessed milliseconds, oldest first.
+    pub(super) fn keepers(&self) -> Vec<(u64, Option<BTreeSet<u16>>)> {
+        let mut keepers: Vec<(u64, Option<BTreeSet<u16>>)> = Vec::new();
+        for version in self.book.versions() {
+            // What waited and was not in force yet has lost its place to this one.
+            keepers.retain(|(from, _)| *from <= version.at.witnessed_ms);
+            let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
+            let from_ms = accepted.witnessed(version.effective_ms);
+            keepers.push((from_ms, version.keepers.clone()));
+        }
+        keepers
+    }
+
+    /// The keys of all wallets, by the newest document.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = [u8; 32]> {
+        let newest = self.book.newest().map(Installed::document);
+        newest
+            .into_iter()
+            .flat_map(|document| document.wallets().values())
+            .map(|wallet| wallet.key_id)
+    }
+
+    /// When people signed the first document, unix milliseconds.
+    pub(super) fn first_signed_ms(&self) -> Option<u64> {
+        self.book.versions().first()?.signed_ms
+    }
+
+    /// How long names are remembered, in milliseconds; for ever without a policy.
+    pub(super) fn key_retention_ms(&self, now: Now) -> u64 {
+        let active = self.active(&now);
+        active.map_or(u64::MAX, |active| active.document().names().as_ms())
+    }
+
+    pub(crate) fn policy_state(&self, now: Now) -> PolicyState {
+        let Ok(active) = self.active(&now) else {
+            return PolicyState::default();
+        };
+        let pending = self.book.pending(&now.into());
+        PolicyState {
+            version: active.document().version(),
+            hash: active.hash().as_bytes().to_vec().into(),
+            effective_ms: active.effective_ms(),
+            active: true,
+            pending_version: pending.map_or(0, |pending| pending.document().version()),
+        }
+    }
+
+    pub(crate) fn freeze_state(&self, now: Now) -> FreezeState {
+        let now = now.into();
+        let (since_ms, lifts_ms) = match self.book.phase(&now) {
+            Phase::Running => return FreezeState::default(),
+            Phase::Frozen { since_ms } => (since_ms, 0),
+            Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
+        };
+        let standing = self.book.standing(&now);
+        FreezeState {
+            frozen: true,
+            by: standing.last().map(|last| last.by.clone()).unwrap_or_default(),
+            since_ms,
+            lifts_ms,
+            standing: standing
+                .into_iter()
+                .take(MAX_STANDING)
+                .map(|one| v1::Standing {
+                    record: name(&one.record),
+                    by: one.by,
+                    since_ms: one.since_ms,
+                })
+                .collect(),
+        }
+    }
+
+    pub(crate) fn suspended(&self, now: Now) -> Vec<v1::Suspended> {
+        let now = now.into();
+        let suspended = self.book.suspended(&now).map(|one| v1::Suspended {
+            record: name(&one.record),
+            person: one.holder.clone(),
+            credential: one.credential.clone(),
+            by: one.by.clone(),
+            since_ms: one.since_ms,
+        });
+        suspended.collect()
+    }
+
+    /// Adds a retirement that was authorised against the key's own record.
+    pub(crate) fn note_retirement(&mut self, action: Record, now: Now) {
+        let mut book = self.book().clone();
+        book.note_retirement(action, now.into());
+        self.book = Arc::new(book);
+    }
+
+    /// Returns `rows`, preceded by the urgent rows that earlier writes failed to store.
+    pub(crate) fn with_unwritten(&self, rows: &[Change]) -> Effects {
+        [self.unwritten.as_slice(), rows].concat().into()
+    }
+
+    pub(crate) const fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
+    }
+
+    /// Keeps urgent rows whose write failed, for the next write.
+    pub(crate) fn keep_unwritten(&mut self, rows: Vec<Change>) {
+        self.unwritten.extend(rows);
+    }
+
+    /// Notes that the rows of [`Self::with_unwritten`] are durable.
+    pub(crate) fn mark_written(&mut self) {
+        self.unwritten.clear();
+    }
+
+    /// Whether an intent is for this cluster, and by an initiator of the active policy.
+    pub(crate) fn check_origin(
+        &self,
+        local: &NodeIdentity,
+        now: Now,
+        signed: &SignedIntent,
+    ) -> Result<(), Refusal> {
+        let intent = signed.intent();
+        if intent.cluster_id != local.cluster.cluster_id.as_str() {
+            return Err(Refusal::denied("the intent is for another cluster"));
+        }
+        let active = self.active(&now)?;
+        let keys = active.document().initiator_keys(&intent.initiator);
+        if keys.iter().any(|key| signed.verify(key).is_ok()) {
+            return Ok(());
+        }
+        let message = "the intent is not signed by an initiator of the active policy";
+        Err(Refusal::new(
+            FailureCode::NotAuthorised,
+            message,
+            "sign it with a key that the policy names",
+        ))
+    }
+}
+
+/// The wallet of the policy that an intent is for.
+pub(crate) fn wallet_of<'d>(
+    document: &'d Document,
+    intent: &Intent,
+) -> Result<&'d Wallet, Refusal> {
+    let named = document.wallets().values().find(|wallet| {
+        wallet.id.as_str() == intent.wallet
+            && wallet.key_id == intent.key_id
+            && wallet.chain.to_string() == intent.chain
+    });
+    named.ok_or_else(|| Refusal::unknown("a wallet of that name with that key on that chain"))
+}
+
+fn name(record: &RecordId) -> tonic::codegen::Bytes {
+    record.as_bytes().to_vec().into()
+}
+
+fn restriction_refused(error: &RestrictionError) -> Refusal {
+    let (code, hint) = match error {
+        RestrictionError::Record(_) => (
+            FailureCode::NotAuthorised,
+            "a guardian signs a restriction alone, people as for a tightening",
+        ),
+        _ => (FailureCode::Denied, "what is in force stays"),
+    };
+    Refusal::new(code, error.to_string(), hint)
+}
+
+fn record_refused(error: &RecordError) -> Refusal {
+    let (code, hint) = match error {
+        RecordError::Policy(_) => (
+            FailureCode::NotAuthorised,
+            "have it signed by the governors the active policy asks for, on top of the active version",
+        ),
+        RecordError::WaitsHere { .. } => (
+            FailureCode::NotYet,
+            "ask again once this node has been up for as long as the policy must wait",
+        ),
+        RecordError::Freeze(_) | RecordError::Order(_) | RecordError::UnknownCredential { .. } => (
+            FailureCode::NotAuthorised,
+            "one person of a freeze group stops or suspends, a quorum of the unfreeze clause resumes",
+        ),
+        RecordError::NoPolicy => (FailureCode::Denied, "install a signed policy first"),
+        RecordError::Lifted => (FailureCode::Conflict, "sign a new freeze if signing must stop"),
+        RecordError::Suspended { .. } => (FailureCode::Conflict, "nothing has to be done"),
+        RecordError::Full => (FailureCode::Limit, "nothing has to be done"),
+    };
+    Refusal::new(code, error.to_string(), hint)
+}

@@ -1,0 +1,62 @@
+//! The result of evaluating governance records, and the rows that store it.
+
+use quorate_policy::digest::{self, Tag};
+use quorate_policy::records::{Book, Origin, Record, RecordId};
+
+use super::freezes::encode_action_row;
+use super::policies::encode_policy_row;
+use crate::store::{Change, Table};
+
+/// The source of accepted records, for the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordSource {
+    FirstHand(Origin),
+    /// Attestations of other nodes, or the word of the node's operator.
+    Replicated,
+}
+
+/// The result of an evaluation.
+pub(crate) struct Decision {
+    pub(crate) book: Book,
+    /// The records to store, in this order.
+    pub(crate) accepted: Vec<RecordId>,
+}
+
+impl Decision {
+    /// The book after one record at first hand. Nothing is stored if it was accepted before.
+    pub(crate) fn of(before: &Book, after: Book, record: RecordId) -> Self {
+        let accepted = Vec::from_iter((!before.follows(&record)).then_some(record));
+        Self { book: after, accepted }
+    }
+
+    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
+        let accepted = self.accepted.iter().filter_map(|id| self.book.accepted(id));
+        accepted.map(|(record, _)| record)
+    }
+
+    /// Whether it holds before it is on disk, and also if the disk fails: a freeze, a suspension, or
+    /// a veto, whose target could come into force during the write.
+    pub(crate) fn is_urgent(&self, before: &Book) -> bool {
+        self.records().any(Record::only_stops) || self.book.vetoed() != before.vetoed()
+    }
+
+    pub(crate) fn rows(&self, before: &Book) -> Vec<Change> {
+        let row = |id: &RecordId| {
+            let (record, acceptance) = self.book.accepted(id)?;
+            let (at, decision) = (acceptance.at(), acceptance.encode());
+            // Keys are unique, and a record is stored again when attestations change its decision.
+            let key = match before.contains(id) {
+                true => digest::hash(Tag::RECORD, &[id.as_bytes(), &decision]).to_vec(),
+                false => id.as_bytes().to_vec(),
+            };
+            let (table, body) = match record {
+                Record::Policy(signed) => {
+                    (Table::Policies, encode_policy_row(signed, at, &decision))
+                }
+                Record::Order(order) => (Table::Freezes, encode_action_row(order, at, &decision)),
+            };
+            Some(Change::Append { table, key, body })
+        };
+        self.accepted.iter().filter_map(row).collect()
+    }
+}

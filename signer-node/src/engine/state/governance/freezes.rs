@@ -1,0 +1,69 @@
+//! Freezes, unfreezes and suspensions: their rows in the store, and accepting one at first hand.
+
+use quorate_policy::records::{Book, Moment, Origin, Record};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::FailureCode;
+
+use super::decision::Decision;
+use super::record_refused;
+use crate::codec::{Malformed, Reader, Writer};
+use crate::failure::Refusal;
+
+/// A row of the log of orders: the moment from which an order counts, its statements, and the encoded
+/// [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored a freeze state in its place.
+pub(crate) fn encode_action_row(
+    statements: &[SignedStatement],
+    at: Moment,
+    decision: &[u8],
+) -> Vec<u8> {
+    let statements = statements.iter().map(SignedStatement::encode);
+    let statements: Vec<Vec<u8>> = statements.collect();
+    Writer::new().u64(at.wall_ms).u64(at.witnessed_ms).list(&statements).bytes(decision).finish()
+}
+
+/// Reads a row back.
+pub(crate) fn decode_action_row(
+    bytes: &[u8],
+) -> Result<(Vec<SignedStatement>, Moment, &[u8]), Malformed> {
+    const BAD: Malformed = Malformed("order");
+    let mut reader = Reader::new("order", bytes);
+    let at = Moment { wall_ms: reader.u64()?, witnessed_ms: reader.u64()? };
+    let statements =
+        reader.list()?.into_iter().map(|bytes| SignedStatement::decode(bytes).map_err(|_| BAD));
+    let statements = statements.collect::<Result<_, _>>()?;
+    let decision = reader.bytes()?;
+    reader.finish()?;
+    Ok((statements, at, decision))
+}
+
+/// Whether a statement is part of an accepted order.
+fn is_used(book: &Book, statement: &SignedStatement) -> bool {
+    let orders = book.records().filter_map(|(id, record, _)| match record {
+        Record::Order(statements) => book.follows(id).then_some(statements),
+        Record::Policy(_) => None,
+    });
+    orders.flatten().any(|one| one.body() == statement.body())
+}
+
+/// Evaluates a freeze, an unfreeze or a suspension that was submitted to this node.
+pub(crate) fn evaluate_action(
+    book: &Book,
+    record: &Record,
+    origin: Origin,
+    now: Moment,
+) -> Result<Decision, Refusal> {
+    let used = |statement| is_used(book, statement);
+    // The answer to a repeated order is the present state; nothing is done again.
+    if record.statements().iter().all(used) {
+        let (book, accepted) = (book.clone(), Vec::new());
+        return Ok(Decision { book, accepted });
+    }
+    if record.statements().iter().any(used) {
+        let message = "a statement of this order was used before";
+        let hint = "have fresh statements signed";
+        return Err(Refusal::new(FailureCode::Replayed, message, hint));
+    }
+    let after = book.submit(record.clone(), origin, now);
+    let after = after.map_err(|error| record_refused(&error))?;
+    Ok(Decision::of(book, after, record.id()))
+}

@@ -1,0 +1,77 @@
+//! Policy documents and restrictions: their rows in the store, and accepting one at first hand.
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::governance::{self, SignedDocument};
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::FailureCode;
+
+use super::{record_refused, restriction_refused};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::failure::Refusal;
+
+/// A row of the log of policies: the moment from which a document counts, the document, and the encoded
+/// [`Acceptance`](quorate_policy::records::Acceptance), which rows of earlier releases lack.
+pub(crate) fn encode_policy_row(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Vec<u8> {
+    let signatures = signed.signatures.iter().map(SignedStatement::encode);
+    let signatures: Vec<Vec<u8>> = signatures.collect();
+    let writer = Writer::new()
+        .u64(at.wall_ms)
+        .u64(at.witnessed_ms)
+        .bytes(&signed.document)
+        .list(&signatures);
+    match decision {
+        [] => writer.finish(),
+        _ => writer.bytes(decision).finish(),
+    }
+}
+
+/// Reads a row back.
+pub(crate) fn decode_policy_row(
+    bytes: &[u8],
+) -> Result<(SignedDocument, Moment, &[u8]), Malformed> {
+    let mut reader = Reader::new("policy", bytes);
+    let at = Moment { wall_ms: reader.u64()?, witnessed_ms: reader.u64()? };
+    let document = reader.bytes()?.to_vec();
+    let signatures = reader
+        .list()?
+        .into_iter()
+        .map(|bytes| SignedStatement::decode(bytes).map_err(|_| Malformed("policy")));
+    let signatures = signatures.collect::<Result<_, _>>()?;
+    let decision = (!reader.is_empty()).then(|| reader.bytes()).transpose()?;
+    if decision.is_some_and(<[u8]>::is_empty) {
+        return Err(Malformed("policy"));
+    }
+    reader.finish()?;
+    let signed = SignedDocument { document, signatures };
+    Ok((signed, at, decision.unwrap_or_default()))
+}
+
+/// The book with a restriction or the next version. A version that is in force or waits changes nothing.
+pub(crate) fn with_document(
+    book: &Book,
+    cluster: &ClusterFile,
+    signed: &SignedDocument,
+    origin: Origin,
+    now: Moment,
+) -> Result<Book, Refusal> {
+    if Restriction::is_one(&signed.document) {
+        let after = book.with_restriction(signed, now);
+        return after.map_err(|error| restriction_refused(&error));
+    }
+    let id = RecordId::of_text(&signed.document);
+    let mut present = book.in_force(&now).into_iter().chain(book.pending(&now));
+    if present.any(|one| one.hash().as_bytes() == id.as_bytes()) {
+        return Ok(book.clone());
+    }
+    let after = book.submit(Record::Policy(signed.clone()), origin, now);
+    let after = after.map_err(|error| record_refused(&error))?;
+    if let Some(newest) = after.newest() {
+        governance::check_keepers(newest.document(), cluster).map_err(|error| {
+            let hint = "name nodes of the cluster file, at least as many as must sign";
+            Refusal::new(FailureCode::Denied, error.to_string(), hint)
+        })?;
+    }
+    Ok(after)
+}

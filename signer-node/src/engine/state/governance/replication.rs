@@ -1,0 +1,192 @@
+//! The state of governance replication: attestations of other nodes, open queries and refusals.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::Message as _;
+use quorate_core::id::NodeId;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::records::{Book, Disagreement, Moment, RecordError, RecordId, Role, Testimony};
+use quorate_proto::v1::RecordsQuery;
+
+use super::Governance;
+use super::refused::RefusedRecords;
+use crate::clock::Now;
+use crate::engine::identity::NodeIdentity;
+
+/// First byte of a message about records.
+pub(crate) const RECORDS: u8 = 4;
+
+pub(crate) const SUMMARY: u8 = 1;
+
+pub(crate) const QUERY: u8 = 2;
+
+pub(crate) const RECORDS_ANSWER: u8 = 3;
+
+/// How often nodes compare their records, in milliseconds.
+const COMPARE_MS: u64 = 60_000;
+
+/// For so long a node does not ask again for records that it cannot follow, in milliseconds.
+const REFUSED_MS: u64 = 3_600_000;
+
+/// The most records of one message that are looked at.
+pub(crate) const MAX_RECORDS: usize = 1_024;
+
+/// What this node has heard from others about records.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicationState {
+    /// The newest testimony of each node.
+    attestations: BTreeMap<u16, Testimony>,
+    /// The nodes that speak of records.
+    replicating_peers: BTreeSet<NodeId>,
+    /// Those that were asked for records and have not answered.
+    asked: BTreeSet<NodeId>,
+    /// The records that each peer has shown and this node has refused. Kept by peer, so that a bad
+    /// copy from one does not hide a good one from another.
+    refused: BTreeMap<NodeId, RefusedRecords>,
+    /// The records that other nodes have applied and this one has not.
+    disagreements: BTreeMap<RecordId, Disagreement>,
+    /// Until when they are not asked for, by the boot clock.
+    refused_until_ms: u64,
+    /// When the others were last asked, by the boot clock.
+    compared_ms: Option<u64>,
+}
+
+impl ReplicationState {
+    /// Has refused records asked for again: they may rest on what was accepted since.
+    pub(crate) fn forget_refused(&mut self) {
+        self.refused.clear();
+    }
+
+    /// The number of records that another node's newest attestation lists and this node does not follow.
+    pub(crate) fn disagreements(&mut self, book: &Book, now: &Moment) -> usize {
+        let attestations = &self.attestations;
+        self.disagreements.retain(|id, disagreement| {
+            attestations.values().any(|said| said.entries.contains_key(id))
+                && !book.has_settled(disagreement, now)
+        });
+        self.disagreements.len()
+    }
+
+    fn note(&mut self, disagreements: Vec<Disagreement>) {
+        let room = MAX_RECORDS.saturating_sub(self.disagreements.len());
+        for one in disagreements.into_iter().take(room) {
+            let (record, kind, node) = (one.record, one.kind, one.node);
+            if self.disagreements.insert(record, one).is_none() {
+                tracing::warn!(%record, ?kind, node, "another node has applied a governance record that this node has not accepted");
+            }
+        }
+    }
+}
+
+/// The records of one message that were not accepted.
+pub(crate) struct Unaccepted {
+    pub(crate) refused: BTreeMap<RecordId, RecordError>,
+    /// The attested policy versions that cannot be evaluated yet.
+    pub(crate) deferred: Vec<RecordId>,
+}
+
+impl Governance {
+    /// This node's signed attestation.
+    pub(crate) fn attestation(&self, local: &NodeIdentity, now: Now) -> Testimony {
+        let mut attestation = Testimony {
+            node: local.index.get(),
+            said_ms: now.wall_ms,
+            entries: self.book().attestation(&now.into()),
+            signature: [0; 64],
+        };
+        let digest = attestation.digest(local.cluster.cluster_id.as_str());
+        attestation.signature = local.identity.sign(&digest);
+        attestation
+    }
+
+    /// Returns the newest attestation of each other node.
+    pub(crate) fn peer_attestations(&self) -> Vec<Testimony> {
+        self.replication.attestations.values().cloned().collect()
+    }
+
+    /// Keeps the newest attestation of each node, and returns those that count for this message.
+    pub(crate) fn merge_attestations(
+        &mut self,
+        mut said: BTreeMap<u16, Testimony>,
+        role: Role,
+        now: Now,
+    ) -> Vec<Testimony> {
+        // One that a wrong clock has dated ahead would hide all later ones.
+        said.retain(|_, said| said.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
+        for (node, said) in &said {
+            let known = self.replication.attestations.get(node);
+            if known.is_none_or(|known| known.said_ms <= said.said_ms) {
+                self.replication.attestations.insert(*node, said.clone());
+            }
+        }
+        // A node that has lost its store attests less than it did. Its older attestations stay true.
+        let newest = self.replication.attestations.values().cloned();
+        // An operator vouches for a file, not for what peers have sent.
+        let newest = newest.filter(|_| role != Role::Operator);
+        newest.chain(said.into_values()).collect()
+    }
+
+    pub(crate) fn note_disagreements(&mut self, disagreements: Vec<Disagreement>) {
+        self.replication.note(disagreements);
+    }
+
+    pub(crate) fn count_disagreements(&mut self, now: Now) -> usize {
+        self.replication.disagreements(&self.book, &now.into())
+    }
+
+    /// Returns the peers to compare records with, if a comparison is due. `now_ms` is the boot clock.
+    pub(crate) fn peers_to_compare(&mut self, now_ms: u64) -> Option<BTreeSet<NodeId>> {
+        let last = self.replication.compared_ms;
+        if last.is_some_and(|last| now_ms < last.saturating_add(COMPARE_MS)) {
+            return None;
+        }
+        self.replication.compared_ms = Some(now_ms);
+        if self.replication.refused_until_ms <= now_ms {
+            self.replication.refused.clear();
+            self.replication.refused_until_ms = now_ms.saturating_add(REFUSED_MS);
+        }
+        Some(self.replication.replicating_peers.clone())
+    }
+
+    /// This node's records as one hash and its time, for another node.
+    pub(crate) fn summary(&self, now: Option<Now>) -> Vec<u8> {
+        let clock = now.map_or_else(Vec::new, |now| now.wall_ms.to_be_bytes().to_vec());
+        let summary = self.digest(now);
+        [&[RECORDS, SUMMARY], summary.as_slice(), &clock].concat()
+    }
+
+    /// Notes that a peer takes part in replication.
+    pub(crate) fn note_replicating_peer(&mut self, peer: NodeId) {
+        self.replication.replicating_peers.insert(peer);
+    }
+
+    /// Returns the query to send to a peer whose summary differs from this node's.
+    pub(crate) fn query_for(
+        &mut self,
+        from: NodeId,
+        summary: &[u8; 32],
+        now: Option<Now>,
+    ) -> Option<Vec<u8>> {
+        if *summary == self.digest(now) {
+            return None;
+        }
+        self.replication.asked.insert(from);
+        let known = self.book().records().map(|(id, ..)| id);
+        let refused = self.replication.refused.get(&from).into_iter();
+        let have = known.chain(refused.flat_map(RefusedRecords::ids));
+        let have = have.map(|id| id.as_bytes().to_vec().into());
+        let query = RecordsQuery { have: have.collect() };
+        Some([vec![RECORDS, QUERY], query.encode_to_vec()].concat())
+    }
+
+    /// Closes the open query to a peer. Returns whether there was one.
+    pub(crate) fn close_query(&mut self, peer: &NodeId) -> bool {
+        self.replication.asked.remove(peer)
+    }
+
+    /// Remembers the records of a peer that were refused, so that they are not requested again.
+    pub(crate) fn note_unaccepted(&mut self, from: NodeId, unaccepted: Unaccepted) {
+        let known = self.replication.refused.entry(from).or_default();
+        known.note(unaccepted.refused.into_keys(), &unaccepted.deferred);
+    }
+}

@@ -1,0 +1,313 @@
+//! What this node knows of the sharings of every key, and which one it signs with: the highest certified one, never another.
+//!
+//! For a key there is one [`Lineage`], the rules of activation without secrets, and beside it the shares: the active one, and what is
+//! prepared for sharings without a certificate. A share is erased only for a durable certificate that descends from its sharing or that this node
+//! has signed. Any other share stays on disk as a retained share, unused, until an operator resumes or erases it.
+
+pub(crate) mod known_key;
+pub(crate) mod record;
+pub(crate) mod restore;
+pub(crate) mod retirement;
+
+use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::lineage::Lineage;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::link;
+use quorate_proto::v1::{self, FailureCode};
+
+use self::known_key::{
+    BackupOrigin, DisableReason, FORK_HINT, KnownKey, PreparedSharing, Sharings, place_of,
+    sharing_of,
+};
+use self::record::SharingPosition;
+use crate::engine::active_share::ActiveShare;
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+
+/// The keys that this node knows, and its active shares.
+pub(crate) struct Keyring {
+    local: Arc<NodeIdentity>,
+    /// Every key that is known here, with or without a share.
+    keys: Sharings,
+    /// Active shares of the highest certified sharings, to sign with.
+    shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
+    /// That the store came out of a backup.
+    origin: Option<BackupOrigin>,
+    /// Nodes that are lost for good, by the word of whoever restored this store.
+    lost: BTreeSet<NodeId>,
+    /// What peers' attestations must answer; fresh at every start.
+    challenge: [u8; 32],
+}
+
+impl Keyring {
+    pub(crate) const fn new(
+        local: Arc<NodeIdentity>,
+        keys: Sharings,
+        shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
+        origin: Option<BackupOrigin>,
+        lost: BTreeSet<NodeId>,
+        challenge: [u8; 32],
+    ) -> Self {
+        Self { local, keys, shares, origin, lost, challenge }
+    }
+
+    pub(crate) fn get(&self, key: &[u8; 32]) -> Option<&KnownKey> {
+        self.keys.get(key)
+    }
+
+    pub(crate) fn contains_key(&self, key: &[u8; 32]) -> bool {
+        self.keys.contains_key(key)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8; 32], &KnownKey)> {
+        self.keys.iter()
+    }
+
+    pub(crate) fn values(&self) -> btree_map::Values<'_, [u8; 32], KnownKey> {
+        self.keys.values()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns the active share of a key, whether or not it may sign; see [`Self::signing_share`].
+    pub(crate) fn share(&self, key: &[u8; 32]) -> Option<&Arc<ActiveShare>> {
+        self.shares.get(key)
+    }
+
+    pub(crate) fn shares(&self) -> impl Iterator<Item = &Arc<ActiveShare>> {
+        self.shares.values()
+    }
+
+    pub(crate) fn has_shares(&self) -> bool {
+        !self.shares.is_empty()
+    }
+
+    pub(crate) const fn origin(&self) -> Option<BackupOrigin> {
+        self.origin
+    }
+
+    pub(crate) const fn lost_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.lost
+    }
+
+    /// Adds a newly generated key, once it is durable.
+    pub(crate) fn insert(&mut self, key: [u8; 32], known: KnownKey, share: KeyShare) {
+        self.shares.insert(key, Arc::new(ActiveShare::new(share)));
+        self.keys.insert(key, known);
+    }
+
+    /// Stops a key from signing.
+    pub(crate) fn disable(&mut self, key: &[u8; 32], reason: DisableReason) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.stop(reason);
+        }
+    }
+
+    /// Replaces a key's lineage with one that has the same active sharing.
+    pub(crate) fn set_lineage(&mut self, key: &[u8; 32], lineage: Lineage) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.lineage = lineage;
+        }
+    }
+
+    /// Adds a prepared sharing, once it is durable. `newcomer` describes a key that may be unknown here.
+    pub(crate) fn add_prepared(
+        &mut self,
+        key: [u8; 32],
+        newcomer: Option<&KnownKey>,
+        lineage: Lineage,
+        place: SharingPosition,
+        prepared: PreparedSharing,
+    ) {
+        if let Some(newcomer) = newcomer {
+            self.keys.entry(key).or_insert_with(|| newcomer.clone());
+        }
+        if let Some(known) = self.keys.get_mut(&key) {
+            known.lineage = lineage;
+            known.prepared.insert(place, prepared);
+        }
+    }
+
+    /// Switches a key to a certified sharing, once it is durable. This drops the old share's nonces.
+    pub(crate) fn activate(
+        &mut self,
+        key: &[u8; 32],
+        lineage: Lineage,
+        (at, at_ms): (SharingPosition, u64),
+        share: Option<KeyShare>,
+    ) {
+        match share {
+            Some(share) => self.shares.insert(*key, Arc::new(ActiveShare::new(share))),
+            None => self.shares.remove(key),
+        };
+        if let Some(held) = self.keys.get_mut(key) {
+            held.lineage = lineage;
+            held.since_ms = at_ms;
+            held.unconfirmed = false;
+            held.prepared.retain(|place, _| *place > at);
+        }
+    }
+
+    /// The share to sign with, for a call that names the sharing it is for.
+    ///
+    /// # Errors
+    /// `Unknown`; what [`check_same_sharing`] says; `Denied` for a key that this node has left; `CatchingUp`; `ShareLost`.
+    pub(crate) fn signing_share(
+        &self,
+        key_id: &[u8; 32],
+        epoch: u32,
+        asked: Option<&v1::Sharing>,
+    ) -> Result<Arc<ActiveShare>, Refusal> {
+        let held = self.get(key_id).ok_or_else(|| Refusal::unknown("the key"))?;
+        check_same_sharing(held, epoch, asked)?;
+        let public = held.lineage.active();
+        let refuse = |code, message: &str, hint: &str| {
+            Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+        };
+        if held.unconfirmed {
+            return refuse(
+                FailureCode::CatchingUp,
+                "the share came out of a backup and no peer has confirmed it",
+                "have the other nodes attest their state to this one",
+            );
+        }
+        match self.share(key_id) {
+            Some(key) => Ok(Arc::clone(key)),
+            None if public.index_of(&self.local.node).is_none() => {
+                Err(Refusal::denied("this node is no member of the key's committee any more"))
+            }
+            None => refuse(
+                FailureCode::ShareLost,
+                "this node has no share of the active sharing",
+                "refresh the key with the other members as dealers",
+            ),
+        }
+    }
+
+    /// The public side of a request's key: this node's own record, or one that enough members have signed.
+    pub(crate) fn public_key_of(
+        &self,
+        signed: &SignedIntent,
+        sharing: Option<&v1::Sharing>,
+        shown: Option<&v1::KeyRecord>,
+    ) -> Result<PublicKeyPackage, Refusal> {
+        let key_id = &signed.intent().key_id;
+        if let Some(held) = self.get(key_id) {
+            let epoch = held.lineage.active().epoch().0;
+            let epoch = sharing.map_or(epoch, |asked| asked.epoch);
+            check_same_sharing(held, epoch, sharing)?;
+            return Ok(held.lineage.active().clone());
+        }
+        let record =
+            shown.ok_or_else(|| Refusal::unknown("the key, whose record was not shown,"))?;
+        let package = PublicKeyPackage::decode(&record.package).map_err(Refusal::malformed)?;
+        if package.key_id().as_bytes() != key_id {
+            return Err(Refusal::malformed("the record is another key's"));
+        }
+        let local = &self.local;
+        let said = link::KeyRecord {
+            cluster_id: local.cluster.cluster_id.as_str(),
+            name: &record.name,
+            package: &package,
+        };
+        let confirmations = record.confirmations.iter().take(MAX_CONFIRMATIONS);
+        let signers = confirmations.filter_map(|one| {
+            let mut nodes = local.cluster.nodes.iter();
+            let node = nodes.find(|node| u32::from(node.index) == one.node)?;
+            said.is_signed(&node.identity, &one.signature).then_some(node.index)
+        });
+        let signers: BTreeSet<u16> = signers.collect();
+        let needed = package.params().threshold();
+        if signers.len() < usize::from(needed) {
+            return Err(Refusal::new(
+                FailureCode::NotAuthorised,
+                format!("{} of {needed} nodes confirm the record of the key", signers.len()),
+                "show the confirmations of more of its members",
+            ));
+        }
+        Ok(package)
+    }
+
+    /// Without whose waivers nothing is given back. What members sign of a key does not say who they are, so a node without a share of it
+    /// waits for all others: whoever showed the record could have named others.
+    pub(crate) fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
+        if self.contains_key(public.key_id().as_bytes()) {
+            public.nodes().values().map(|node| *node.as_bytes()).collect()
+        } else {
+            let others = self.local.roster.nodes();
+            let others = others.filter(|node| *node != self.local.node);
+            others.map(|node| *node.as_bytes()).collect()
+        }
+    }
+
+    /// The peers that this node had setups with before its store came out of a backup. Which of those pairs had failed is not in it.
+    pub(crate) fn peers_before_restore(&self) -> BTreeSet<NodeId> {
+        if self.origin.is_none() {
+            return BTreeSet::new();
+        }
+        let me = self.local.node;
+        let active = self.values().filter(|held| held.stopped.is_none());
+        active
+            .map(|held| held.lineage.active())
+            .filter(|public| public.purpose().needs_pairs() && public.index_of(&me).is_some())
+            .flat_map(|public| public.nodes().values().copied())
+            .filter(|peer| *peer != me)
+            .collect()
+    }
+}
+
+/// The maximum number of confirmations of a key record that are read: more than one per node.
+const MAX_CONFIRMATIONS: usize = 64;
+
+/// Whether a call that names a sharing is for the active one of a key.
+///
+/// # Errors
+/// What [`KnownKey::in_use`] says; `NeedCertificate` and `StaleSharing` with this node's own sharing; `SecurityAbort` for another sharing of the
+/// same place, which cannot be.
+fn check_same_sharing(
+    held: &KnownKey,
+    epoch: u32,
+    asked: Option<&v1::Sharing>,
+) -> Result<(), Refusal> {
+    let public = held.lineage.active();
+    let own = place_of(public);
+    let wanted = asked.map_or((epoch, own.1), |asked| (asked.epoch, asked.attempt));
+    let refuse = |code, message: &str, hint: &str| {
+        Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+    };
+    if wanted.0 != epoch {
+        return Err(Refusal::malformed("the call names two epochs"));
+    }
+    held.in_use()?;
+    if wanted > own {
+        return refuse(
+            FailureCode::NeedCertificate,
+            "this node does not know that sharing",
+            "send it the activation certificates above its own sharing, lowest first",
+        );
+    }
+    if wanted < own {
+        return refuse(
+            FailureCode::StaleSharing,
+            "a higher sharing is active",
+            "ask this node for the chain of the key, and use the highest sharing",
+        );
+    }
+    if let Some(asked) = asked.filter(|asked| !asked.id.is_empty())
+        && asked.id.as_ref() != public.sharing().as_bytes().as_slice()
+    {
+        tracing::error!(key = %public.key_id(), "alert: two sharings with one number are known in this cluster");
+        return refuse(
+            FailureCode::SecurityAbort,
+            "this node knows another sharing of that epoch and attempt",
+            FORK_HINT,
+        );
+    }
+    Ok(())
+}

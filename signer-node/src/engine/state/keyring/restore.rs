@@ -1,0 +1,301 @@
+//! Coming back from a backup: nothing is signed with a restored share before peers have confirmed, against a challenge of this very
+//! start, that it is of the sharing in use.
+//!
+//! A coordinator carries the peers' signed statements and is not believed itself. As many other members must confirm as sign for the
+//! key, so at least one honest one is among them, and this node is then no worse than a member that is merely behind. Nodes that came
+//! out of a backup themselves do not count, unless all other members agree that are not lost for good: that is how a cluster comes back of
+//! which nothing but backups is left. What a node has spent is in no backup: from the moment it may sign again, windows of limits that reach back before
+//! count as used up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_proto::v1::FailureCode;
+use sha2::{Digest as _, Sha256};
+
+use super::Keyring;
+use super::known_key::{KnownKey, place_of, sharing_of};
+use super::record::{SharingPosition, SharingRecord, append_sharing_record};
+use crate::clock::Now;
+use crate::codec::{Malformed, Reader, Writer};
+use crate::engine::identity::NodeIdentity;
+use crate::engine::state::effects::Effects;
+use crate::failure::Refusal;
+
+/// The second form. Earlier builds told in it what they had spent; today nobody asks, so these fields are empty.
+const VERSION: u8 = 2;
+
+const NO_TOTALS: [u8; 4] = [0; 4];
+
+const TAG: &[u8] = b"quorate/attestation/v1";
+
+/// What a peer says of one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct AttestedSharing {
+    place: SharingPosition,
+    /// Hash of the public record of the sharing.
+    record: [u8; 32],
+    /// Whether the peer may sign with it itself.
+    confirmed: bool,
+}
+
+fn hash_of(public: &PublicKeyPackage) -> [u8; 32] {
+    Sha256::digest(public.encode()).into()
+}
+
+/// What a peer says about the state of the cluster, to a node that came back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RestoreAttestation {
+    from: [u8; 32],
+    about: [u8; 32],
+    challenge: [u8; 32],
+    keys: BTreeMap<[u8; 32], AttestedSharing>,
+}
+
+impl RestoreAttestation {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let keys: Vec<Vec<u8>> = self
+            .keys
+            .iter()
+            .map(|(key, seen)| {
+                Writer::new()
+                    .fixed(key)
+                    .u32(seen.place.0)
+                    .u32(seen.place.1)
+                    .fixed(&seen.record)
+                    .u8(u8::from(seen.confirmed))
+                    .u8(0)
+                    .finish()
+            })
+            .collect();
+        Writer::new()
+            .u8(VERSION)
+            .fixed(&self.from)
+            .fixed(&self.about)
+            .fixed(&self.challenge)
+            .list(&keys)
+            .bytes(&NO_TOTALS)
+            .finish()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        const BAD: Malformed = Malformed("attestation");
+        let mut reader = Reader::new("attestation", bytes);
+        if reader.u8()? != VERSION {
+            return Err(BAD);
+        }
+        let (from, about, challenge) = (reader.array()?, reader.array()?, reader.array()?);
+        let mut keys = BTreeMap::new();
+        let listed = reader.list()?;
+        if !listed.is_sorted() {
+            return Err(BAD);
+        }
+        for bytes in listed {
+            let mut reader = Reader::new("attestation", bytes);
+            let key = reader.array()?;
+            let flag = |reader: &mut Reader<'_>| match reader.u8()? {
+                0 => Ok(false),
+                1 => Ok(true),
+                _ => Err(BAD),
+            };
+            let seen = AttestedSharing {
+                place: (reader.u32()?, reader.u32()?),
+                record: reader.array()?,
+                confirmed: flag(&mut reader)?,
+            };
+            if flag(&mut reader)? {
+                let _told_by_an_earlier_build: [u8; 8] = reader.array()?;
+            }
+            reader.finish()?;
+            if keys.insert(key, seen).is_some() {
+                return Err(BAD);
+            }
+        }
+        let _told_by_an_earlier_build = reader.bytes()?;
+        reader.finish()?;
+        Ok(Self { from, about, challenge, keys })
+    }
+
+    /// What the identity key signs.
+    pub(crate) fn digest(cluster: &str, body: &[u8]) -> [u8; 32] {
+        let bytes = Writer::new().bytes(TAG).bytes(cluster.as_bytes()).bytes(body).finish();
+        Sha256::digest(bytes).into()
+    }
+
+    /// Reads a signed statement that is for this node and this start of it.
+    pub(crate) fn open(
+        local: &NodeIdentity,
+        challenge: &[u8; 32],
+        signed: &[u8],
+    ) -> Result<Self, Refusal> {
+        let mut reader = Reader::new("attestation", signed);
+        let body = reader.bytes().map_err(Refusal::malformed)?;
+        let signature: [u8; 64] = reader.array().map_err(Refusal::malformed)?;
+        reader.finish().map_err(Refusal::malformed)?;
+        let said = Self::decode(body).map_err(Refusal::malformed)?;
+        let from = NodeId::from_bytes(said.from);
+        let peer = local
+            .roster
+            .get(&from)
+            .filter(|_| from != local.node)
+            .ok_or_else(|| Refusal::malformed("an attestation by a stranger"))?;
+        let digest = Self::digest(local.cluster.cluster_id.as_str(), body);
+        if !peer.identity.verify(&digest, &signature) {
+            return Err(Refusal::malformed("an attestation that its node has not signed"));
+        }
+        if said.about != *local.node.as_bytes() || said.challenge != *challenge {
+            return Err(Refusal::new(
+                FailureCode::Replayed,
+                "an attestation for another node, or for another start of this one",
+                "ask the peers again with the challenge in this node's status",
+            ));
+        }
+        Ok(said)
+    }
+}
+
+/// The restored keys that peers have confirmed.
+pub(crate) struct RestoreOutcome {
+    pub(crate) confirmed: Vec<[u8; 32]>,
+    /// The reason that the last unconfirmed key stays so.
+    pub(crate) refused: Option<Refusal>,
+}
+
+impl Keyring {
+    /// Whether this node came out of a backup and has not been allowed to sign since.
+    pub(crate) fn is_unsettled(&self) -> bool {
+        self.origin.is_some_and(|origin| origin.settled.is_none())
+    }
+
+    /// Ends the unsettled period after a restore. Returns whether this call ended it.
+    pub(crate) fn settle(&mut self, before_ms: u64) -> bool {
+        let origin = self.origin.as_mut().filter(|one| one.settled.is_none());
+        origin.map(|origin| origin.settled = Some(before_ms)).is_some()
+    }
+
+    pub(crate) const fn challenge(&self) -> [u8; 32] {
+        self.challenge
+    }
+
+    /// What peers must answer while a restored share waits for them; empty otherwise.
+    pub(crate) fn open_challenge(&self) -> Vec<u8> {
+        if self.values().any(|held| held.unconfirmed) {
+            self.challenge.to_vec()
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Describes this node's active sharings to a restored node.
+    pub(crate) fn attest(&self, about: [u8; 32], challenge: [u8; 32]) -> RestoreAttestation {
+        let seen = |(key, held): (&[u8; 32], &KnownKey)| {
+            let public = held.lineage.active();
+            let seen = AttestedSharing {
+                place: place_of(public),
+                record: hash_of(public),
+                confirmed: !held.unconfirmed,
+            };
+            (*key, seen)
+        };
+        let keys = self.iter().map(seen).collect();
+        RestoreAttestation { from: *self.local.node.as_bytes(), about, challenge, keys }
+    }
+
+    /// Decides which restored keys the attestations confirm. Call [`Self::confirm`] for each of them
+    /// once the effects are durable.
+    pub(crate) fn evaluate_attestations(
+        &self,
+        said: &[RestoreAttestation],
+        now: Now,
+    ) -> (RestoreOutcome, Effects) {
+        let challenge = self.challenge;
+        let mut confirmed = Vec::new();
+        let mut refused = None;
+        for (key, held) in self.iter().filter(|(_, held)| held.unconfirmed) {
+            match check_confirmed(held, key, said, &self.lost) {
+                Ok(()) => confirmed.push(*key),
+                Err(refusal) => refused = Some(refusal),
+            }
+        }
+        let blind_ms = now.witnessed_ms;
+        let mut rows: Vec<_> = confirmed
+            .iter()
+            .map(|key| SharingRecord::Confirmed { key: *key, challenge, at_ms: now.wall_ms })
+            .collect();
+        if !confirmed.is_empty() && self.is_unsettled() {
+            rows.push(SharingRecord::Blind { before_ms: blind_ms });
+        }
+        let changes: Vec<_> = rows.iter().map(append_sharing_record).collect();
+        (RestoreOutcome { confirmed, refused }, changes.into())
+    }
+
+    /// Lets a restored key sign again.
+    pub(crate) fn confirm(&mut self, key: &[u8; 32]) {
+        if let Some(held) = self.keys.get_mut(key) {
+            held.unconfirmed = false;
+        }
+    }
+}
+
+/// Whether peers confirm the sharing of a restored key. That a peer claims to know a higher one is no proof; its certificate is.
+fn check_confirmed(
+    held: &KnownKey,
+    key: &[u8; 32],
+    said: &[RestoreAttestation],
+    lost: &BTreeSet<NodeId>,
+) -> Result<(), Refusal> {
+    let public = held.lineage.active();
+    let (own, record) = (place_of(public), hash_of(public));
+    let refuse = |code, message: String, hint: &str| {
+        Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+    };
+    let (mut sure, mut restored, mut higher) = (BTreeSet::new(), BTreeSet::new(), None);
+    for statement in said {
+        let Some(seen) = statement.keys.get(key) else {
+            continue;
+        };
+        if seen.place > own {
+            higher = higher.max(Some(seen.place));
+        }
+        let from = NodeId::from_bytes(statement.from);
+        // Whoever has the keys of a lost node must not stand in for one that is left.
+        let counts = public.index_of(&from).is_some() && !lost.contains(&from);
+        if seen.place == own && seen.record == record && counts {
+            if seen.confirmed {
+                sure.insert(from);
+            } else {
+                restored.insert(from);
+            }
+        }
+    }
+    let members = public.nodes().len().saturating_sub(1);
+    let lost = public.nodes().values().filter(|node| lost.contains(node));
+    let others = members.saturating_sub(lost.count());
+    let threshold = usize::from(public.params().threshold());
+    let (needed, all) = (threshold.min(members), sure.union(&restored).count());
+    // Everybody who is left agrees, and with this node they are enough to sign: nobody else could know better.
+    let are_all = all >= others && all.saturating_add(1) >= threshold;
+    if sure.len() >= needed || are_all {
+        return Ok(());
+    }
+    if let Some(place) = higher {
+        let message = format!(
+            "the backup is stale: a peer knows epoch {} attempt {}, the backup has epoch {} attempt {}",
+            place.0, place.1, own.0, own.1
+        );
+        return refuse(
+            FailureCode::NeedCertificate,
+            message,
+            "send the activation certificates; then refresh the key with the other members as dealers",
+        );
+    }
+    refuse(
+        FailureCode::CatchingUp,
+        format!(
+            "{} of {needed} members confirm the sharing, and {all} of {others} agree",
+            sure.len()
+        ),
+        "have more members of the key attest their state, or order a reshare with this node as a dealer",
+    )
+}

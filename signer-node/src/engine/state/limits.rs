@@ -1,0 +1,144 @@
+//! Spending limits: the ledger of reservations, and the nodes that hold a quota.
+
+pub(crate) mod holders;
+pub(crate) mod ledger;
+mod legacy;
+pub(crate) mod load;
+pub(crate) mod proofs;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_policy::bookings::Totals;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::keepers::Keepers;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::convert::array;
+use quorate_proto::link::MAX_PARTS;
+use quorate_proto::v1::{self, Booked, BookedAt, MeterBooked, RoomQuery};
+
+use self::holders::NodeHistory;
+use self::ledger::Ledger;
+use self::ledger::row::LedgerRow;
+use super::effects::Effects;
+use super::governance::Governance;
+use crate::clock::Now;
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+
+/// The ledger, together with the history of quota holders that divides each limit.
+pub(crate) struct LimitState {
+    local: Arc<NodeIdentity>,
+    ledger: Ledger,
+    /// The nodes of the cluster file, and those that keep the limits, since each change of them.
+    nodes: NodeHistory,
+    holders: Keepers,
+}
+
+impl LimitState {
+    pub(crate) fn new(
+        local: Arc<NodeIdentity>,
+        ledger: Ledger,
+        nodes: NodeHistory,
+        governance: &Governance,
+    ) -> Self {
+        let mut limits = Self { local, ledger, nodes, holders: Keepers::default() };
+        limits.update_holders(governance);
+        limits
+    }
+
+    pub(crate) const fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    pub(crate) const fn quota_holders(&self) -> &Keepers {
+        &self.holders
+    }
+
+    /// Applies a ledger row in memory.
+    pub(crate) fn record(&mut self, row: &LedgerRow) {
+        self.ledger.record(row);
+    }
+
+    /// Stops signing a request at once. The commitment may be signed once its row is durable.
+    pub(crate) fn begin_waiver(&mut self, intent: [u8; 32], expires_ms: u64) {
+        self.ledger.begin_waiver(intent, expires_ms);
+    }
+
+    /// Counts every window that reaches back before this witnessed time as used up.
+    pub(super) const fn mark_lost_before(&mut self, witnessed_ms: u64) {
+        self.ledger.blind_before(witnessed_ms);
+    }
+
+    /// Queues requests that expired long ago for the archive.
+    pub(super) fn compact(&mut self, now: Now) {
+        self.ledger.compact(now.certain_ms, now.witnessed_ms);
+    }
+
+    /// Moves `count` finished requests to the archive, whose records become `changed`. The effects
+    /// include rows that earlier writes failed to store.
+    pub(crate) fn archive(&mut self, count: usize, changed: BTreeMap<String, Totals>) -> Effects {
+        if count > 0 {
+            self.ledger.move_to_archive(count, changed);
+        }
+        self.ledger.archive().unwritten().clone().into()
+    }
+
+    /// Notes that the effects of [`Self::archive`] are durable.
+    pub(crate) fn mark_archived(&mut self) {
+        self.ledger.mark_archived();
+    }
+
+    /// Until when, on the wall clock, something may have happened that this node does not know of; zero if it knows all.
+    pub(super) fn unknown_until_ms(&self, now: Now) -> u64 {
+        match self.ledger.blind_ms() {
+            0 => 0,
+            blind_ms => now.on_wall(blind_ms).saturating_add(MAX_SKEW_MS),
+        }
+    }
+
+    /// Says what counts on some meters.
+    pub(crate) fn usage(&self, call: &RoomQuery, now: Now) -> Result<Booked, Refusal> {
+        let one = |meter: &v1::Meter| {
+            let meter = read_meter(Some(meter))?;
+            let start = quorate_policy::ledger::window_start(now.wall_ms, meter.window());
+            let steps = self.ledger.steps(&meter, now.witnessed(start));
+            let sums = steps.into_iter().map(|(at_ms, part)| BookedAt {
+                at_ms: now.on_wall(at_ms).min(now.wall_ms),
+                part: part.to_be_bytes().to_vec().into(),
+            });
+            Ok(MeterBooked { sums: sums.collect() })
+        };
+        let meters = call.meters.iter().map(one);
+        let kept_ms = self.holders.since(self.local.index.get(), now.witnessed_ms);
+        let since_ms = kept_ms.map_or(now.witnessed_ms, |kept| kept.max(self.ledger.blind_ms()));
+        Ok(Booked {
+            meters: meters.collect::<Result<_, Refusal>>()?,
+            since_ms: match since_ms {
+                0 => 0,
+                since_ms => now.on_wall(since_ms),
+            },
+        })
+    }
+}
+
+fn read_meter(meter: Option<&v1::Meter>) -> Result<Meter, Refusal> {
+    let meter = meter.ok_or_else(|| Refusal::malformed("a part without a meter"))?;
+    let counted = if meter.requests { Counted::Requests } else { Counted::Amounts };
+    Meter::named(&meter.scope, Period::from_ms(meter.window_ms), counted)
+        .ok_or_else(|| Refusal::malformed("a meter that no limit can have"))
+}
+
+pub(crate) fn read_parts(parts: &[v1::Part]) -> Result<BTreeMap<Meter, Part>, Refusal> {
+    if parts.len() > MAX_PARTS {
+        return Err(Refusal::malformed("too many parts"));
+    }
+    let one = |part: &v1::Part| {
+        let meter = read_meter(part.meter.as_ref())?;
+        let amount = array("part", &part.part).map_err(Refusal::malformed)?;
+        Ok((meter, Part::from_be_bytes(amount)))
+    };
+    parts.iter().map(one).collect()
+}

@@ -1,0 +1,118 @@
+//! Which nodes keep the windowed limits, as this node has seen it.
+//!
+//! The policy names them, or the cluster file does. Both change, and what was let through under the ones before still counts, so their
+//! history is kept with the time at which each began here.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::keepers::Keepers;
+
+use super::LimitState;
+use crate::engine::state::effects::damaged_row;
+use crate::engine::state::governance::Governance;
+use crate::engine::state::keyring::Keyring;
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::store::{Change, Contents, StoreError, Table};
+
+/// The nodes of the cluster file, and from when on this one knows what was spent.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeHistory {
+    /// Since each change of the file, witnessed milliseconds; oldest first.
+    seen: Vec<(u64, BTreeSet<u16>)>,
+    /// What others had spent before this moment, witnessed milliseconds, is not known here.
+    late_ms: Option<u64>,
+}
+
+impl NodeHistory {
+    /// Reads them back, and adds those of today if they are others. The row of a new store says when it was new; one that an earlier build
+    /// wrote is as old as its cluster.
+    pub(crate) fn read(
+        contents: &Contents,
+        cluster: &ClusterFile,
+        now_ms: u64,
+    ) -> Result<(Self, Vec<Change>), StoreError> {
+        let (mut all, mut late_ms) = (Vec::new(), None);
+        for row in contents.rows(Table::Sharings) {
+            let bad = damaged_row(Table::Sharings, row);
+            match SharingRecord::decode(&row.body).map_err(bad)? {
+                SharingRecord::Nodes { from_ms, nodes } => {
+                    all.push((from_ms, nodes.into_iter().collect()));
+                }
+                SharingRecord::Late { before_ms } => late_ms = Some(before_ms),
+                _ => {}
+            }
+        }
+        let today: BTreeSet<u16> = cluster.nodes.iter().map(|node| node.index).collect();
+        let mut changes = Vec::new();
+        if all.last().is_none_or(|(_, last)| *last != today) {
+            let from_ms = match (all.last(), contents.mark) {
+                (None, Some(_)) => 0,
+                // Rows have their times as names.
+                (Some((last, _)), _) => now_ms.max(last.saturating_add(1)),
+                (None, None) => now_ms,
+            };
+            changes.push(append_sharing_record(&SharingRecord::Nodes {
+                from_ms,
+                nodes: today.iter().copied().collect(),
+            }));
+            all.push((from_ms, today));
+        }
+        let first_ms = all.first().map_or(now_ms, |(from_ms, _)| *from_ms);
+        let late_ms = late_ms.map(|late_ms| match late_ms {
+            u64::MAX => first_ms,
+            late_ms => late_ms,
+        });
+        let nodes = Self { seen: all, late_ms };
+        Ok((nodes, changes))
+    }
+
+    /// At the first start on a store of an earlier build: whether there are wallets whose keys this node does not sign with. Earlier builds
+    /// told nobody but the signers what was spent.
+    pub(crate) fn lacks_history(&self, governance: &Governance, keyring: &Keyring) -> bool {
+        let mut keys = governance.keys();
+        matches!(self.seen.as_slice(), [(0, _)]) && keys.any(|key| keyring.share(&key).is_none())
+    }
+
+    fn at(&self, now_ms: u64) -> Option<&BTreeSet<u16>> {
+        let seen = self.seen.iter().take_while(|(from, _)| *from <= now_ms);
+        seen.last().or_else(|| self.seen.first()).map(|(_, nodes)| nodes)
+    }
+}
+
+impl LimitState {
+    /// Puts the history together after a policy was taken in, and at a start.
+    pub(crate) fn update_holders(&mut self, governance: &Governance) {
+        let named = governance.keepers();
+        let times: BTreeSet<u64> = named
+            .iter()
+            .map(|(from, _)| *from)
+            .chain(self.nodes.seen.iter().map(|(from, _)| *from))
+            .collect();
+        let mut keepers = Keepers::default();
+        for time in times {
+            // The keepers that the first policy names always have been: nothing was signed before it.
+            let document = named.iter().take_while(|(from, _)| *from <= time).last();
+            let document = document.or_else(|| named.first());
+            let listed = document.and_then(|(_, listed)| listed.as_ref());
+            if let Some(nodes) = listed.or_else(|| self.nodes.at(time)) {
+                keepers.change(time, nodes.clone());
+            }
+        }
+        self.holders = keepers;
+        if let Some(from_ms) = came_late(&self.nodes, governance) {
+            self.ledger.late(from_ms);
+        }
+    }
+}
+
+/// Up to when this node does not know what was spent: it says so itself, or its store was new after people had signed the first policy.
+fn came_late(nodes: &NodeHistory, policies: &Governance) -> Option<u64> {
+    if nodes.late_ms.is_some() {
+        return nodes.late_ms;
+    }
+    let (born_ms, _) = nodes.seen.first()?;
+    let signed_ms = policies.first_signed_ms()?;
+    (*born_ms > signed_ms.saturating_add(MAX_SKEW_MS)).then_some(*born_ms)
+}

@@ -1,0 +1,170 @@
+//! What counts of requests that are over: for each scope of limits one record, on disk.
+//!
+//! It grows with the number of destinations and not with that of payments, and a limit reads the one record of its scope. A record that
+//! cannot be read counts as spent without end: a damaged store must not open a limit.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_policy::bookings::{Steps, Totals};
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+
+use super::totals::{decode_count, decode_totals, encode_count, encode_totals};
+use super::{FinishedRequests, LONGEST_MS};
+use crate::codec::Malformed;
+use crate::engine::state::effects::Lookup;
+use crate::store::{Change, StoreError, Table};
+
+/// How many records stay in memory.
+const CACHE_SIZE: usize = 1_024;
+
+/// The key of the number of shares that were released for requests that are over; no scope is empty.
+const SHARES: &[u8] = b"";
+
+type Records = BTreeMap<String, Arc<Totals>>;
+
+/// The totals of all scopes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Archive {
+    store: Option<Arc<dyn Lookup>>,
+    /// Records as they will be once the changes under way are on disk: these count, and not what is there.
+    fresh: Records,
+    /// What brings the disk up to that.
+    unwritten: Vec<Change>,
+    /// Records as they are on disk.
+    read: Arc<Mutex<Records>>,
+    shares: u64,
+}
+
+fn bad(error: Malformed) -> StoreError {
+    StoreError::Damaged { table: Table::Totals.name(), row: 0, what: error.to_string() }
+}
+
+impl Archive {
+    pub(super) fn of(store: Arc<dyn Lookup>) -> Result<Self, StoreError> {
+        let shares = store.lookup(Table::Totals, SHARES)?;
+        let shares = shares.map_or(Ok(0), |bytes| decode_count(&bytes));
+        Ok(Self { shares: shares.map_err(bad)?, store: Some(store), ..Self::default() })
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Records> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn find(&self, scope: &str) -> Result<Arc<Totals>, StoreError> {
+        if let Some(known) = self.fresh.get(scope) {
+            return Ok(Arc::clone(known));
+        }
+        if let Some(known) = self.cache().get(scope) {
+            return Ok(Arc::clone(known));
+        }
+        let stored = match &self.store {
+            Some(store) => store.lookup(Table::Totals, scope.as_bytes())?,
+            None => None,
+        };
+        let found =
+            stored.map_or_else(|| Ok(Totals::default()), |bytes| decode_totals(scope, &bytes));
+        found.map(Arc::new).map_err(bad)
+    }
+
+    /// The record of a scope, which is likely to be asked for again.
+    fn of_limit(&self, scope: &str) -> Option<Arc<Totals>> {
+        let found = self.find(scope);
+        let found = found.inspect_err(|error| {
+            tracing::error!(%error, scope, "what was spent cannot be read: limits there are closed");
+        });
+        let found = found.ok()?;
+        let mut cache = self.cache();
+        if cache.len() >= CACHE_SIZE {
+            cache.clear();
+        }
+        cache.insert(scope.to_owned(), Arc::clone(&found));
+        Some(found)
+    }
+
+    /// Everything that counts on a meter since a moment, witnessed milliseconds.
+    pub(super) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
+        let totals = self.of_limit(meter.scope());
+        totals.map_or(Part::ENDLESS, |totals| totals.used(meter, since_ms))
+    }
+
+    /// The same step by step.
+    pub(super) fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
+        let totals = self.of_limit(meter.scope());
+        totals.map_or_else(
+            || Steps::from([(u64::MAX, Part::ENDLESS)]),
+            |totals| totals.steps(meter, since_ms, step_ms),
+        )
+    }
+
+    /// The records that change with what is over, as they will be.
+    pub(crate) fn with(
+        &self,
+        finished: &[FinishedRequests],
+        now_ms: u64,
+    ) -> Result<BTreeMap<String, Totals>, StoreError> {
+        let mut changed: BTreeMap<String, Totals> = BTreeMap::new();
+        for booking in finished.iter().filter_map(|finished| finished.booking.as_ref()) {
+            for scope in booking.scopes() {
+                if !changed.contains_key(scope) {
+                    let before = self.find(scope)?;
+                    changed.insert(scope.to_owned(), Totals::clone(&before));
+                }
+                if let Some(totals) = changed.get_mut(scope) {
+                    totals.add(scope, booking);
+                }
+            }
+        }
+        let forget_ms = now_ms.saturating_sub(LONGEST_MS);
+        changed.values_mut().for_each(|totals| totals.age(now_ms, forget_ms));
+        Ok(changed)
+    }
+
+    /// Lets changed records count from here on.
+    pub(super) fn take(
+        &mut self,
+        finished: Vec<FinishedRequests>,
+        changed: BTreeMap<String, Totals>,
+    ) {
+        for finished in finished {
+            self.shares = self.shares.saturating_add(finished.shares);
+            self.unwritten.extend(finished.removals);
+        }
+        let table = Table::Totals;
+        self.unwritten.push(Change::Put {
+            table,
+            key: SHARES.to_vec(),
+            body: encode_count(self.shares),
+        });
+        for (scope, totals) in changed {
+            self.unwritten.push(Change::Put {
+                table,
+                key: scope.as_bytes().to_vec(),
+                body: encode_totals(&totals),
+            });
+            self.fresh.insert(scope, Arc::new(totals));
+        }
+    }
+
+    /// What is to be written, also if that has failed before.
+    pub(crate) const fn unwritten(&self) -> &Vec<Change> {
+        &self.unwritten
+    }
+
+    /// All of that is on disk.
+    pub(super) fn written(&mut self) {
+        self.unwritten.clear();
+        let fresh = core::mem::take(&mut self.fresh);
+        let mut cache = self.cache();
+        for (scope, totals) in fresh {
+            if let Some(known) = cache.get_mut(&scope) {
+                *known = totals;
+            }
+        }
+    }
+
+    pub(super) const fn shares(&self) -> u64 {
+        self.shares
+    }
+}

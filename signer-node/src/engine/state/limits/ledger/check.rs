@@ -1,0 +1,224 @@
+//! How one request is held against the limits that this node keeps with others.
+//!
+//! Of every windowed limit a keeper lets the same part through as every other keeper. As a signer it books its share of a request, or what
+//! is left of the whole where vouchers show that others have booked the rest; as one that vouches it books what it was asked to. A node
+//! that keeps no limits books nothing, and signs where vouchers make up the whole.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::conflict::{self, ConflictKey, is_held};
+use quorate_policy::division::{most_believed, own_part};
+use quorate_policy::keepers::Keepers;
+use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey, unlocks, window_start};
+use quorate_policy::meter::{Counted, Meter, Metered, Weighed};
+use quorate_policy::part::Part;
+use quorate_policy::time::format_utc;
+use quorate_proto::link::Voucher;
+
+use super::Ledger;
+use crate::clock::Now;
+
+/// What this node is to a request.
+#[derive(Clone, Debug)]
+pub(crate) enum LimitRole<'a> {
+    /// One of so many signers, who is shown what others have booked.
+    Signer(&'a [Voucher]),
+    /// One that others will rely on, for these parts.
+    Voucher(&'a BTreeMap<Meter, Part>),
+}
+
+/// The ledger as one request sees it at one moment, without the request's own bookings.
+#[derive(Clone, Debug)]
+pub(crate) struct LimitCheck<'a> {
+    pub(crate) ledger: &'a Ledger,
+    pub(crate) keepers: &'a Keepers,
+    /// This node's number.
+    pub(crate) me: u16,
+    pub(crate) intent: [u8; 32],
+    pub(crate) now: Now,
+    /// How many sign with the key.
+    pub(crate) threshold: u16,
+    /// The higher threshold of key and cluster.
+    pub(crate) highest: u16,
+    pub(crate) role: LimitRole<'a>,
+    /// Whether this node knows the key by itself.
+    pub(crate) is_member: bool,
+    /// An earlier version of the request, as the call shows it.
+    pub(crate) earlier: Option<Earlier>,
+    /// The time that has come for sure since the policy came.
+    pub(crate) reached_ms: u64,
+}
+
+impl LimitCheck<'_> {
+    /// Requests with the same one count once, because their chain takes at most one of them. Whoever shows a key that this node does not
+    /// know may show another, and with it the addresses of another: each request counts for itself then.
+    pub(crate) fn version(&self, uses: &[ConflictKey]) -> [u8; 32] {
+        let held = |name: &[u8; 32]| self.held_version(name, self.now.wall_ms);
+        let version = conflict::version(uses, held).filter(|_| self.is_member);
+        version.unwrap_or(self.intent)
+    }
+
+    /// Whether this node keeps limits.
+    pub(crate) fn is_keeper(&self) -> bool {
+        let since = self.keepers.since(self.me, self.now.witnessed_ms);
+        since.is_some()
+    }
+
+    /// What others have booked of what a request asks, as far as they are believed: of each the largest part that it has vouched for.
+    fn told(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
+        let (meter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
+        let mut told: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
+        for voucher in vouchers {
+            let part = told.entry(&voucher.node_id).or_default();
+            *part = voucher.part(&meter).min(most).max(*part);
+        }
+        told.into_values().fold(Part::ZERO, Part::saturating_add)
+    }
+
+    /// What this node has to book of what a request asks.
+    fn needed(&self, asked: &Metered) -> Part {
+        match self.role {
+            LimitRole::Signer(vouchers) => {
+                own_part(asked.asked, self.threshold, self.told(asked, vouchers))
+            }
+            LimitRole::Voucher(parts) => {
+                let part = parts.get(&asked.meter).copied().unwrap_or(Part::ZERO);
+                part.min(most_believed(asked.asked, self.highest))
+            }
+        }
+    }
+
+    /// What this node books on a meter: what it has to, or what it had booked for the request before, if that is more.
+    pub(crate) fn part(&self, asked: &Metered) -> Part {
+        let before = self.ledger.bookings.booking(&self.intent);
+        let before = before.map_or(Part::ZERO, |booking| booking.part(&asked.meter));
+        self.needed(asked).max(before)
+    }
+
+    /// The parts to be written down beside the share of one of `threshold` signers, or of none: those of scopes in which one differs from
+    /// it, and what had been booked on meters that the policy limits no more.
+    pub(crate) fn parts(&self, metered: &[Metered], threshold: u16) -> BTreeMap<Meter, Part> {
+        let before = self.ledger.bookings.booking(&self.intent);
+        let mut parts = before.map_or_else(BTreeMap::new, |booking| booking.parts.clone());
+        let all = metered.iter().map(|asked| (asked, self.part(asked)));
+        let all: Vec<(&Metered, Part)> = all.collect();
+        let differs = |(asked, part): &&(&Metered, Part)| match threshold {
+            0 => !part.is_zero(),
+            threshold => *part != Part::of(asked.asked, threshold),
+        };
+        let of = |asked: &Metered| (asked.meter.scope().to_owned(), asked.meter.counted());
+        let named = all.iter().filter(differs).map(|(asked, _)| of(asked));
+        let named: BTreeSet<(String, Counted)> = named.collect();
+        for (asked, part) in all {
+            if named.contains(&of(asked)) {
+                parts.insert(asked.meter.clone(), part);
+            } else {
+                parts.remove(&asked.meter);
+            }
+        }
+        parts
+    }
+
+    /// Whether a part fits if the window began at some moment, witnessed milliseconds; otherwise what this node has left.
+    fn fits(
+        &self,
+        asked: &Metered,
+        part: Part,
+        version: &[u8; 32],
+        since_ms: u64,
+    ) -> Result<(), Part> {
+        let now_ms = self.now.witnessed_ms;
+        let kept_ms = self.keepers.since(self.me, now_ms).unwrap_or(u64::MAX);
+        if since_ms < kept_ms.max(self.ledger.blind_ms()) {
+            return Err(Part::ZERO);
+        }
+        let bookings = &self.ledger.bookings;
+        let (used, versions) = bookings.used_beside(&asked.meter, &self.intent, version, since_ms);
+        let used = used.saturating_add(self.ledger.archive.used(&asked.meter, since_ms));
+        let limit = Part::of(asked.limit, self.keepers.most(since_ms, now_ms));
+        if part.max(versions).fits(used, limit) { Ok(()) } else { Err(limit.saturating_sub(used)) }
+    }
+}
+
+impl LedgerView for LimitCheck<'_> {
+    fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> quorate_policy::amount::Amount {
+        // Never asked: `weigh` answers for every windowed limit.
+        quorate_policy::amount::Amount::MAX
+    }
+
+    fn count(&self, _scope: &ScopeKey, _since_ms: u64) -> u64 {
+        u64::MAX
+    }
+
+    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
+        self.duplicate(raw_digest, &[])
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        let nonce = conflict::account_nonce(uses);
+        // A row without conflict keys does not identify its sender, so it matches every sender.
+        let same_sender = |other: &[u8; 32]| {
+            let both = nonce.as_ref().zip(self.ledger.own.get(other));
+            both.is_none_or(|(nonce, own)| {
+                own.conflicts.is_empty() || own.conflicts.contains(nonce)
+            })
+        };
+        let same_bytes = (*raw_digest, [0; 32])..=(*raw_digest, [0xff; 32]);
+        let requests = self.ledger.by_raw.range(same_bytes);
+        requests
+            .map(|(_, request)| *request)
+            .find(|other| *other != self.intent && same_sender(other))
+    }
+
+    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        let held = self.ledger.held.get(key)?;
+        (held.by != self.intent && is_held(held.expires_ms, now_ms)).then_some(held.by)
+    }
+
+    fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        self.holder(key, now_ms)?;
+        self.ledger.held.get(key).map(|held| held.version)
+    }
+
+    fn earlier(&self, _uses: &[ConflictKey], _now_ms: u64) -> Option<Earlier> {
+        self.earlier.clone()
+    }
+
+    fn reached(&self, now_ms: u64) -> u64 {
+        self.reached_ms.min(now_ms)
+    }
+
+    fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
+        let part = self.part(asked);
+        if part.is_zero() {
+            return Some(Weighed::Fits);
+        }
+        let (name, window) = (&asked.name, asked.meter.window());
+        if !self.is_keeper() {
+            return Some(Weighed::Exceeds {
+                message: format!(
+                    "{name}: this node keeps no limits, and no others have booked {part} of it"
+                ),
+                remedy: Some("ask nodes that keep the limits to vouch for the rest".to_owned()),
+            });
+        }
+        let version = self.version(uses);
+        let start = window_start(self.now.wall_ms, window);
+        let fits = |since_ms| self.fits(asked, part, &version, self.now.witnessed(since_ms));
+        let Err(left) = fits(start) else {
+            return Some(Weighed::Fits);
+        };
+        let later = unlocks(start, window, |since_ms| fits(since_ms).is_ok());
+        Some(Weighed::Exceeds {
+            message: format!(
+                "{name}: this node has {left} left of its part, and {part} would be needed"
+            ),
+            remedy: later.map(|at_ms| {
+                format!(
+                    "ask nodes with more room to vouch, or wait until {} while nothing else is spent",
+                    format_utc(at_ms)
+                )
+            }),
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! What earlier builds wrote down about limits when a key changed its committee.
+//!
+//! Each member then kept a part of every limit of its own, and took over a part of what the members before it had let through. Today a
+//! reshare leaves limits alone. What stands in older stores still counts until no window reaches it.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::amount::Amount;
+use quorate_policy::bookings::{Booking, Share};
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::id::WalletId;
+use quorate_policy::ledger::ScopeKey;
+use quorate_policy::part::Part;
+
+use crate::codec::{Malformed, Reader};
+use crate::engine::state::effects::damaged_row;
+use crate::engine::state::keyring::record::{SharingPosition, SharingRecord};
+use crate::store::{Contents, StoreError, Table};
+
+const BAD: Malformed = Malformed("totals");
+
+/// What counts in a store of an earlier build beside its own rows.
+#[derive(Debug, Default)]
+pub(crate) struct LegacyLimits {
+    /// What was taken over, as one booking for each moment.
+    pub(crate) bookings: Vec<Booking>,
+    /// What was spent before this moment, witnessed milliseconds, was never told, or not of single destinations; zero if all was.
+    pub(crate) blind_ms: u64,
+}
+
+/// What a sharing took over: until when it was spent, and what, if that was told.
+type TakenOver = (u64, Option<Vec<Booking>>);
+
+impl LegacyLimits {
+    /// Reads it back; `threshold` says of how many signers a member of a key was one.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`].
+    pub(crate) fn read(
+        contents: &Contents,
+        threshold: impl Fn(&[u8; 32]) -> u16,
+    ) -> Result<Self, StoreError> {
+        let mut joined: BTreeMap<([u8; 32], SharingPosition), TakenOver> = BTreeMap::new();
+        for row in contents.rows(Table::Sharings) {
+            let bad = damaged_row(Table::Sharings, row);
+            match SharingRecord::decode(&row.body).map_err(&bad)? {
+                SharingRecord::Joined { key, place, before_ms } => {
+                    joined.insert((key, place), (before_ms, None));
+                }
+                SharingRecord::Inherited { key, place, totals } => {
+                    let told = decode(&totals, threshold(&key)).map_err(&bad)?;
+                    if let Some((_, bookings)) = joined.get_mut(&(key, place)) {
+                        *bookings = told;
+                    }
+                }
+                _ => {}
+            }
+        }
+        let mut all = Self::default();
+        // The last one of a key was a part of all that had been spent before.
+        let latest: BTreeMap<[u8; 32], _> =
+            joined.into_iter().map(|((key, _), part)| (key, part)).collect();
+        for (before_ms, bookings) in latest.into_values() {
+            match bookings {
+                Some(bookings) => all.bookings.extend(bookings),
+                None => all.blind_ms = all.blind_ms.max(before_ms),
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// Reads totals scope by scope, each a list of times with amounts and numbers of requests; `None` where no single destination is told of
+/// though something was spent.
+fn decode(bytes: &[u8], threshold: u16) -> Result<Option<Vec<Booking>>, Malformed> {
+    let mut reader = Reader::new("totals", bytes);
+    let mut bookings: BTreeMap<u64, Booking> = BTreeMap::new();
+    let (mut something, mut destinations) = (false, false);
+    for bytes in reader.list()? {
+        let mut reader = Reader::new("totals", bytes);
+        let scope = decode_scope(&mut reader)?;
+        destinations |= matches!(scope, ScopeKey::Destination { .. });
+        for bytes in reader.list()? {
+            let mut reader = Reader::new("totals", bytes);
+            let at_ms = reader.u64()?;
+            let amount = Amount::from_be_bytes(reader.array()?);
+            let count = Amount::from_u64(reader.u64()?);
+            reader.finish()?;
+            let booking = bookings.entry(at_ms).or_default();
+            booking.at_ms = at_ms;
+            let share = Share {
+                amounts: Part::of(amount, threshold),
+                requests: Part::of(count, threshold),
+            };
+            booking.shares.insert(scope.to_string(), share);
+            something = true;
+        }
+        reader.finish()?;
+    }
+    reader.finish()?;
+    let coarse = something && !destinations;
+    Ok((!coarse).then(|| bookings.into_values().collect()))
+}
+
+/// `u8 kind | wallet or chain | destination | asset`, empty where there is none.
+fn decode_scope(reader: &mut Reader<'_>) -> Result<ScopeKey, Malformed> {
+    let kind = reader.u8()?;
+    let (where_, to, asset) = (reader.text()?, reader.text()?, reader.text()?);
+    let some = |text: &str| match text {
+        "" => Ok(None),
+        text => Asset::parse(text).map(Some).map_err(|_| BAD),
+    };
+    let chain = || Chain::parse(&where_).map_err(|_| BAD);
+    Ok(match (kind, to.as_str()) {
+        (1, "") => ScopeKey::Asset { chain: chain()?, asset: some(&asset)?.ok_or(BAD)? },
+        (2, to) => ScopeKey::Destination {
+            chain: chain()?,
+            to: Address::parse(to).map_err(|_| BAD)?,
+            asset: some(&asset)?,
+        },
+        (3, "") => ScopeKey::Wallet {
+            wallet: WalletId::parse(&where_).map_err(|_| BAD)?,
+            asset: some(&asset)?,
+        },
+        _ => return Err(BAD),
+    })
+}

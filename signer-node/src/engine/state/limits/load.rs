@@ -1,0 +1,47 @@
+//! Rebuilds the ledger from stored rows.
+
+use quorate_policy::cluster::MIN_THRESHOLD;
+
+use super::ledger::Ledger;
+use super::ledger::row::LedgerRow;
+use super::legacy::LegacyLimits;
+use crate::engine::state::effects::damaged_row;
+use crate::engine::state::keyring::Keyring;
+use crate::store::{Contents, StoreError, Table};
+
+/// Loads the reservations, including those that earlier builds wrote.
+pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledger, StoreError> {
+    let mut ledger = Ledger::default();
+    let of_key = |key: &[u8; 32]| lowest_threshold(keyring, key);
+    let inherited = LegacyLimits::read(contents, of_key)?;
+    // Earlier builds did not write down with which key a wallet signed.
+    let lowest = keyring.iter().map(|(key, _)| of_key(key)).min();
+    let lowest = lowest.unwrap_or(MIN_THRESHOLD);
+    for row in contents.rows(Table::Ledger) {
+        let booked = LedgerRow::of_store(&row.key, &row.body, lowest);
+        let booked = booked.map_err(damaged_row(Table::Ledger, row))?;
+        ledger.load(row.key.clone(), &booked);
+    }
+    ledger.inherit(inherited.bookings);
+    ledger.late(inherited.blind_ms);
+    if let Some(origin) = keyring.origin() {
+        ledger.blind_before(origin.settled.unwrap_or(u64::MAX));
+    }
+    Ok(ledger)
+}
+
+/// Of how many signers this node was at least one when an earlier build booked whole amounts: the lowest threshold that a key has had, where
+/// all of its history is here; otherwise the lowest there is.
+fn lowest_threshold(keyring: &Keyring, key: &[u8; 32]) -> u16 {
+    let Some(held) = keyring.get(key) else {
+        return MIN_THRESHOLD;
+    };
+    let (base, chain) = (held.lineage.base(), held.lineage.chain());
+    let epochs = usize::try_from(held.lineage.active().epoch().0);
+    if epochs != Ok(chain.len()) {
+        return MIN_THRESHOLD;
+    }
+    let later = chain.iter();
+    let later = later.map(|certificate| certificate.request().params().threshold());
+    later.fold(base.params().threshold(), u16::min)
+}

@@ -1,0 +1,226 @@
+//! Announced requests: when this node first saw each, and which idempotency key it has.
+
+pub(crate) mod idempotency;
+pub(crate) mod intents;
+pub(crate) mod sync;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::link::Receipt as FirstSeen;
+use quorate_proto::v1::FailureCode;
+use tonic::codegen::Bytes;
+
+use self::idempotency::bind_key;
+use self::intents::{IntentRecord, Intents, SeenIntent, append_intent_record};
+use self::sync::KeySyncProgress;
+use super::effects::{Capacity, Effects, Lookup, PeerTimes};
+use super::governance::{Governance, wallet_of};
+use super::limits::LimitState;
+use crate::clock::Now;
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+
+/// The live requests, and the idempotency keys of all remembered ones.
+pub(crate) struct Requests {
+    local: Arc<NodeIdentity>,
+    intents: Intents,
+    sync: KeySyncProgress,
+    disk: Arc<dyn Lookup>,
+}
+
+impl Requests {
+    pub(crate) fn new(local: Arc<NodeIdentity>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
+        Self { local, intents, sync: KeySyncProgress::default(), disk }
+    }
+
+    pub(crate) const fn intents(&self) -> &Intents {
+        &self.intents
+    }
+
+    pub(crate) fn expire(&mut self, now: Now) {
+        self.intents.expire(now.certain_ms);
+    }
+
+    /// Forgets an announcement whose row could not be written.
+    pub(crate) fn forget(&mut self, intent: &[u8; 32]) {
+        self.intents.forget(intent);
+    }
+
+    /// Notes how often coordinators have taken a request over from each other.
+    pub(crate) fn note_turn(&mut self, intent: [u8; 32], turn: u32) {
+        self.intents.note_turn(intent, turn);
+    }
+
+    /// The row that goes with the first share for an intent that nobody announced here: its name is taken and its time runs from
+    /// `first_seen_ms`, as if it had been announced. `None` for an announced one.
+    ///
+    /// # Errors
+    /// `Conflict` if another intent has the name: who relays requests cannot have both signed by announcing neither.
+    pub(super) fn unannounced(
+        &mut self,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+        first_seen_ms: u64,
+    ) -> Result<Option<SeenIntent>, Refusal> {
+        let digest = signed.digest();
+        self.intents.expire(now.certain_ms);
+        if self.intents.get(&digest).is_some() {
+            return Ok(None);
+        }
+        Ok(Some(SeenIntent {
+            intent: digest,
+            first_seen_ms,
+            witnessed_ms: now.witnessed(first_seen_ms),
+            expires_ms: signed.intent().expires_ms,
+            name: self.key_for_new_request(limits, now, signed)?,
+        }))
+    }
+
+    /// The name of a request that is not known here, unless another one has it, or this one may have been known here before.
+    fn key_for_new_request(
+        &self,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+    ) -> Result<[u8; 32], Refusal> {
+        let intent = signed.intent();
+        if now.forgotten.may_have(intent.created_ms, intent.expires_ms) {
+            let message = "the request had ended by this node's clock, which was put back since, and may have been withdrawn";
+            let hint = "other nodes may still sign it; check this node's clock";
+            return Err(Refusal::new(FailureCode::Denied, message, hint));
+        }
+        self.unused_key(limits, signed)
+    }
+
+    /// Records the first announcement of a request. There are no effects for a known request.
+    pub(crate) fn admit(
+        &mut self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+        capacity: &Capacity<'_>,
+    ) -> Result<(SeenIntent, Effects), Refusal> {
+        let (intent, digest) = (signed.intent(), signed.digest());
+        if intent.expires_ms <= now.wall_ms {
+            return Err(Refusal::denied("the intent has expired"));
+        }
+        governance.check_origin(&self.local, now, signed)?;
+        let active = governance.active(&now)?;
+        wallet_of(active.document(), intent)?;
+        self.intents.expire(now.certain_ms);
+        if let Some(seen) = self.intents.get(&digest) {
+            return Ok((seen.clone(), Effects::default()));
+        }
+        let name = self.key_for_new_request(limits, now, signed)?;
+        if u64::try_from(self.intents.len()).unwrap_or(u64::MAX) >= capacity.live_intents {
+            return Err(Refusal::unavailable(
+                "too many live intents",
+                "wait until some expire, or raise limits.live_intents",
+            ));
+        }
+        (capacity.check_space)()?;
+        let seen = SeenIntent {
+            intent: digest,
+            first_seen_ms: now.wall_ms,
+            witnessed_ms: now.witnessed_ms,
+            expires_ms: intent.expires_ms,
+            name,
+        };
+        let record = IntentRecord::Announced(seen.clone());
+        let may_be_signed = limits.ledger().may_be_signed(&digest);
+        let rows = vec![append_intent_record(&record), bind_key(&seen, may_be_signed)];
+        self.intents.record(record);
+        Ok((seen, rows.into()))
+    }
+
+    /// Withdraws a request. There are no effects if it is unknown or already withdrawn.
+    pub(crate) fn withdraw(
+        &mut self,
+        limits: &LimitState,
+        digest: [u8; 32],
+    ) -> Result<Effects, Refusal> {
+        if limits.ledger().may_be_signed(&digest) {
+            let message = "a share for this request may have left; it cannot be withdrawn";
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                message,
+                "wait for the request to expire",
+            ));
+        }
+        if self.intents.get(&digest).is_none() || self.intents.withdrawn(&digest) {
+            return Ok(Effects::default());
+        }
+        let record = IntentRecord::Withdrawn(digest);
+        let rows = vec![append_intent_record(&record)];
+        self.intents.record(record);
+        Ok(rows.into())
+    }
+
+    /// Returns the rows that bind a request's idempotency key when quota is reserved for it.
+    pub(super) fn bind(
+        &mut self,
+        limits: &LimitState,
+        digest: [u8; 32],
+        unannounced: Option<SeenIntent>,
+    ) -> Effects {
+        let mut rows = Vec::new();
+        // The name is bound, and from now on with the word that a share may have left.
+        let known = self.intents.get(&digest).cloned();
+        if let Some(seen) = unannounced.clone().or(known) {
+            rows.push(bind_key(&seen, limits.ledger().may_be_signed(&digest)));
+        }
+        if let Some(seen) = unannounced {
+            let record = IntentRecord::Announced(seen);
+            rows.push(append_intent_record(&record));
+            self.intents.record(record);
+        }
+        rows.into()
+    }
+
+    /// When the request was first seen: by this node, else the latest of `threshold` receipts of distinct members of the key's
+    /// committee. At most `threshold - 1` of them lie, so the latest is not earlier than an honest one.
+    pub(super) fn first_seen(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Option<u64> {
+        let threshold = public.params().threshold();
+        if let Some(seen) = self.intents.get(digest) {
+            return Some(now.on_wall(seen.witnessed_ms));
+        }
+        let local = &self.local;
+        let mut times: BTreeMap<[u8; 32], u64> = BTreeMap::new();
+        for bytes in receipts {
+            let by = FirstSeen::about(bytes).map(|(node, _)| NodeId::from_bytes(node));
+            let member = by.filter(|node| public.index_of(node).is_some());
+            let member = member.and_then(|node| local.roster.get(&node));
+            let cluster = local.cluster.cluster_id.as_str();
+            let receipt =
+                member.and_then(|member| FirstSeen::decode_time(bytes, cluster, &member.identity));
+            if let Some(receipt) = receipt.filter(|receipt| receipt.intent == *digest) {
+                let time = times.entry(receipt.node_id).or_insert(receipt.first_seen_ms);
+                *time = (*time).max(receipt.first_seen_ms);
+                peer_times.push((NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms));
+            }
+        }
+        // By a clock that was set ahead the request would have waited for long already.
+        let is_certain = now.wall_ms.saturating_sub(now.certain_ms) <= MAX_SKEW_MS;
+        if !is_certain || times.len() < usize::from(threshold) {
+            return None;
+        }
+        // More receipts than needed: the threshold earliest are the ones that any honest caller could have shown.
+        let mut earliest: Vec<u64> = times.into_values().collect();
+        earliest.sort_unstable();
+        earliest.get(usize::from(threshold).saturating_sub(1)).copied()
+    }
+}

@@ -1,0 +1,180 @@
+//! What initiators call their requests: an idempotency key stands for one request for as long as the policy says, whatever a coordinator
+//! remembers.
+//!
+//! A node notes a name before it answers an announcement or gives a share, and refuses every other request under it. A share leaves only if
+//! more than half of the nodes that keep the limits are known to have noted the name, so two requests of one name would have an honest node in
+//! common. A node that came later than the policy, or has lost its store, does not know the names of before: it counts for nobody until it has
+//! copied them from more than half of those that kept the limits before it.
+//!
+//! ```text
+//! names        initiator and key, hashed 32   ->  request 32 | u8 1 if a share of this node may have left
+//!              "copied"                       ->  u64be up to when the names of before were copied, witnessed ms
+//! 4 | 4 | u16be bucket                                   asks for names, from a bucket of the asked on
+//! 4 | 5 | u8 1 if it knows all | u16be next, 0 at the end | list of (name 32 | request 32)
+//! ```
+
+use std::collections::BTreeSet;
+
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::link::Receipt;
+use quorate_proto::v1::FailureCode;
+use sha2::{Digest as _, Sha256};
+use tonic::codegen::Bytes;
+
+use super::Requests;
+use super::intents::{IntentRecord, SeenIntent};
+use crate::clock::Now;
+use crate::codec::{Malformed, Reader, Writer};
+use crate::engine::state::governance::Governance;
+use crate::engine::state::limits::LimitState;
+use crate::failure::Refusal;
+use crate::store::{Change, Table};
+
+/// The row that says that all names of before have been copied.
+pub(super) const COPIED: &[u8] = b"copied";
+
+/// What a name stands for on which nodes differ: nothing that there is.
+pub(super) const NO_REQUEST: [u8; 32] = [0; 32];
+
+/// What an initiator calls a request, as 32 bytes: the same for every intent under one idempotency key.
+fn key_digest(signed: &SignedIntent) -> [u8; 32] {
+    let intent = signed.intent();
+    let named = Writer::new()
+        .bytes(b"quorate/request-name/v1")
+        .bytes(intent.initiator.as_bytes())
+        .bytes(intent.idempotency_key.as_bytes())
+        .finish();
+    Sha256::digest(named).into()
+}
+
+pub(super) fn encode_binding(request: &[u8; 32], signed: bool) -> Vec<u8> {
+    Writer::new().fixed(request).u8(signed.into()).finish()
+}
+
+pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed> {
+    let mut reader = Reader::new("name", body);
+    let (request, signed) = (reader.array()?, reader.u8()?);
+    reader.finish()?;
+    Ok((request, signed == 1))
+}
+
+/// The name in a row of the log of intents, and what it stands for. Whether a share had left is not in that row, so it may have.
+pub(crate) fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
+    match IntentRecord::decode(body) {
+        Ok(IntentRecord::Announced(seen)) => Some((seen.name, encode_binding(&seen.intent, true))),
+        Ok(IntentRecord::Withdrawn(_)) | Err(_) => None,
+    }
+}
+
+/// Notes the name of a request.
+pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
+    Change::Put {
+        table: Table::Names,
+        key: seen.name.to_vec(),
+        body: encode_binding(&seen.intent, signed),
+    }
+}
+
+impl Requests {
+    /// The request's name, unless another one has it.
+    pub(super) fn unused_key(
+        &self,
+        limits: &LimitState,
+        signed: &SignedIntent,
+    ) -> Result<[u8; 32], Refusal> {
+        let (name, digest) = (key_digest(signed), signed.digest());
+        let live = self.intents.conflict(&name, &digest);
+        let kept = match live {
+            Some(other) => Some((other, limits.ledger().may_be_signed(&other))),
+            None => match self.disk.lookup(Table::Names, &name)? {
+                Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
+                None => None,
+            },
+        };
+        let Some((other, may_be_signed)) = kept.filter(|(other, _)| *other != digest) else {
+            return Ok(name);
+        };
+        let left = if may_be_signed {
+            "a share of this node for it may have left"
+        } else {
+            "no share of this node has left for it"
+        };
+        let message = format!(
+            "this idempotency key was used for another intent: request {}; {left}",
+            hex::encode(other)
+        );
+        let hint = quorate_proto::convert::KEY_TAKEN_HINT;
+        Err(Refusal::new(FailureCode::Conflict, message, hint))
+    }
+
+    /// From when on this node was told of every request itself, witnessed milliseconds: since it keeps the limits, and has its store. `None` if
+    /// it does not keep them: others may be signed without its being told.
+    pub(super) fn informed_since(&self, limits: &LimitState, now: Now) -> Option<u64> {
+        let keeps = limits.quota_holders().since(self.local.index.get(), now.witnessed_ms)?;
+        Some(keeps.max(limits.ledger().blind_ms()))
+    }
+
+    /// Whether this node knows all names that are remembered.
+    pub(crate) fn knows_all_keys(
+        &self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+    ) -> bool {
+        let Some(since_ms) = self.informed_since(limits, now) else {
+            return false;
+        };
+        let told_ms = now.witnessed_ms.saturating_sub(since_ms);
+        let has_copied = || {
+            let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
+            let copied = copied.and_then(|row| Some(u64::from_be_bytes(row.try_into().ok()?)));
+            copied.is_some_and(|copied_ms| copied_ms >= since_ms)
+        };
+        since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
+    }
+
+    /// Whether enough nodes have noted the name of a request that `signers` are about to sign.
+    ///
+    /// # Errors
+    /// `NotYet` if not more than half of the keepers are known to.
+    pub(crate) fn check_acknowledged(
+        &self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        signers: impl Iterator<Item = NodeId>,
+    ) -> Result<(), Refusal> {
+        let local = &self.local;
+        let Some(keepers) = limits.quota_holders().at(now.witnessed_ms) else {
+            return Ok(());
+        };
+        let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
+        let cluster = local.cluster.cluster_id.as_str();
+        let noted = receipts.iter().filter_map(|bytes| {
+            let receipt = Receipt::decode(bytes).filter(|receipt| receipt.intent == *digest)?;
+            let member = local.roster.get(&NodeId::from_bytes(receipt.node_id))?;
+            let signed =
+                Receipt::digest(cluster, &receipt.intent, &receipt.node_id, receipt.first_seen_ms);
+            let is_signed = member.identity.verify(&signed, &receipt.signature);
+            is_signed.then(|| member.index.get())
+        });
+        let signers = signers.filter_map(|node| number(&node));
+        let mut known: BTreeSet<u16> = noted.chain(signers).collect();
+        if !self.knows_all_keys(governance, limits, now) {
+            known.remove(&local.index.get());
+        }
+        let count = known.intersection(keepers).count();
+        if count.saturating_mul(2) > keepers.len() {
+            return Ok(());
+        }
+        let message = format!(
+            "{count} of {} nodes that keep the limits are known to have noted the request's name; more than half must",
+            keepers.len()
+        );
+        let hint = "announce it to more of them and show their receipts";
+        Err(Refusal::new(FailureCode::NotYet, message, hint))
+    }
+}

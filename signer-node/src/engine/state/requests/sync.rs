@@ -1,0 +1,177 @@
+//! Copying the idempotency keys of earlier requests from other nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::id::NodeId;
+
+use super::Requests;
+use super::idempotency::{COPIED, NO_REQUEST, decode_binding, encode_binding};
+use crate::clock::Now;
+use crate::codec::Writer;
+use crate::engine::state::effects::{Effects, Lookup};
+use crate::engine::state::governance::Governance;
+use crate::engine::state::governance::replication::RECORDS;
+use crate::engine::state::limits::LimitState;
+use crate::failure::Refusal;
+use crate::store::{Change, Table};
+
+pub(crate) const KEY_QUERY: u8 = 4;
+
+pub(crate) const KEY_PAGE: u8 = 5;
+
+/// How far another node has come with telling its names.
+#[derive(Clone, Copy, Debug, Default)]
+struct KeySource {
+    /// From which bucket on it is asked next.
+    next: u16,
+    is_complete: bool,
+    /// Whether it knows all names itself.
+    knows: bool,
+}
+
+/// How far this node has come with copying the names of before.
+#[derive(Debug, Default)]
+pub(crate) struct KeySyncProgress {
+    /// The names of before this moment, witnessed milliseconds.
+    before_ms: u64,
+    /// Those that kept the limits then.
+    sources: BTreeMap<u16, KeySource>,
+}
+
+/// Whether enough nodes have told all names that they have. More than half are enough if they know all; where too few do, because their
+/// stores were lost as well, all of them together know what is left. Nothing can be learnt of those that are lost for good: once the policy
+/// names them no more as `keepers`, the others are enough, unless one of them knows all and the rest is only late.
+fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSet<u16>>) -> bool {
+    let sure = sources.values().filter(|source| source.is_complete && source.knows).count();
+    if sure.saturating_mul(2) > sources.len() || sources.values().all(|source| source.is_complete) {
+        return true;
+    }
+    let is_left = |index: &u16| keepers.is_some_and(|keepers| keepers.contains(index));
+    let left = sources.iter().filter(|(index, _)| is_left(index));
+    // More than half of all: otherwise keepers that are only late could be passed over.
+    let are_most = left.clone().count().saturating_mul(2) > sources.len();
+    let mut left = left.map(|(_, source)| source);
+    sure == 0 && are_most && left.all(|source| source.is_complete)
+}
+
+/// Encodes the query for a peer's idempotency keys from a bucket on.
+pub(crate) fn encode_key_query(from: u16) -> Vec<u8> {
+    Writer::new().u8(RECORDS).u8(KEY_QUERY).u16(from).finish()
+}
+
+/// Returns the rows that add a peer's idempotency keys to this node's. A key that the two bind to
+/// different requests is bound to none.
+pub(crate) fn merge_keys(names: Vec<&[u8]>, disk: &dyn Lookup) -> Result<Effects, Refusal> {
+    let mut new = Vec::new();
+    for pair in names {
+        let (name, request) = pair
+            .split_first_chunk::<32>()
+            .and_then(|(name, request)| Some((name, <[u8; 32]>::try_from(request).ok()?)))
+            .ok_or_else(|| Refusal::malformed("a name that is not 32 bytes"))?;
+        let known = disk.lookup(Table::Names, name)?;
+        let known = known.map(|body| decode_binding(&body)).transpose();
+        let request = match known.map_err(Refusal::internal)? {
+            None => request,
+            Some((known, _)) if known == request || known == NO_REQUEST => continue,
+            Some(_) => NO_REQUEST,
+        };
+        new.push(Change::Put {
+            table: Table::Names,
+            key: name.to_vec(),
+            body: encode_binding(&request, true),
+        });
+    }
+    Ok(new.into())
+}
+
+impl Requests {
+    /// Returns the peers to ask for keys, each with its next bucket; `None` if no sync is due.
+    pub(crate) fn plan_sync(
+        &mut self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+    ) -> Option<Vec<(NodeId, u16)>> {
+        // A restored node does not know since when until it is confirmed; what it copied before would count for all time.
+        let missing = self.informed_since(limits, now).filter(|since_ms| *since_ms < u64::MAX);
+        let before_ms = missing.filter(|_| !self.knows_all_keys(governance, limits, now))?;
+        if self.sync.before_ms != before_ms {
+            self.sync = KeySyncProgress { before_ms, sources: BTreeMap::new() };
+        }
+        let keepers = limits.quota_holders().at(before_ms.saturating_sub(1)).cloned();
+        let keepers = keepers.unwrap_or_default();
+        let local = &self.local;
+        let others = local.roster.by_index();
+        let others: BTreeMap<u16, NodeId> = others
+            .filter(|(index, node)| keepers.contains(&index.get()) && *node != local.node)
+            .map(|(index, node)| (index.get(), node))
+            .collect();
+        let sources = &mut self.sync.sources;
+        // A node that has left the cluster tells nothing more.
+        sources.retain(|index, _| others.contains_key(index));
+        let asked = others.into_iter().filter_map(|(index, node)| {
+            let source = sources.entry(index).or_default();
+            (!source.is_complete).then_some((node, source.next))
+        });
+        Some(asked.collect())
+    }
+
+    /// Returns the bucket that a node is asked for next, unless it is no source or has sent all.
+    pub(crate) fn next_bucket(&self, node: u16) -> Option<u16> {
+        let source = self.sync.sources.get(&node)?;
+        (!source.is_complete).then_some(source.next)
+    }
+
+    /// Notes that a node's page is durable. `next` is zero after its last page.
+    pub(crate) fn note_page(&mut self, node: u16, next: u16, knows: bool) {
+        if let Some(source) = self.sync.sources.get_mut(&node) {
+            *source = KeySource { next, is_complete: next == 0, knows };
+        }
+    }
+
+    /// Returns the row that completes the sync; no effects until enough nodes have sent all their keys.
+    pub(crate) fn finish_sync(
+        &self,
+        limits: &LimitState,
+        lost: &BTreeSet<NodeId>,
+        now: Now,
+    ) -> Effects {
+        let keepers = limits.quota_holders().at(now.witnessed_ms);
+        // It takes both this node's operator and the policy to say that nothing will be heard of a keeper. All others must tell then.
+        let lost = lost.iter().filter_map(|node| self.local.roster.index(node));
+        let mut gone: BTreeSet<u16> = lost.map(|index| index.get()).collect();
+        gone.retain(|index| keepers.is_some_and(|keepers| !keepers.contains(index)));
+        let mut sources = self.sync.sources.iter();
+        let rest_has_told =
+            sources.all(|(index, source)| source.is_complete || gone.contains(index));
+        if !rest_has_told && !is_sync_complete(&self.sync.sources, keepers) {
+            return Effects::default();
+        }
+        let body = self.sync.before_ms.to_be_bytes().to_vec();
+        vec![Change::Put { table: Table::Names, key: COPIED.to_vec(), body }].into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_told_by_more_than_half_or_by_all_that_are_left() {
+        let source = |is_complete, knows| KeySource { next: 0, is_complete, knows };
+        let (knows, lost, silent) = (source(true, true), source(true, false), source(false, false));
+        let told = |sources: [KeySource; 3], keepers: &[u16]| {
+            let keepers = keepers.iter().copied().collect();
+            is_sync_complete(&(1..).zip(sources).collect(), Some(&keepers))
+        };
+        assert!(told([knows, knows, silent], &[1, 2, 3]));
+        assert!(!told([knows, silent, silent], &[1, 2, 3]));
+        assert!(told([lost, lost, lost], &[1, 2, 3]));
+        assert!(!told([lost, lost, silent], &[1, 2, 3]));
+        assert!(told([lost, lost, silent], &[1, 2]), "the third is lost for good");
+        assert!(!told([lost, silent, silent], &[1, 2]));
+        assert!(!told([lost, silent, silent], &[1]), "the others may be late");
+        assert!(!told([knows, silent, silent], &[1, 4]), "the others are only late");
+        assert!(!told([silent, silent, silent], &[4]));
+    }
+}

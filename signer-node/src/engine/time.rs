@@ -1,0 +1,56 @@
+//! The host's clocks, and the times that other nodes report.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_core::id::NodeId;
+
+use crate::clock::{ClockFault, Reading, Witnesses};
+use crate::engine::identity::NodeIdentity;
+use crate::failure::Refusal;
+
+/// Where the time comes from: the system, or a test.
+pub type TimeSource = Arc<dyn Fn() -> Result<Reading, ClockFault> + Send + Sync>;
+
+/// Reads the host's clocks, and collects the times of other nodes to compare them with.
+pub(crate) struct HostTime {
+    source: TimeSource,
+    /// The times that other nodes have said.
+    witnesses: Mutex<Witnesses>,
+    local: Arc<NodeIdentity>,
+}
+
+impl HostTime {
+    pub(crate) fn new(source: TimeSource, local: &Arc<NodeIdentity>) -> Arc<Self> {
+        Arc::new(Self { source, witnesses: Mutex::default(), local: Arc::clone(local) })
+    }
+
+    /// Reads the clocks, without checking them.
+    pub(crate) fn read(&self) -> Result<Reading, ClockFault> {
+        (self.source)()
+    }
+
+    /// Milliseconds that no one can set: what the deadlines of key generations run on.
+    pub(crate) fn boot_ms(&self) -> Result<u64, Refusal> {
+        Ok(self.read()?.boot_ms)
+    }
+
+    /// Returns the wall time that enough other nodes support.
+    pub(crate) fn peer_time(&self, boot_ms: u64) -> Option<u64> {
+        self.witnesses().time(self.local.cluster.threshold, boot_ms)
+    }
+
+    /// Takes note of the time that another node has signed, or said in a session with this one.
+    pub(crate) fn observe_peer_time(&self, node: NodeId, said_ms: u64) {
+        if node == self.local.node {
+            return;
+        }
+        if let Ok(boot_ms) = self.boot_ms() {
+            self.witnesses().hear(*node.as_bytes(), said_ms, boot_ms);
+        }
+    }
+
+    fn witnesses(&self) -> MutexGuard<'_, Witnesses> {
+        let witnesses = self.witnesses.lock();
+        witnesses.unwrap_or_else(PoisonError::into_inner)
+    }
+}
