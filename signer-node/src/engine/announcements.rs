@@ -95,12 +95,12 @@ impl Announcements {
             first_seen_ms: seen.first_seen_ms,
             signature: [0; 64],
         };
-        let knows_names = {
+        let knows_all_keys = {
             let mut state = self.state.lock();
             let now = state.now();
             now.is_ok_and(|now| state.knows_all_keys(now))
         };
-        if knows_names {
+        if knows_all_keys {
             receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
             receipt.encode().into()
         } else {

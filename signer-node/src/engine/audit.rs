@@ -19,24 +19,6 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::time::TimeSource;
 use crate::failure::Refusal;
 
-/// Writes this node's audit entries.
-pub(crate) struct AuditLog {
-    recorder: Recorder,
-    /// Where commands leave entries for the audit log.
-    left_entries: PathBuf,
-    local: Arc<NodeIdentity>,
-}
-
-impl AuditLog {
-    pub(crate) fn new(
-        recorder: Recorder,
-        left_entries: PathBuf,
-        local: &Arc<NodeIdentity>,
-    ) -> Arc<Self> {
-        Arc::new(Self { recorder, left_entries, local: Arc::clone(local) })
-    }
-}
-
 /// Opens the node's log. Its key follows from the identity, so a node that comes back from a backup signs as before.
 pub(crate) fn open_recorder(
     config: &Config,
@@ -92,7 +74,23 @@ impl CallSummary {
     }
 }
 
+/// Writes this node's audit entries.
+pub(crate) struct AuditLog {
+    recorder: Recorder,
+    /// Where commands leave entries for the audit log.
+    left_entries: PathBuf,
+    local: Arc<NodeIdentity>,
+}
+
 impl AuditLog {
+    pub(crate) fn new(
+        recorder: Recorder,
+        left_entries: PathBuf,
+        local: &Arc<NodeIdentity>,
+    ) -> Arc<Self> {
+        Arc::new(Self { recorder, left_entries, local: Arc::clone(local) })
+    }
+
     pub(crate) const fn recorder(&self) -> &Recorder {
         &self.recorder
     }

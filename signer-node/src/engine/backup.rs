@@ -243,7 +243,7 @@ fn restored(
     let mut changes = vec![
         lineage,
         Change::Seal { label, record: share },
-        known.known(digest),
+        known.known_row(digest),
         append_sharing_record(&active),
         append_sharing_record(&mark),
     ];

@@ -53,7 +53,7 @@ struct RunningSession {
     slot: SessionSlot,
     inbox: mpsc::Sender<Inbound>,
     /// Everything said so far, to be said again when a tunnel had to be replaced.
-    said: Vec<Outbound>,
+    sent: Vec<Outbound>,
 }
 
 pub(crate) struct EarlyMessage {
@@ -244,7 +244,7 @@ impl CeremonyTable {
             let _ = inbox
                 .try_send(Inbound { from: dealer.unwrap_or(early.from), bytes: early.envelope });
         }
-        let running = RunningSession { slot, inbox, said: Vec::new() };
+        let running = RunningSession { slot, inbox, sent: Vec::new() };
         let request = running.slot.request;
         self.running.insert(request, running);
         Ok(receiver)
@@ -265,7 +265,7 @@ impl CeremonyTable {
         me: NodeId,
     ) -> Option<Recipients> {
         let running = self.running.get_mut(request)?;
-        running.said.push(outbound.clone());
+        running.sent.push(outbound.clone());
         let nodes = match outbound.to {
             Recipient::Everyone => {
                 running.slot.peers.iter().copied().filter(|node| *node != me).collect()
@@ -279,12 +279,12 @@ impl CeremonyTable {
     /// Returns every message that running sessions have sent to a node.
     pub(crate) fn messages_sent_to(&self, node: NodeId) -> Vec<Vec<u8>> {
         let to_node =
-            |said: &&Outbound| said.to == Recipient::Everyone || said.to == Recipient::One(node);
+            |sent: &&Outbound| sent.to == Recipient::Everyone || sent.to == Recipient::One(node);
         let running = self.running.iter();
         let all = running.filter(|(_, running)| running.slot.peers.contains(&node)).flat_map(
             |(request, running)| {
-                let said = running.said.iter().filter(to_node);
-                said.map(|said| encode_ceremony_message(request, running.slot.attempt, &said.bytes))
+                let sent = running.sent.iter().filter(to_node);
+                sent.map(|sent| encode_ceremony_message(request, running.slot.attempt, &sent.bytes))
                     .collect::<Vec<_>>()
             },
         );
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a75_messages_for_generations_that_never_start_take_no_room_of_other_peers() {
+    fn a75_early_messages_of_one_peer_do_not_evict_those_of_others() {
         let mut ceremonies = CeremonyTable::default();
         for request in 0..=255 {
             ceremonies.keep_early(early(1, request, 200_000));

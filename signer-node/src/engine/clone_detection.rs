@@ -84,7 +84,7 @@ impl SnapshotDetector {
     }
 
     /// The sign that this machine was resumed since the last look, if there is one.
-    fn look(&mut self, reading: Reading) -> Result<Option<&'static str>, ClockFault> {
+    fn detect_resume(&mut self, reading: Reading) -> Result<Option<&'static str>, ClockFault> {
         let is_another = self.generation.has_changed()?;
         let ahead_ms = |reading: Reading| reading.wall_ms.saturating_sub(reading.boot_ms);
         let before = self.reading.replace(reading).unwrap_or(reading);
@@ -106,7 +106,7 @@ impl SnapshotDetector {
             .u64(self.reading.map_or(0, |reading| reading.wall_ms))
             .u64(self.reading.map_or(0, |reading| reading.boot_ms))
             .u64(self.generation.counter())
-            .bytes(&self.markers.places())
+            .bytes(&self.markers.read_positions())
             .finish()
     }
 }
@@ -148,7 +148,7 @@ impl CloneDetector {
     /// Reads the clocks. Whoever makes or uses a nonce does so first: those that another life of this memory may have used are dropped here.
     pub(crate) fn read_clocks(&mut self, keyring: &Keyring) -> Result<Reading, ClockFault> {
         let reading = self.time.read()?;
-        if let Some(sign) = self.detector.look(reading)? {
+        if let Some(sign) = self.detector.detect_resume(reading)? {
             // The records of a session have nonces too.
             self.peers.end_all_sessions();
             self.drop_nonces(keyring, sign);
@@ -185,10 +185,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_that_have_seen_different_things_draw_in_different_circumstances() {
+    fn clones_with_different_observations_have_different_entropy_contexts() {
         let copy = |wall_ms, count| {
             let mut detector = SnapshotDetector::new(&Snapshots::default()).unwrap();
-            detector.look(Reading::new(wall_ms, 1, [1; 16])).unwrap();
+            detector.detect_resume(Reading::new(wall_ms, 1, [1; 16])).unwrap();
             let page = MarkerPage { boot: [2; 16], count, last: Vec::new() };
             detector.markers.read(NodeId::from_bytes([3; 32]), &page);
             [detector.entropy_context(), detector.entropy_context()]

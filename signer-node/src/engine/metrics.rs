@@ -263,7 +263,7 @@ impl MetricsReporter {
         let keepers = state.limits.quota_holders();
         let kept_ms = keepers.since(self.local.index.get(), now.witnessed_ms)?;
         let part = Part::of(limit, keepers.most(since_ms, now.witnessed_ms));
-        let is_known = since_ms >= kept_ms.max(state.limits.ledger().blind_ms());
+        let is_known = since_ms >= kept_ms.max(state.limits.ledger().unknown_before_ms());
         (is_known && !part.is_zero())
             .then(|| state.limits.ledger().used(meter, since_ms).thousandths_of(part))
     }

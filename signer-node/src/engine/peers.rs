@@ -170,8 +170,8 @@ impl Peers {
     /// Asks the peers that dial this node to do so, where they have not.
     pub(crate) fn request_dials(&self) {
         let tunnels = self.tunnels();
-        for piece in tunnels.call(&self.links_up()) {
-            self.send_over(piece.link, node_frame::Body::Tunnel(piece.frame));
+        for outgoing in tunnels.request_dials(&self.links_up()) {
+            self.send_over(outgoing.link, node_frame::Body::Tunnel(outgoing.frame));
         }
     }
 
@@ -190,8 +190,8 @@ impl Peers {
 
     /// Queues pieces while the tunnels are locked: their numbers must leave in order.
     fn relay(&self, _order: &MutexGuard<'_, Tunnels>, frames: Vec<TunnelFrame>) {
-        for piece in frames {
-            self.send_over(piece.link, node_frame::Body::Tunnel(piece.frame));
+        for outgoing in frames {
+            self.send_over(outgoing.link, node_frame::Body::Tunnel(outgoing.frame));
         }
     }
 

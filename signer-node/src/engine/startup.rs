@@ -120,7 +120,7 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     ledger.open_archive(Arc::clone(&disk))?;
     if !new.is_empty() && nodes.lacks_history(&governance, &keyring) {
         new.push(append_sharing_record(&SharingRecord::Late { before_ms: born_ms }));
-        ledger.late(born_ms);
+        ledger.mark_unknown_before(born_ms);
     }
     write_first(&store, new, mark)?;
     let limits = LimitState::new(Arc::clone(&local), ledger, nodes, &governance);

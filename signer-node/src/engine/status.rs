@@ -19,6 +19,18 @@ use crate::engine::shared::{LockedState, SharedState};
 use crate::engine::state::keyring::known_key::KnownKey;
 use crate::engine::time::HostTime;
 
+/// A failed write to the store counts for this long. Without a bound it would count for ever once
+/// load balancers stop sending the payments whose writes could clear it.
+const STORE_FAILURE_HOLD: Duration = Duration::from_secs(60);
+
+fn fits(status: &NodeStatus) -> bool {
+    limits::node_frame(&NodeFrame {
+        body: Some(node_frame::Body::Status(status.clone())),
+        ..NodeFrame::default()
+    })
+    .is_ok()
+}
+
 /// Builds the node's status.
 pub(crate) struct StatusReporter {
     /// The certificate of the outer channel, to say when it ends.
@@ -58,21 +70,7 @@ impl StatusReporter {
             state: Arc::clone(state),
         })
     }
-}
 
-/// A failed write to the store counts for this long. Without a bound it would count for ever once
-/// load balancers stop sending the payments whose writes could clear it.
-const STORE_FAILURE_HOLD: Duration = Duration::from_secs(60);
-
-fn fits(status: &NodeStatus) -> bool {
-    limits::node_frame(&NodeFrame {
-        body: Some(node_frame::Body::Status(status.clone())),
-        ..NodeFrame::default()
-    })
-    .is_ok()
-}
-
-impl StatusReporter {
     /// Returns the status, shortened until it fits into one frame.
     pub(crate) fn status(&self) -> NodeStatus {
         let mut status = self.full_status();

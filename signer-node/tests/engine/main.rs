@@ -4,6 +4,7 @@
 
 mod age;
 mod attacks;
+mod audit_log;
 mod blockhash;
 mod clock;
 mod cluster;
@@ -11,12 +12,11 @@ mod coordinators;
 mod disk;
 mod ecdsa;
 mod export;
-mod handing_on;
+mod idempotency;
 mod life;
 mod limits;
-mod names;
 mod passkeys;
-mod record;
+mod replication;
 mod reshare;
 mod restore;
 mod secrets;

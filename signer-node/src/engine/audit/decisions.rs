@@ -9,7 +9,7 @@ use quorate_policy::statement::{SignedStatement, StatementKind};
 use super::AuditLog;
 use crate::engine::state::governance::decision::RecordSource;
 
-pub(super) fn people(statements: &[SignedStatement]) -> Vec<&str> {
+pub(super) fn approver_names(statements: &[SignedStatement]) -> Vec<&str> {
     statements.iter().map(SignedStatement::person).collect()
 }
 
@@ -28,7 +28,7 @@ impl AuditLog {
                     .with("record", record.id().to_string())
                     .with("measure", read.as_ref().map(|it| it.measure.to_string()))
                     .with("reason", read.and_then(|it| it.reason))
-                    .with("people", people(&signed.signatures))
+                    .with("people", approver_names(&signed.signatures))
             }
             Record::Policy(signed) => {
                 let document = Document::parse(&signed.document).ok();
@@ -36,7 +36,7 @@ impl AuditLog {
                     .entry(Kind::POLICY, "policy")
                     .with("hash", PolicyHash::of(&signed.document).to_string())
                     .with("version", document.map(|document| document.version()))
-                    .with("people", people(&signed.signatures))
+                    .with("people", approver_names(&signed.signatures))
             }
             Record::Order(statements) => {
                 self.order_entry(record.kind(), statements).with("record", record.id().to_string())
@@ -63,6 +63,6 @@ impl AuditLog {
         };
         let mut entry = self.recorder().entry(kind, event);
         entry.actor = statements.first().map(|first| first.person().to_owned());
-        entry.with("people", people(statements))
+        entry.with("people", approver_names(statements))
     }
 }

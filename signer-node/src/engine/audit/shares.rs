@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::AuditLog;
-use super::decisions::people;
+use super::decisions::approver_names;
 use crate::engine::state::authorize::AuditContext;
 use crate::failure::Refusal;
 
@@ -97,7 +97,7 @@ impl AuditLog {
             .with("order", hex::encode(order.request))
             .with("recipient", hex::encode(order.recipient))
             .with("reason", order.reason.as_str())
-            .with("people", people(statements));
+            .with("people", approver_names(statements));
         self.recorder().promise(entry)
     }
 

@@ -32,6 +32,17 @@ use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::Vault;
 
+/// How far ahead of this node's clock a request may have been made, in milliseconds.
+const AHEAD_MS: u64 = 10 * 60_000;
+
+fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
+    DkgProgress {
+        request_id: order.request.to_vec().into(),
+        stage: stage.to_owned(),
+        ..DkgProgress::default()
+    }
+}
+
 /// Generates and imports keys.
 pub(crate) struct KeyGenerator {
     /// The name and the public key whose import this node's operator has allowed; empty for none.
@@ -74,20 +85,7 @@ impl KeyGenerator {
             state: Arc::clone(state),
         })
     }
-}
 
-/// How far ahead of this node's clock a request may have been made, in milliseconds.
-const AHEAD_MS: u64 = 10 * 60_000;
-
-fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
-    DkgProgress {
-        request_id: order.request.to_vec().into(),
-        stage: stage.to_owned(),
-        ..DkgProgress::default()
-    }
-}
-
-impl KeyGenerator {
     pub(crate) async fn start_dkg(
         self: &Arc<Self>,
         call: StartDkg,

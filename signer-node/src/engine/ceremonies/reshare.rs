@@ -51,6 +51,42 @@ use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::Vault;
 
+/// The longest chain of certificates that a call may carry.
+const MAX_CHAIN: usize = 4_096;
+
+/// A reshare that this node has approved.
+struct ApprovedReshare {
+    request: Request,
+    digest: [u8; 32],
+    key: [u8; 32],
+    place: SharingPosition,
+    /// How often each peer of the new committee has failed, when it was approved.
+    strikes: BTreeMap<NodeId, u32>,
+    /// The key as it is to be known here once this node has signed; none if it is known already.
+    newcomer: Option<KnownKey>,
+    /// How long a round may take.
+    timeout_ms: u64,
+    /// Whether it is one of many, and goes through its rounds with them.
+    together: bool,
+}
+
+/// How a reshare is named in what nodes and coordinators say.
+fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
+    ReshareProgress {
+        request_id: approved.digest.to_vec().into(),
+        key_id: approved.key.to_vec().into(),
+        epoch: approved.place.0,
+        attempt: approved.place.1,
+        stage: stage.to_owned(),
+        ..ReshareProgress::default()
+    }
+}
+
+/// The place of what a request makes.
+fn place_of_request(request: &Request) -> SharingPosition {
+    (request.epoch().0, request.attempt().0)
+}
+
 /// Reshares keys, and activates certified sharings.
 pub(crate) struct Resharer {
     last_order: Mutex<StatementCache>,
@@ -100,45 +136,7 @@ impl Resharer {
             state: Arc::clone(state),
         })
     }
-}
 
-/// The longest chain of certificates that a call may carry.
-const MAX_CHAIN: usize = 4_096;
-
-/// A reshare that this node has approved.
-struct ApprovedReshare {
-    request: Request,
-    digest: [u8; 32],
-    key: [u8; 32],
-    place: SharingPosition,
-    /// How often each peer of the new committee has failed, when it was approved.
-    strikes: BTreeMap<NodeId, u32>,
-    /// The key as it is to be known here once this node has signed; none if it is known already.
-    newcomer: Option<KnownKey>,
-    /// How long a round may take.
-    timeout_ms: u64,
-    /// Whether it is one of many, and goes through its rounds with them.
-    together: bool,
-}
-
-/// How a reshare is named in what nodes and coordinators say.
-fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
-    ReshareProgress {
-        request_id: approved.digest.to_vec().into(),
-        key_id: approved.key.to_vec().into(),
-        epoch: approved.place.0,
-        attempt: approved.place.1,
-        stage: stage.to_owned(),
-        ..ReshareProgress::default()
-    }
-}
-
-/// The place of what a request makes.
-fn place_of_request(request: &Request) -> SharingPosition {
-    (request.epoch().0, request.attempt().0)
-}
-
-impl Resharer {
     pub(crate) async fn start_reshare(
         self: &Arc<Self>,
         call: StartReshare,

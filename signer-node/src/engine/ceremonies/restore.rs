@@ -78,7 +78,7 @@ impl RestoreConfirmation {
             Some(refusal) => tracing::warn!(%refusal, "an attestation is left out"),
             None => {}
         }
-        let (RestoreOutcome { confirmed, refused }, blind_ms, pending) = {
+        let (RestoreOutcome { confirmed, refused }, unknown_before_ms, pending) = {
             let mut state = self.state.lock();
             let now = state.now()?;
             let (outcome, effects) = state.keyring.evaluate_attestations(&said, now);
@@ -89,7 +89,7 @@ impl RestoreConfirmation {
             pending.durable().await?;
             let mut state = self.state.lock();
             if !confirmed.is_empty() {
-                state.settle(blind_ms);
+                state.settle(unknown_before_ms);
             }
             for key in &confirmed {
                 state.keyring.confirm(key);

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_seal_together_commit_together_whoever_has_begun_since() {
+    fn sessions_that_seal_together_commit_together_despite_newer_sessions() {
         let lockstep = &mut four();
         arrive(lockstep, 1, Gate::Prepare);
         arrive(lockstep, 2, Gate::Prepare);

@@ -88,7 +88,12 @@ impl Confirmations {
     }
 
     /// Why an answer has the nonces dropped, if it does.
-    fn sign(&mut self, peer: NodeId, finding: MarkerFinding, now_ms: u64) -> Option<&'static str> {
+    fn drop_reason(
+        &mut self,
+        peer: NodeId,
+        finding: MarkerFinding,
+        now_ms: u64,
+    ) -> Option<&'static str> {
         let dropped_ms = self.dropped_ms.get(&peer);
         let is_due =
             dropped_ms.is_none_or(|at_ms| now_ms.saturating_sub(*at_ms) >= DROP_INTERVAL_MS);
@@ -252,7 +257,7 @@ impl CloneDetector {
             return;
         };
         let finding = self.detector.markers.read(from, page);
-        if let Some(sign) = self.detector.tracker.sign(from, finding, now_ms) {
+        if let Some(sign) = self.detector.tracker.drop_reason(from, finding, now_ms) {
             self.drop_nonces(keyring, &format!("node {from} {sign}"));
         }
         let tracker = &mut self.detector.tracker;
@@ -268,16 +273,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_liar_has_the_nonces_dropped_once_a_minute_and_silences_nobody() {
+    fn a_lying_peer_drops_nonces_at_most_once_a_minute_and_hides_no_other_finding() {
         let [liar, honest] = [1, 2].map(|byte| NodeId::from_bytes([byte; 32]));
         let mut tracker = Confirmations::default();
         let answers = [(liar, 0), (liar, 59_999), (honest, 59_999), (liar, 60_000)];
-        let dropped =
-            answers.map(|(peer, ms)| tracker.sign(peer, MarkerFinding::Unknown, ms).is_some());
+        let dropped = answers
+            .map(|(peer, ms)| tracker.drop_reason(peer, MarkerFinding::Unknown, ms).is_some());
         assert_eq!(dropped, [true, false, true, true]);
-        assert_eq!(tracker.sign(liar, MarkerFinding::Begun, 200_000), None);
+        assert_eq!(tracker.drop_reason(liar, MarkerFinding::Begun, 200_000), None);
         tracker.confirmations = 1;
-        assert!(tracker.sign(liar, MarkerFinding::Unknown, 60_000).is_some());
+        assert!(tracker.drop_reason(liar, MarkerFinding::Unknown, 60_000).is_some());
     }
 
     #[test]
@@ -289,7 +294,7 @@ mod tests {
             (MarkerFinding::Own, 60_000),
             (MarkerFinding::Own, 120_000),
         ];
-        let dropped = answers.map(|(finding, ms)| tracker.sign(peer, finding, ms).is_some());
+        let dropped = answers.map(|(finding, ms)| tracker.drop_reason(peer, finding, ms).is_some());
         assert_eq!(dropped, [true, false, true, false]);
     }
 

@@ -76,7 +76,7 @@ impl MarkerLog {
     }
 
     /// How far all lists were read.
-    pub(super) fn places(&self) -> Vec<u8> {
+    pub(super) fn read_positions(&self) -> Vec<u8> {
         let mut out = Writer::new();
         for (peer, (boot, count)) in &self.read {
             out = out.fixed(peer.as_bytes()).fixed(boot).u64(*count);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_has_started_again_says_nothing_of_before() {
+    fn a_restarted_peer_reports_no_earlier_markers() {
         let (_, [mut node, _]) = copied();
         node.made([1; 32]);
         let page = MarkerLog::default().keep(NODE, [1; 32], [4; 16]);

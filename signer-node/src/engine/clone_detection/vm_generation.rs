@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_cannot_be_read_whole_gives_no_all_clear() {
+    fn an_incomplete_kernel_log_counts_as_a_possible_fork() {
         let ends_with = |kind| may_tell_of_fork(&mut Failing(kind)).ok();
         assert_eq!(ends_with(ErrorKind::WouldBlock), Some(false));
         assert_eq!(ends_with(ErrorKind::BrokenPipe), Some(true));

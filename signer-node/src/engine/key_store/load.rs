@@ -16,7 +16,7 @@ use crate::seal::{Label, Vault};
 use crate::store::{Contents, Row, StoreError, Table};
 
 /// The active shares.
-type Keys = BTreeMap<[u8; 32], Arc<ActiveShare>>;
+type ActiveShares = BTreeMap<[u8; 32], Arc<ActiveShare>>;
 
 /// What the rows of one key say, one after the other.
 struct KeyHistory {
@@ -66,14 +66,14 @@ fn damaged(row: u64, what: impl Into<String>) -> StoreError {
 pub(crate) fn load_keys(
     contents: &Contents,
     vault: &Vault,
-) -> Result<(Sharings, Keys), StoreError> {
+) -> Result<(Sharings, ActiveShares), StoreError> {
     let mut history: BTreeMap<[u8; 32], KeyHistory> = BTreeMap::new();
     for row in contents.rows(Table::Sharings) {
         let record = SharingRecord::decode(&row.body)
             .map_err(|error: Malformed| damaged(row.number, error.to_string()))?;
         apply_record(&mut history, record, row)?;
     }
-    let (mut sharings, mut keys) = (Sharings::new(), Keys::new());
+    let (mut sharings, mut keys) = (Sharings::new(), ActiveShares::new());
     for (key, history) in history {
         let (held, share) = open_key(&key, history, contents, vault)?;
         if let Some(share) = share {

@@ -61,7 +61,7 @@ impl TimedCall {
     }
 
     /// Whether a coordinator makes it only for a request that it has allowed.
-    const fn follows_a_verdict(self) -> bool {
+    const fn follows_authorization(self) -> bool {
         !matches!(self, Self::Announce | Self::Prepare)
     }
 }
@@ -115,7 +115,7 @@ impl CallMetrics {
         if let Some(timings) = self.timings.get(&call) {
             timings.note(begun.elapsed());
         }
-        if call.follows_a_verdict() {
+        if call.follows_authorization() {
             self.answers.count(match refusal {
                 None => CallResult::Given,
                 Some(refusal) if refusal.cause() == Cause::ApprovalsMissing => {

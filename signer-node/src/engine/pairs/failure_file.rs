@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_that_only_the_file_took_is_there_at_the_next_start() {
+    fn a_failure_in_the_failure_file_survives_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().join("node.db");
         let committee = Committee::new(3, 1);

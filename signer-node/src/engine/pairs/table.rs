@@ -33,7 +33,7 @@ impl PairEntry {
     }
 
     /// A setup of this generation leaves behind what was wrong with lower ones.
-    fn outgrow(&mut self, generation: u32) {
+    fn supersede(&mut self, generation: u32) {
         self.needs_renewal = false;
         if self.rekeying.is_some_and(|old| old < generation) {
             self.rekeying = None;
@@ -63,7 +63,7 @@ impl PairTable {
         state.last = state.last.max(*generation);
         match record {
             PairLogRecord::Prepared { .. } => {}
-            PairLogRecord::Active { .. } => state.outgrow(*generation),
+            PairLogRecord::Active { .. } => state.supersede(*generation),
             PairLogRecord::Rekeying { .. } => {
                 state.rekeying = Some(*generation);
                 state.live = None;
@@ -91,7 +91,7 @@ impl PairTable {
         if self.wants(&record.peer(), record.generation()) {
             let state = self.peers.entry(record.peer()).or_default();
             state.last = state.last.max(record.generation());
-            state.outgrow(record.generation());
+            state.supersede(record.generation());
             state.live = Some(Arc::new(record));
         }
     }

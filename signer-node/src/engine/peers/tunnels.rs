@@ -100,7 +100,7 @@ impl Tunnels {
             peer.live.take_if(|live| live.link == link);
         }
         self.breaks = self.breaks.wrapping_add(1);
-        self.call(up)
+        self.request_dials(up)
     }
 
     /// Forgets every session.
@@ -114,7 +114,7 @@ impl Tunnels {
     }
 
     /// Asks the dialling peers without a session to start one.
-    pub(crate) fn call(&self, up: &[u32]) -> Vec<TunnelFrame> {
+    pub(crate) fn request_dials(&self, up: &[u32]) -> Vec<TunnelFrame> {
         let waiting = self.peers.iter();
         let waiting = waiting.filter(|(_, peer)| !peer.dials && peer.live.is_none());
         waiting.flat_map(|(node, _)| ask_to_dial(self.me, *node, up)).collect()
@@ -262,7 +262,7 @@ impl PeerSession {
     }
 
     fn frames(&mut self, me: NodeId, to: NodeId, bytes: &[u8]) -> Vec<TunnelFrame> {
-        let cut = bytes.chunks(TUNNEL_DATA).map(|piece| {
+        let cut = bytes.chunks(TUNNEL_DATA).map(|outgoing| {
             let seq = self.sent;
             self.sent = self.sent.saturating_add(1);
             let frame = v1::Tunnel {
@@ -270,7 +270,7 @@ impl PeerSession {
                 to: to.as_bytes().to_vec().into(),
                 connection: self.connection.to_vec().into(),
                 seq,
-                data: piece.to_vec().into(),
+                data: outgoing.to_vec().into(),
                 reset: false,
             };
             TunnelFrame { link: self.link, frame }
@@ -334,10 +334,10 @@ mod tests {
         first: Vec<TunnelFrame>,
     ) -> Vec<Zeroizing<Vec<u8>>> {
         let (mut frames, mut heard) = (first, Vec::new());
-        while let Some(piece) = (!frames.is_empty()).then(|| frames.remove(0)) {
-            let to_acceptor = piece.frame.to.as_ref() == acceptor.me.as_bytes().as_slice();
+        while let Some(outgoing) = (!frames.is_empty()).then(|| frames.remove(0)) {
+            let to_acceptor = outgoing.frame.to.as_ref() == acceptor.me.as_bytes().as_slice();
             let end = if to_acceptor { &mut *acceptor } else { &mut *dialler };
-            if let Some((_, outcome)) = end.receive(piece.link, &piece.frame) {
+            if let Some((_, outcome)) = end.receive(outgoing.link, &outgoing.frame) {
                 frames.extend(outcome.frames);
                 heard.extend(outcome.messages);
             }
@@ -351,11 +351,11 @@ mod tests {
     }
 
     /// What a relay says that does not reach the other node.
-    fn unreachable(piece: &TunnelFrame) -> v1::Tunnel {
+    fn unreachable(outgoing: &TunnelFrame) -> v1::Tunnel {
         v1::Tunnel {
-            from: piece.frame.to.clone(),
-            to: piece.frame.from.clone(),
-            connection: piece.frame.connection.clone(),
+            from: outgoing.frame.to.clone(),
+            to: outgoing.frame.from.clone(),
+            connection: outgoing.frame.connection.clone(),
             reset: true,
             ..v1::Tunnel::default()
         }
@@ -368,34 +368,34 @@ mod tests {
         let up = [0, 1, 2];
         for link in [0, 1] {
             let first = dial(&mut dialler, &to, &up);
-            assert!(!first.is_empty() && first.iter().all(|piece| piece.link == link));
+            assert!(!first.is_empty() && first.iter().all(|outgoing| outgoing.link == link));
             dialler.receive(link, &unreachable(&first[0]));
         }
         let first = dial(&mut dialler, &to, &up);
         settle(&mut dialler, &mut acceptor, first);
         let hello = acceptor.send(&dialler.me, b"one", &up);
-        assert!(hello.iter().all(|piece| piece.link == 2));
+        assert!(hello.iter().all(|outgoing| outgoing.link == 2));
         assert_eq!(*settle(&mut dialler, &mut acceptor, hello)[0], b"one");
 
         // A link that ends takes only its own sessions along.
         let from = dialler.me;
         let asks = |frames: Vec<TunnelFrame>| -> Vec<TunnelFrame> {
             let own = frames.into_iter();
-            own.filter(|piece| piece.frame.to == from.as_bytes().as_slice()).collect()
+            own.filter(|outgoing| outgoing.frame.to == from.as_bytes().as_slice()).collect()
         };
         assert!(asks(acceptor.forget(0, &[1, 2])).is_empty());
         dialler.forget(1, &[2]);
         assert!(dial(&mut dialler, &to, &[2]).is_empty());
         // The side that cannot dial asks over every link; the peer comes back over the one on which it was heard.
         let asked = asks(acceptor.forget(2, &[1, 3]));
-        assert_eq!(asked.iter().map(|piece| piece.link).collect::<Vec<_>>(), [1, 3]);
+        assert_eq!(asked.iter().map(|outgoing| outgoing.link).collect::<Vec<_>>(), [1, 3]);
         settle(&mut dialler, &mut acceptor, asked);
         let again = dial(&mut dialler, &to, &[0, 1, 3]);
-        assert!(!again.is_empty() && again.iter().all(|piece| piece.link == 3));
+        assert!(!again.is_empty() && again.iter().all(|outgoing| outgoing.link == 3));
     }
 
     #[test]
-    fn a71_a_session_that_a_relay_broke_on_one_side_comes_back_when_that_side_speaks() {
+    fn a71_a_session_broken_on_one_side_reconnects_when_that_side_sends() {
         let (mut dialler, mut acceptor) = pair();
         let (from, to) = (dialler.me, acceptor.me);
         let first = dial(&mut dialler, &to, &[0]);

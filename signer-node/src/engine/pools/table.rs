@@ -54,7 +54,7 @@ const MAX_EXPLAINED: usize = 16;
 const EXPLAIN_MS: u64 = 3_600_000;
 
 /// How often a node is greeted again that another setup is in use at.
-const NUDGE: Duration = Duration::from_secs(1);
+const GREETING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An entry and when it was made.
 struct PooledEntry {
@@ -78,7 +78,7 @@ struct Run {
     own: bool,
     inbox: mpsc::Sender<Inbound>,
     /// Everything said so far, to be said again when a session between nodes had to be replaced.
-    said: Vec<Outbound>,
+    sent: Vec<Outbound>,
 }
 
 /// A signature between its two online rounds.
@@ -114,7 +114,7 @@ pub(crate) struct PoolTable {
     /// What every peer has said of itself last.
     greetings: BTreeMap<NodeId, Greeting>,
     /// When this node last greeted a peer that it does not agree with.
-    nudged: BTreeMap<NodeId, Instant>,
+    greeted_at: BTreeMap<NodeId, Instant>,
     /// Sets whose list of entries has changed since it was last announced.
     changed: BTreeSet<BTreeSet<NodeId>>,
     /// How many runs this node has started.
@@ -174,10 +174,10 @@ impl PoolTable {
     }
 
     /// Whether it is time to greet a peer again that this node does not agree with.
-    pub(crate) fn nudge(&mut self, peer: NodeId) -> bool {
-        let due = self.nudged.get(&peer).is_none_or(|last| last.elapsed() >= NUDGE);
+    pub(crate) fn should_greet_again(&mut self, peer: NodeId) -> bool {
+        let due = self.greeted_at.get(&peer).is_none_or(|last| last.elapsed() >= GREETING_INTERVAL);
         if due {
-            self.nudged.insert(peer, Instant::now());
+            self.greeted_at.insert(peer, Instant::now());
         }
         due
     }
@@ -226,7 +226,7 @@ impl PoolTable {
     }
 
     /// The set and the pair setups of an entry.
-    pub(crate) fn look(&self, name: &SessionId) -> Option<&PoolEntry> {
+    pub(crate) fn entry(&self, name: &SessionId) -> Option<&PoolEntry> {
         let mut pools = self.pools.values();
         pools.find_map(|pool| pool.entries.get(name).map(|kept| &kept.entry))
     }
@@ -242,13 +242,13 @@ impl PoolTable {
     }
 
     /// Keeps a signature until its second round.
-    pub(crate) fn wait(&mut self, name: SessionId, waiting: OpenedSignature) {
+    pub(crate) fn keep_opened(&mut self, name: SessionId, waiting: OpenedSignature) {
         make_room(&mut self.opened, MAX_OPENED, |held| held.since_ms);
         self.opened.insert(name, waiting);
     }
 
     /// Keeps what a response can be explained with, should the signature not verify.
-    pub(crate) fn answered(
+    pub(crate) fn keep_answered(
         &mut self,
         name: SessionId,
         responded: Responded,
@@ -310,12 +310,12 @@ impl PoolTable {
     pub(crate) fn messages_sent_to(&self, local: &NodeIdentity, node: &NodeId) -> Vec<Vec<u8>> {
         let mut messages = Vec::new();
         for (pool, run) in &self.runs {
-            let mine = run.said.iter().filter(|said| said.to == Recipient::One(*node));
-            messages.extend(mine.map(|said| {
+            let mine = run.sent.iter().filter(|sent| sent.to == Recipient::One(*node));
+            messages.extend(mine.map(|sent| {
                 RunMessage {
                     pool: *pool,
                     signers: signer_mask(&local.roster, &run.signers),
-                    envelope: said.bytes.clone(),
+                    envelope: sent.bytes.clone(),
                 }
                 .encode()
             }));
@@ -474,14 +474,14 @@ impl PoolTable {
         for (from, message) in mine {
             let _ = sender.try_send(Inbound { from, bytes: message.envelope });
         }
-        let run = Run { signers: signers.clone(), own, inbox: sender, said: Vec::new() };
+        let run = Run { signers: signers.clone(), own, inbox: sender, sent: Vec::new() };
         self.runs.insert(pool, run);
         true
     }
 
     /// Keeps a run's message, to send it again in a new session. Returns false if the run is gone.
     pub(crate) fn note_sent(&mut self, pool: &[u8; 32], message: Outbound) -> bool {
-        self.runs.get_mut(pool).map(|run| run.said.push(message)).is_some()
+        self.runs.get_mut(pool).map(|run| run.sent.push(message)).is_some()
     }
 
     /// Removes a run whose task has ended. A newer run under the same name stays.
@@ -524,7 +524,7 @@ mod tests {
                     signers: [hostile, me].into(),
                     own: false,
                     inbox: inbox.clone(),
-                    said: Vec::new(),
+                    sent: Vec::new(),
                 };
                 pools.runs.insert([name; 32], run);
             }
@@ -534,12 +534,12 @@ mod tests {
     }
 
     #[test]
-    fn runs_with_a_node_that_is_gone_do_not_take_all_the_room() {
+    fn runs_with_an_absent_node_do_not_starve_other_sets() {
         let set = |other: u8| [1, other].map(|byte| NodeId::from_bytes([byte; 32])).into();
         let (gone, here): (BTreeSet<NodeId>, BTreeSet<NodeId>) = (set(2), set(3));
         let mut pools = PoolTable::default();
         let (inbox, _messages) = mpsc::channel(1);
-        let run = Run { signers: gone.clone(), own: true, inbox, said: Vec::new() };
+        let run = Run { signers: gone.clone(), own: true, inbox, sent: Vec::new() };
         pools.runs.insert([9; 32], run);
         let mut due = vec![gone.clone(), here.clone()];
         pools.select_runs(&mut due, 1);

@@ -28,6 +28,20 @@ use crate::failure::Refusal;
 use crate::release::{Spend, ecdsa_request, opening_digest, spend};
 use crate::store::{Pending, Table};
 
+/// An entry that is burnt and debited, on its way to the disk.
+struct SpentEntry {
+    spend: Spend,
+    pending: Pending,
+    approved: Box<Approved>,
+    audit_context: AuditContext,
+    signers: Vec<NodeId>,
+    key: Arc<ActiveShare>,
+    pairs: BTreeMap<NodeId, PairId>,
+    confirmation: PendingConfirmation,
+    /// How often all nonces had been dropped by then.
+    losses: u64,
+}
+
 /// Runs the online rounds of ECDSA signatures.
 pub(crate) struct EcdsaSigner {
     local: Arc<NodeIdentity>,
@@ -56,23 +70,7 @@ impl EcdsaSigner {
             state: Arc::clone(state),
         })
     }
-}
 
-/// An entry that is burnt and debited, on its way to the disk.
-struct SpentEntry {
-    spend: Spend,
-    pending: Pending,
-    approved: Box<Approved>,
-    audit_context: AuditContext,
-    signers: Vec<NodeId>,
-    key: Arc<ActiveShare>,
-    pairs: BTreeMap<NodeId, PairId>,
-    confirmation: PendingConfirmation,
-    /// How often all nonces had been dropped by then.
-    losses: u64,
-}
-
-impl EcdsaSigner {
     pub(crate) async fn ecdsa_open(&self, call: &EcdsaOpen) -> Result<EcdsaRound1, Refusal> {
         let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
         self.audit.ensure_writable().await?;
@@ -106,7 +104,7 @@ impl EcdsaSigner {
             since_ms,
             losses: spent.losses,
         };
-        self.pools.lock().wait(name, waiting);
+        self.pools.lock().keep_opened(name, waiting);
         drop(guard);
         tracing::info!(
             request = %hex::encode(intent), entry = %name, task = call.task, attempt = call.attempt, "entry opened"
@@ -138,7 +136,7 @@ impl EcdsaSigner {
         self.state.check_space()?;
         let pairs = self.pairs.read();
         let mut pools = self.pools.lock();
-        let entry = pools.look(&name).ok_or_else(|| self.missing_entry(&name))?;
+        let entry = pools.entry(&name).ok_or_else(|| self.missing_entry(&name))?;
         if *entry.signers() != signers {
             return Err(Refusal::malformed("the entry is for other signers"));
         }
@@ -196,7 +194,7 @@ impl EcdsaSigner {
         }
         tracing::info!(request = %hex::encode(waiting.approved.digest()), entry = %name, "entry answered");
         let answer = EcdsaRound2 { entry: call.entry.clone(), envelope: envelope.into() };
-        self.pools.lock().answered(name, responded, waiting.pairs, waiting.since_ms);
+        self.pools.lock().keep_answered(name, responded, waiting.pairs, waiting.since_ms);
         drop(guard);
         Ok(answer)
     }

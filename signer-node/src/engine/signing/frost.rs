@@ -29,6 +29,21 @@ use crate::store::Pending;
 /// The most commitments in one answer, so that it stays below the limit of its frame.
 const MAX_COUNT: usize = 256;
 
+/// A share that is decided, debited and on its way to the disk.
+struct PendingShare {
+    approved: Box<Approved>,
+    audit_context: AuditContext,
+    nonces: Nonces,
+    key: Arc<ActiveShare>,
+    package: Package,
+    attempt: Attempt,
+    task: u32,
+    pending: Pending,
+    confirmation: PendingConfirmation,
+    /// How often all nonces had been dropped by then.
+    losses: u64,
+}
+
 /// Makes FROST commitments and signature shares.
 pub(crate) struct FrostSigner {
     local: Arc<NodeIdentity>,
@@ -54,24 +69,7 @@ impl FrostSigner {
             state: Arc::clone(state),
         })
     }
-}
 
-/// A share that is decided, debited and on its way to the disk.
-struct PendingShare {
-    approved: Box<Approved>,
-    audit_context: AuditContext,
-    nonces: Nonces,
-    key: Arc<ActiveShare>,
-    package: Package,
-    attempt: Attempt,
-    task: u32,
-    pending: Pending,
-    confirmation: PendingConfirmation,
-    /// How often all nonces had been dropped by then.
-    losses: u64,
-}
-
-impl FrostSigner {
     pub(crate) async fn sign(&self, call: &Sign) -> Result<Share, Refusal> {
         self.audit.ensure_writable().await?;
         let ready = self.decide(call)?;

@@ -119,7 +119,7 @@ impl Preprocessor {
             self.pools.lock().plan_runs(local, &committees, all, self.target(), mismatched)
         };
         for peer in disagreeing {
-            if self.pools.lock().nudge(peer) {
+            if self.pools.lock().should_greet_again(peer) {
                 self.pairs.greet(&peer);
             }
         }

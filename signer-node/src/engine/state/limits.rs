@@ -69,7 +69,7 @@ impl LimitState {
 
     /// Counts every window that reaches back before this witnessed time as used up.
     pub(super) const fn mark_lost_before(&mut self, witnessed_ms: u64) {
-        self.ledger.blind_before(witnessed_ms);
+        self.ledger.mark_lost_before(witnessed_ms);
     }
 
     /// Queues requests that expired long ago for the archive.
@@ -93,9 +93,9 @@ impl LimitState {
 
     /// Until when, on the wall clock, something may have happened that this node does not know of; zero if it knows all.
     pub(super) fn unknown_until_ms(&self, now: Now) -> u64 {
-        match self.ledger.blind_ms() {
+        match self.ledger.unknown_before_ms() {
             0 => 0,
-            blind_ms => now.on_wall(blind_ms).saturating_add(MAX_SKEW_MS),
+            unknown_before_ms => now.on_wall(unknown_before_ms).saturating_add(MAX_SKEW_MS),
         }
     }
 
@@ -113,7 +113,8 @@ impl LimitState {
         };
         let meters = call.meters.iter().map(one);
         let kept_ms = self.holders.since(self.local.index.get(), now.witnessed_ms);
-        let since_ms = kept_ms.map_or(now.witnessed_ms, |kept| kept.max(self.ledger.blind_ms()));
+        let since_ms =
+            kept_ms.map_or(now.witnessed_ms, |kept| kept.max(self.ledger.unknown_before_ms()));
         Ok(Booked {
             meters: meters.collect::<Result<_, Refusal>>()?,
             since_ms: match since_ms {

@@ -1,4 +1,4 @@
-//! One node of the model: what it notes of names, says about them, copies and signs. The steps are those of the engine's `names.rs`.
+//! One node of the model: what it notes of names, says about them, copies and signs. The steps are those of the engine's `state/requests/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

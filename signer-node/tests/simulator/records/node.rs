@@ -1,5 +1,5 @@
 //! One node: the records and the clock are those of the product, and so is what it makes of the word of others. What stands here is what
-//! the engine does around them, step by step as in its `handing_on.rs`.
+//! the engine does around them, step by step as in its `governance/replication.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -172,7 +172,7 @@ impl KeyGenerator {
             Change::Seal { label, record: sealed },
             Change::Append { table: Table::Ceremonies, key: row.key(), body: row.encode() },
             lineage_seal,
-            held.known(lineage_digest),
+            held.known_row(lineage_digest),
             append_sharing_record(&active),
             Change::Erase { label: order.pending_label() },
         ]);

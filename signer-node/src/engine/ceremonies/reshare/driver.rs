@@ -145,7 +145,7 @@ impl Resharer {
         if let Some(newcomer) = &approved.newcomer
             && !self.state.lock().keyring.contains_key(&key)
         {
-            changes.push(newcomer.known(digest));
+            changes.push(newcomer.known_row(digest));
         }
         changes.push(append_sharing_record(&SharingRecord::Prepared {
             key,

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_bytes_get_what_was_read_before() {
+    fn the_cache_is_used_only_for_identical_bytes() {
         let text = "quorate/freeze/v1\ncluster: c\nperson: alice\ncredential: key\nnonce: 00112233445566778899aabbccddeeff\n\
                     issued: 2026-11-20T10:00:00Z\nexpires: 2026-11-20T11:00:00Z\n";
         let mut last = StatementCache::default();

@@ -153,7 +153,7 @@ impl KnownKey {
     }
 
     /// The row that makes the key known, for the sealed lineage of that digest.
-    pub(crate) fn known(&self, lineage: [u8; 32]) -> Change {
+    pub(crate) fn known_row(&self, lineage: [u8; 32]) -> Change {
         let record = SharingRecord::Known {
             key: *self.lineage.active().key_id().as_bytes(),
             name: self.name.clone(),
@@ -282,12 +282,12 @@ impl KnownKey {
             since_ms: self.since_ms,
             prepared: prepared.into_iter().collect(),
             confirmation: self.confirmation(local).to_vec().into(),
-            nodes: self.makers(local),
+            nodes: self.generating_nodes(local),
         }
     }
 
     /// Numbers of the nodes that made the key, ascending; whoever has left the cluster file has none.
-    fn makers(&self, local: &NodeIdentity) -> Vec<u32> {
+    fn generating_nodes(&self, local: &NodeIdentity) -> Vec<u32> {
         let made = self.lineage.base().nodes();
         let numbers = made.values().filter_map(|node| local.roster.index(node));
         let mut numbers: Vec<u32> = numbers.map(|number| number.get().into()).collect();

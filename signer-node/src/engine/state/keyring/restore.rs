@@ -133,8 +133,8 @@ impl RestoreAttestation {
         let body = reader.bytes().map_err(Refusal::malformed)?;
         let signature: [u8; 64] = reader.array().map_err(Refusal::malformed)?;
         reader.finish().map_err(Refusal::malformed)?;
-        let said = Self::decode(body).map_err(Refusal::malformed)?;
-        let from = NodeId::from_bytes(said.from);
+        let attestation = Self::decode(body).map_err(Refusal::malformed)?;
+        let from = NodeId::from_bytes(attestation.from);
         let peer = local
             .roster
             .get(&from)
@@ -144,14 +144,14 @@ impl RestoreAttestation {
         if !peer.identity.verify(&digest, &signature) {
             return Err(Refusal::malformed("an attestation that its node has not signed"));
         }
-        if said.about != *local.node.as_bytes() || said.challenge != *challenge {
+        if attestation.about != *local.node.as_bytes() || attestation.challenge != *challenge {
             return Err(Refusal::new(
                 FailureCode::Replayed,
                 "an attestation for another node, or for another start of this one",
                 "ask the peers again with the challenge in this node's status",
             ));
         }
-        Ok(said)
+        Ok(attestation)
     }
 }
 
@@ -206,25 +206,25 @@ impl Keyring {
     /// once the effects are durable.
     pub(crate) fn evaluate_attestations(
         &self,
-        said: &[RestoreAttestation],
+        attestations: &[RestoreAttestation],
         now: Now,
     ) -> (RestoreOutcome, Effects) {
         let challenge = self.challenge;
         let mut confirmed = Vec::new();
         let mut refused = None;
         for (key, held) in self.iter().filter(|(_, held)| held.unconfirmed) {
-            match check_confirmed(held, key, said, &self.lost) {
+            match check_confirmed(held, key, attestations, &self.lost) {
                 Ok(()) => confirmed.push(*key),
                 Err(refusal) => refused = Some(refusal),
             }
         }
-        let blind_ms = now.witnessed_ms;
+        let unknown_before_ms = now.witnessed_ms;
         let mut rows: Vec<_> = confirmed
             .iter()
             .map(|key| SharingRecord::Confirmed { key: *key, challenge, at_ms: now.wall_ms })
             .collect();
         if !confirmed.is_empty() && self.is_unsettled() {
-            rows.push(SharingRecord::Blind { before_ms: blind_ms });
+            rows.push(SharingRecord::Blind { before_ms: unknown_before_ms });
         }
         let changes: Vec<_> = rows.iter().map(append_sharing_record).collect();
         (RestoreOutcome { confirmed, refused }, changes.into())
@@ -242,7 +242,7 @@ impl Keyring {
 fn check_confirmed(
     held: &KnownKey,
     key: &[u8; 32],
-    said: &[RestoreAttestation],
+    attestations: &[RestoreAttestation],
     lost: &BTreeSet<NodeId>,
 ) -> Result<(), Refusal> {
     let public = held.lineage.active();
@@ -251,7 +251,7 @@ fn check_confirmed(
         Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
     };
     let (mut sure, mut restored, mut higher) = (BTreeSet::new(), BTreeSet::new(), None);
-    for statement in said {
+    for statement in attestations {
         let Some(seen) = statement.keys.get(key) else {
             continue;
         };

@@ -101,14 +101,14 @@ impl LimitState {
             }
         }
         self.holders = keepers;
-        if let Some(from_ms) = came_late(&self.nodes, governance) {
-            self.ledger.late(from_ms);
+        if let Some(from_ms) = missed_history_until(&self.nodes, governance) {
+            self.ledger.mark_unknown_before(from_ms);
         }
     }
 }
 
 /// Up to when this node does not know what was spent: it says so itself, or its store was new after people had signed the first policy.
-fn came_late(nodes: &NodeHistory, policies: &Governance) -> Option<u64> {
+fn missed_history_until(nodes: &NodeHistory, policies: &Governance) -> Option<u64> {
     if nodes.late_ms.is_some() {
         return nodes.late_ms;
     }

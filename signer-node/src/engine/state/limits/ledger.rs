@@ -193,12 +193,12 @@ impl Ledger {
     }
 
     /// The store was lost: windows that reach back before this moment count as used up.
-    pub(crate) const fn blind_before(&mut self, witnessed_ms: u64) {
+    pub(crate) const fn mark_lost_before(&mut self, witnessed_ms: u64) {
         self.lost_ms = witnessed_ms;
     }
 
     /// The same for what was before this node's time.
-    pub(crate) fn late(&mut self, witnessed_ms: u64) {
+    pub(crate) fn mark_unknown_before(&mut self, witnessed_ms: u64) {
         self.late_ms = self.late_ms.max(witnessed_ms);
     }
 
@@ -208,7 +208,7 @@ impl Ledger {
     }
 
     /// Before this moment this node knows of nothing.
-    pub(crate) fn blind_ms(&self) -> u64 {
+    pub(crate) fn unknown_before_ms(&self) -> u64 {
         self.lost_ms.max(self.late_ms)
     }
 
@@ -265,7 +265,7 @@ impl Ledger {
     }
 
     /// What can be given back of a request.
-    pub(crate) fn standing(&self, intent: &[u8; 32]) -> RefundStatus {
+    pub(crate) fn refund_status(&self, intent: &[u8; 32]) -> RefundStatus {
         let Some(own) = self.own.get(intent) else {
             return RefundStatus::Nothing;
         };

@@ -25,7 +25,7 @@ pub(crate) struct LegacyLimits {
     /// What was taken over, as one booking for each moment.
     pub(crate) bookings: Vec<Booking>,
     /// What was spent before this moment, witnessed milliseconds, was never told, or not of single destinations; zero if all was.
-    pub(crate) blind_ms: u64,
+    pub(crate) unknown_before_ms: u64,
 }
 
 /// What a sharing took over: until when it was spent, and what, if that was told.
@@ -63,7 +63,7 @@ impl LegacyLimits {
         for (before_ms, bookings) in latest.into_values() {
             match bookings {
                 Some(bookings) => all.bookings.extend(bookings),
-                None => all.blind_ms = all.blind_ms.max(before_ms),
+                None => all.unknown_before_ms = all.unknown_before_ms.max(before_ms),
             }
         }
         Ok(all)

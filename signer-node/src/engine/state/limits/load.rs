@@ -23,9 +23,9 @@ pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledg
         ledger.load(row.key.clone(), &booked);
     }
     ledger.inherit(inherited.bookings);
-    ledger.late(inherited.blind_ms);
+    ledger.mark_unknown_before(inherited.unknown_before_ms);
     if let Some(origin) = keyring.origin() {
-        ledger.blind_before(origin.settled.unwrap_or(u64::MAX));
+        ledger.mark_lost_before(origin.settled.unwrap_or(u64::MAX));
     }
     Ok(ledger)
 }

@@ -147,7 +147,7 @@ impl LimitState {
         waivers: &[Bytes],
         now: Now,
     ) -> Result<Refund, Refusal> {
-        let vouched = match self.ledger.standing(&intent) {
+        let vouched = match self.ledger.refund_status(&intent) {
             RefundStatus::Nothing => return Ok(Refund::Unchanged(Kept::default())),
             RefundStatus::Stays => {
                 let booked_ms = self.ledger.booked_at(&intent).unwrap_or_default();

@@ -112,7 +112,7 @@ impl Requests {
     /// it does not keep them: others may be signed without its being told.
     pub(super) fn informed_since(&self, limits: &LimitState, now: Now) -> Option<u64> {
         let keeps = limits.quota_holders().since(self.local.index.get(), now.witnessed_ms)?;
-        Some(keeps.max(limits.ledger().blind_ms()))
+        Some(keeps.max(limits.ledger().unknown_before_ms()))
     }
 
     /// Whether this node knows all names that are remembered.

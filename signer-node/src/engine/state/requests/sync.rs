@@ -142,9 +142,9 @@ impl Requests {
         let mut gone: BTreeSet<u16> = lost.map(|index| index.get()).collect();
         gone.retain(|index| keepers.is_some_and(|keepers| !keepers.contains(index)));
         let mut sources = self.sync.sources.iter();
-        let rest_has_told =
+        let rest_is_complete =
             sources.all(|(index, source)| source.is_complete || gone.contains(index));
-        if !rest_has_told && !is_sync_complete(&self.sync.sources, keepers) {
+        if !rest_is_complete && !is_sync_complete(&self.sync.sources, keepers) {
             return Effects::default();
         }
         let body = self.sync.before_ms.to_be_bytes().to_vec();
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_told_by_more_than_half_or_by_all_that_are_left() {
+    fn key_sync_needs_a_majority_or_all_remaining_nodes() {
         let source = |is_complete, knows| KeySource { next: 0, is_complete, knows };
         let (knows, lost, silent) = (source(true, true), source(true, false), source(false, false));
         let told = |sources: [KeySource; 3], keepers: &[u16]| {

@@ -65,21 +65,21 @@ impl LimitCheck<'_> {
     }
 
     /// What others have booked of what a request asks, as far as they are believed: of each the largest part that it has vouched for.
-    fn told(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
+    fn reserved_by_others(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
         let (meter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
-        let mut told: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
+        let mut reserved_by_others: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
         for voucher in vouchers {
-            let part = told.entry(&voucher.node_id).or_default();
+            let part = reserved_by_others.entry(&voucher.node_id).or_default();
             *part = voucher.part(&meter).min(most).max(*part);
         }
-        told.into_values().fold(Part::ZERO, Part::saturating_add)
+        reserved_by_others.into_values().fold(Part::ZERO, Part::saturating_add)
     }
 
     /// What this node has to book of what a request asks.
     fn needed(&self, asked: &Metered) -> Part {
         match self.role {
             LimitRole::Signer(vouchers) => {
-                own_part(asked.asked, self.threshold, self.told(asked, vouchers))
+                own_part(asked.asked, self.threshold, self.reserved_by_others(asked, vouchers))
             }
             LimitRole::Voucher(parts) => {
                 let part = parts.get(&asked.meter).copied().unwrap_or(Part::ZERO);
@@ -129,7 +129,7 @@ impl LimitCheck<'_> {
     ) -> Result<(), Part> {
         let now_ms = self.now.witnessed_ms;
         let kept_ms = self.keepers.since(self.me, now_ms).unwrap_or(u64::MAX);
-        if since_ms < kept_ms.max(self.ledger.blind_ms()) {
+        if since_ms < kept_ms.max(self.ledger.unknown_before_ms()) {
             return Err(Part::ZERO);
         }
         let bookings = &self.ledger.bookings;

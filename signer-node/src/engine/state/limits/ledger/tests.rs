@@ -183,7 +183,7 @@ fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
 }
 
 #[test]
-fn a89_a_second_share_of_one_intent_moves_its_booking_and_nothing_is_given_back() {
+fn a89_a_second_share_of_one_intent_moves_its_reservation_without_a_refund() {
     let (mut ledger, keepers) = (Ledger::default(), three());
     ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 40)));
     ledger.record(&LedgerRow::Booked(signed(1, 2, START_MS + DAY_MS / 2, 40)));
@@ -194,13 +194,13 @@ fn a89_a_second_share_of_one_intent_moves_its_booking_and_nothing_is_given_back(
     // The request itself may go on.
     assert!(fits(&limit_check(&ledger, &keepers, 1, later, &[]), 40, 90));
     assert!(ledger.released(&[1; 32], &[2; 32]) && !ledger.released(&[1; 32], &[3; 32]));
-    assert_eq!(ledger.standing(&[1; 32]), RefundStatus::Stays);
+    assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Stays);
     ledger.compact(u64::MAX, later.witnessed_ms);
     assert!(!fits(&limit_check(&ledger, &keepers, 2, later, &[]), 21, 90));
 }
 
 #[test]
-fn signing_again_with_more_signers_books_no_less_on_limits_to_come() {
+fn signing_again_with_more_signers_reserves_no_less_on_future_limits() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.lasting_threshold(&[1; 32], 3), 3);
     ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 60)));
@@ -212,7 +212,7 @@ fn signing_again_with_more_signers_books_no_less_on_limits_to_come() {
 }
 
 #[test]
-fn a_voucher_is_believed_for_its_part_and_not_more() {
+fn a_reservation_proof_counts_only_for_its_quota_share() {
     let (ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     // Of a limit of 90 each keeper lets 30 through. 90 in one piece takes all three of them.
     let part = |vouchers: &[Voucher]| {
@@ -231,7 +231,7 @@ fn a_voucher_is_believed_for_its_part_and_not_more() {
 }
 
 #[test]
-fn who_keeps_no_limits_signs_only_what_others_have_booked() {
+fn a_node_without_quota_signs_only_what_others_have_reserved() {
     let (ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     let stranger = |vouchers: &[Voucher]| {
         let mut limit_check = limit_check(&ledger, &keepers, 1, at, &[]);
@@ -244,14 +244,14 @@ fn who_keeps_no_limits_signs_only_what_others_have_booked() {
 }
 
 #[test]
-fn what_was_only_vouched_for_can_be_given_back() {
+fn a_reservation_without_a_share_can_be_refunded() {
     let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     ledger.record(&LedgerRow::Booked(vouched(1, START_MS, 30)));
-    assert!(matches!(ledger.standing(&[1; 32]), RefundStatus::Vouched(_)));
+    assert!(matches!(ledger.refund_status(&[1; 32]), RefundStatus::Vouched(_)));
     assert!(!fits(&limit_check(&ledger, &keepers, 2, at, &[]), 1, 90));
     assert!(limit_check(&ledger, &keepers, 2, at, &[]).conflict(&[1; 32]).is_some());
     ledger.record(&LedgerRow::GivenBack { intent: [1; 32], number: 1 });
-    assert_eq!(ledger.standing(&[1; 32]), RefundStatus::Nothing);
+    assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Nothing);
     let other = limit_check(&ledger, &keepers, 2, at, &[]);
     assert!(fits(&other, 60, 90) && other.conflict(&[1; 32]).is_none());
     assert_eq!(other.holder(&[0xee; 32], START_MS), None);
@@ -260,11 +260,11 @@ fn what_was_only_vouched_for_can_be_given_back() {
     second.vouched.as_mut().unwrap().place = (1, 0);
     ledger.record(&LedgerRow::Booked(vouched(1, START_MS, 30)));
     ledger.record(&LedgerRow::Booked(second));
-    assert_eq!(ledger.standing(&[1; 32]), RefundStatus::Stays);
+    assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Stays);
 }
 
 #[test]
-fn no_row_has_the_name_of_one_before_also_after_something_was_given_back() {
+fn row_keys_stay_unique_after_a_refund() {
     let mut ledger = Ledger::default();
     let mut names = BTreeSet::new();
     for _ in 0..3 {
@@ -281,7 +281,7 @@ fn no_row_has_the_name_of_one_before_also_after_something_was_given_back() {
 }
 
 #[test]
-fn a96_what_a_request_uses_is_its_own_until_it_has_expired() {
+fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
     let (mut ledger, keepers) = (Ledger::default(), three());
     ledger.record(&LedgerRow::Booked(signed(1, 7, 1_000, 1)));
     let end = 1_010 + quorate_policy::conflict::MARGIN_MS;
@@ -300,7 +300,7 @@ fn a96_what_a_request_uses_is_its_own_until_it_has_expired() {
 }
 
 #[test]
-fn a90_a_wall_clock_set_ahead_frees_no_room() {
+fn a90_a_wall_clock_set_ahead_frees_no_quota() {
     let (mut ledger, keepers) = (Ledger::default(), three());
     ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 60)));
     // The wall says that two days passed, the boot clock says one second.
@@ -311,13 +311,13 @@ fn a90_a_wall_clock_set_ahead_frees_no_room() {
 }
 
 #[test]
-fn who_is_new_or_has_lost_its_ledger_has_no_room_for_a_window() {
+fn a_new_or_restored_node_has_no_quota_for_one_window() {
     let (mut ledger, mut keepers) = (Ledger::default(), three());
     let one_more = |ledger: &Ledger, keepers: &Keepers, at_ms: u64| {
         fits(&limit_check(ledger, keepers, 2, now(at_ms, at_ms), &[]), 1, 90)
     };
     assert!(one_more(&ledger, &keepers, START_MS));
-    ledger.blind_before(START_MS);
+    ledger.mark_lost_before(START_MS);
     // The step in which a window begins counts whole.
     let after = START_MS + DAY_MS + DAY_MS / 60;
     assert!(!one_more(&ledger, &keepers, START_MS + DAY_MS - 1));
@@ -329,7 +329,7 @@ fn who_is_new_or_has_lost_its_ledger_has_no_room_for_a_window() {
 }
 
 #[test]
-fn what_is_too_large_to_be_counted_counts_as_spent_without_end() {
+fn an_overflowing_amount_exhausts_the_limit() {
     let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     let mut entry = signed(1, 1, START_MS, 0);
     entry.debits[0].amount = Amount::MAX;
