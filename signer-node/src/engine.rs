@@ -122,7 +122,7 @@ use crate::seal::Watch;
 
 pub use self::startup::OpenError;
 pub use self::time::TimeSource;
-pub use quorate_proto::versions::SOFTWARE;
+pub use status::SOFTWARE;
 
 /// The key records under the path that store initialisation uses.
 pub(crate) mod sharings {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_proto::limits;
 use quorate_proto::v1::{FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, node_frame};
-use quorate_proto::versions::SOFTWARE;
 use quorate_service::metrics::host;
 
 use crate::config::Limits;
@@ -18,6 +17,8 @@ use crate::engine::pools::Pools;
 use crate::engine::shared::{LockedState, SharedState};
 use crate::engine::state::keyring::known_key::KnownKey;
 use crate::engine::time::HostTime;
+
+pub use quorate_proto::versions::SOFTWARE;
 
 /// A failed write to the store counts for this long. Without a bound it would count for ever once
 /// load balancers stop sending the payments whose writes could clear it.
