@@ -124,19 +124,7 @@ pub use self::startup::OpenError;
 pub use self::time::TimeSource;
 pub use status::SOFTWARE;
 
-/// The key records under the path that store initialisation uses.
-pub(crate) mod sharings {
-    pub(crate) use super::state::keyring::record::{
-        SharingRecord as Record, append_sharing_record as append,
-    };
-}
-
-/// The idempotency keys under the path that the store migration uses.
-pub(crate) mod names {
-    pub(crate) use super::state::requests::idempotency::binding_of_announcement as of_announcement;
-}
-
-/// The version of frames that every build speaks.
+/// The frame version that every build supports.
 pub const FRAME_VERSION: u32 = GREETING;
 
 /// The components that calls, peer messages and ticks are dispatched to.
@@ -331,7 +319,8 @@ impl Engine {
         &self.0.local.cluster
     }
 
-    /// Proves to a coordinator which node dialled: 64 bytes over the coordinator's fresh nonce.
+    /// Signs the coordinator's fresh nonce to prove this node's identity. Returns a 64-byte
+    /// signature.
     #[must_use]
     pub fn prove(&self, nonce: &[u8; 32]) -> [u8; 64] {
         let local = &self.0.local;
@@ -416,7 +405,7 @@ impl Engine {
         !self.0.peers.links_up().is_empty()
     }
 
-    /// Works on one frame; the answer, if it has one, carries the call's number and version.
+    /// Handles one frame. The response, if there is one, carries the call's id and version.
     pub async fn call(&self, frame: CoordinatorFrame) -> Option<NodeFrame> {
         self.call_over(0, frame).await
     }
@@ -571,15 +560,16 @@ impl Engine {
             },
             Some(&VERSIONS) => node.dialer.on_versions(from, message),
             kind => {
-                tracing::debug!(peer = %from, ?kind, "a message of a kind that this build does not know was dropped");
+                tracing::debug!(peer = %from, ?kind, "dropped a peer message of an unknown kind");
             }
         }
     }
 
-    /// Stores the time, so that a restart cannot forget it. Call it every few seconds.
+    /// Persists the clock so that a restart cannot roll it back, and runs periodic maintenance.
+    /// Call it every few seconds.
     ///
     /// # Errors
-    /// [`Refusal`] with the reason the time is not believed or not stored.
+    /// [`Refusal`] if the clock is not trusted or the write fails.
     pub async fn tick(&self) -> Result<(), Refusal> {
         self.0.audit.tick().await;
         self.0.settlements.process_submissions().await;

@@ -8,7 +8,7 @@ use rand_core::UnwrapErr;
 use zeroize::Zeroizing;
 
 use crate::config::Unlock;
-use crate::engine::sharings::Record;
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::seal::{Effort, Kind, Label, Owner, SealError, Secret, Vault};
 use crate::store::{Change, Contents, Store, StoreError};
 
@@ -60,7 +60,7 @@ pub fn create_late_store(
     cluster: &ClusterId,
 ) -> Result<PublicIdentity, InitError> {
     let before_ms = u64::MAX;
-    let late = crate::engine::sharings::append(&Record::Late { before_ms });
+    let late = append_sharing_record(&SharingRecord::Late { before_ms });
     create(path, unlock, cluster, vec![late])
 }
 

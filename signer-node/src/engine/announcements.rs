@@ -1,4 +1,5 @@
-//! Announcements: the node remembers when it first saw an intent, durably, and signs that it did.
+//! Announcements: the node durably records when it first saw an intent and signs an
+//! acknowledgement.
 
 use std::sync::Arc;
 
@@ -61,9 +62,9 @@ impl Announcements {
             }
             (seen, pending)
         };
-        // Also for an intent that was there before: its row may still be on its way to the disk.
+        // Wait for known intents too: their row may not be durable yet.
         if let Err(error) = pending.durable().await {
-            // Not on disk: the next announcement must write it.
+            // The write failed, so the next announcement must repeat it.
             self.state.lock().requests.forget(&seen.intent);
             return Err(error.into());
         }
@@ -85,7 +86,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// This node's word of when it first saw a request, and whether nobody else can have its name as far as the node knows.
+    /// Signs the first-seen acknowledgement of a request. Its form also states whether this node
+    /// can confirm that the idempotency key is unique.
     pub(crate) fn receipt(&self, seen: &SeenIntent) -> Bytes {
         let local = &self.local;
         let cluster = local.cluster.cluster_id.as_str();

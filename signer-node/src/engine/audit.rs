@@ -77,7 +77,7 @@ impl CallSummary {
 /// Writes this node's audit entries.
 pub(crate) struct AuditLog {
     recorder: Recorder,
-    /// Where commands leave entries for the audit log.
+    /// Folder in which CLI commands leave entries for the audit log.
     left_entries: PathBuf,
     local: Arc<NodeIdentity>,
 }

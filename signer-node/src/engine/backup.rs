@@ -1,8 +1,9 @@
-//! Taking a node's secrets out of its store for a backup, and putting restored ones into a new store.
+//! Reads a node's secrets for a backup, and restores them into a new store.
 //!
-//! What travels: the node's two keys, and per key the share with the public record that made it active. What never does:
-//! nonces, pools and pair setups, which are made anew; the ledger, the announced intents and the policy, which an old copy
-//! would roll back and which come from peers and people.
+//! A backup contains the node's identity and exchange keys and, for each key, the share and the
+//! public record that activated it. It never contains nonces, pools or pair setups, which are
+//! regenerated. Nor does it contain the ledger, announced intents or the policy: an old copy would
+//! roll them back, so they come from peers and approvers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -29,10 +30,10 @@ use crate::store::{Change, Contents, Store, StoreError};
 
 pub use crate::engine::metrics::backups::note;
 
-/// A share, with what else a node keeps about its key.
+/// A key share and its metadata.
 #[derive(Debug)]
 pub struct Held {
-    /// What the operator called the key.
+    /// The operator's name for the key.
     pub name: String,
     /// The public record that made the share active, as the node stored it.
     pub history: Vec<u8>,
@@ -51,33 +52,33 @@ pub struct Secrets {
     pub keys: Vec<Held>,
 }
 
-/// Why a restored store was not made.
+/// Error of restoring a store.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// The history of a key does not decode, or is another key's.
+    /// The history of a key is malformed or belongs to another key.
     #[error(
-        "the record of key {0} in the backup is not one of this share; use the file as it was written"
+        "the backup's record of key {0} does not match its share; use the unmodified backup file"
     )]
     History(String),
-    /// The keys are not those that the cluster file has for this node.
+    /// The backup's keys do not match this node's entry in the cluster file.
     #[error(
         "the backup is of another node than node {0} of the cluster file; restore it with that node's configuration"
     )]
     OtherNode(u16),
-    /// The store was not made.
+    /// The store could not be created.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The share of a key belongs to another node.
     #[error("the share of key {0} is not this node's; the files do not belong together")]
     OtherShare(String),
-    /// A node is said to be lost that is none of the others.
+    /// A node declared lost is not another node of the cluster.
     #[error(
-        "node {0} cannot be lost: it is the one that is restored, or the cluster file has no such node"
+        "node {0} cannot be declared lost: it is the node being restored, or is not in the cluster file"
     )]
     NotLost(u16),
-    /// The same key twice.
-    #[error("key {0} is there twice; give one backup per key, the newest")]
+    /// A key appears twice.
+    #[error("key {0} appears twice; pass only the newest backup of each key")]
     Twice(String),
 }
 
@@ -93,10 +94,11 @@ impl From<SealError> for RestoreError {
     }
 }
 
-/// Reads the secrets of a node from its sealed store. The node may be running; the store is not changed, and the node's audit log is told.
+/// Reads a node's secrets from its sealed store and notes this in its audit log. The store is not
+/// changed, and the node may be running.
 ///
 /// # Errors
-/// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
+/// [`OpenError`] if the cluster file, the unlock secret or the store is invalid.
 pub fn export(config: &Config) -> Result<Secrets, OpenError> {
     let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
@@ -115,14 +117,14 @@ fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
     let (known, keys) = load_keys(contents, vault)?;
     let held = keys.into_iter().filter_map(|(key_id, key)| {
         let known = known.get(&key_id)?;
-        // Nobody else has the share: it was read for this.
+        // The share was loaded for this call, so there is no other reference.
         let share = Arc::into_inner(key).and_then(|key| Arc::into_inner(key.share))?;
         Some(Held { name: known.name.clone(), history: known.history(), share })
     });
     Ok(held.collect())
 }
 
-/// The cluster, and which node of it the configuration is for.
+/// Reads the cluster file and finds the configured node in it.
 pub(crate) fn place(config: &Config) -> Result<(ClusterFile, NodeId), OpenError> {
     let (cluster, roster) = read_cluster(&config.cluster)?;
     let index = PartyIndex::new(config.index).ok();
@@ -134,7 +136,7 @@ pub(crate) fn place(config: &Config) -> Result<(ClusterFile, NodeId), OpenError>
     Ok((cluster, node))
 }
 
-/// [`restore_at`] the time that the system tells.
+/// Calls [`restore_at`] with the system time.
 ///
 /// # Errors
 /// [`RestoreError`].
@@ -143,13 +145,15 @@ pub fn restore(config: &Config, secrets: &Secrets) -> Result<(), RestoreError> {
     restore_at(config, secrets, reading.wall_ms)
 }
 
-/// Makes a new store at the place that the configuration names, with a data key of its own, and puts the secrets into it.
+/// Creates a store with a new data key at the configured path and writes the secrets into it. Never
+/// touches an existing store.
 ///
-/// The node has no policy, no ledger and no setups then; it takes part in nothing before its peers have brought it up to
-/// date. A store that exists is never touched.
+/// The restored node has no policy, ledger or pair setups, and takes part in nothing until it has
+/// caught up with its peers.
 ///
-/// `now_ms`, in unix milliseconds, is written down with every key: whatever was ordered up to then the node refuses, because
-/// it may have begun it before. Take it from the clock that [`Engine::open`](super::Engine::open) is given afterwards.
+/// `now_ms` (Unix milliseconds) is stored with every key. The node refuses key operations ordered
+/// up to that time, because it may already have started them. Read it from the clock that is later
+/// passed to [`Engine::open`](super::Engine::open).
 ///
 /// # Errors
 /// [`RestoreError`].
@@ -157,8 +161,9 @@ pub fn restore_at(config: &Config, secrets: &Secrets, now_ms: u64) -> Result<(),
     restore_without(config, secrets, &BTreeSet::new(), now_ms)
 }
 
-/// As [`restore_at`], where other nodes are lost for good and no backup brings them back. This node does not wait for what they would say about
-/// its shares. Name a node only if it is certain that it does not run any more: while it does, the others may have gone on to newer shares.
+/// Like [`restore_at`], for a cluster in which other nodes are permanently lost and have no backup.
+/// The restored node does not wait for their attestations. List a node only if it is certain to be
+/// stopped: while it runs, the others may have moved to newer shares.
 ///
 /// # Errors
 /// [`RestoreError`].
@@ -201,7 +206,8 @@ pub fn restore_without(
     Ok(())
 }
 
-/// The records of one key, as the node itself would have written them, and the mark that it came out of a backup.
+/// Builds the rows of one key as the node would have written them, plus a marker that it was
+/// restored.
 fn restored(
     vault: &Vault,
     node: &NodeId,

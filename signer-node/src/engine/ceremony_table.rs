@@ -1,4 +1,4 @@
-//! The ceremonies of this node that are not finished: sessions in memory, and shares that wait for their certificate.
+//! Unfinished ceremonies: running sessions, and shares that await their certificate.
 
 pub(crate) mod load;
 pub(crate) mod lockstep;
@@ -19,40 +19,40 @@ use crate::config::Limits;
 use crate::engine::state::keyring::record::SharingPosition;
 use crate::failure::Refusal;
 
-/// Messages that wait for a session's task.
+/// Capacity of a session's message queue.
 const INBOX: usize = 256;
 
-/// Stands for the dealer while its name is not known yet. No node has it: a name is a hash.
+/// Placeholder for the dealer until its id is known. Node ids are hashes, so no node has this one.
 const DEALER: NodeId = NodeId::from_bytes([0; 32]);
 
-/// Messages of one peer for key generations that have not started here yet: this many in all.
+/// Maximum number of buffered messages per peer for ceremonies that have not started here.
 const MAX_EARLY: usize = 256;
 
-/// And this many bytes in all.
+/// Maximum total size of those messages, in bytes.
 const MAX_EARLY_BYTES: usize = 1 << 20;
 
-/// What a session is, to those that carry its messages.
+/// Routing information of a session.
 pub(crate) struct SessionSlot {
     /// Request id of a key generation, digest of a reshare's request.
     pub(crate) request: [u8; 32],
     pub(crate) attempt: u32,
     /// The name of the key; empty for a reshare.
     pub(crate) name: String,
-    /// The key and the place of a reshare.
+    /// The key and the target position (epoch, attempt) of a reshare.
     pub(crate) reshare: Option<([u8; 32], SharingPosition)>,
-    /// Whether it makes pair setups.
+    /// Set if the session creates pair setups.
     pub(crate) pairs: bool,
-    /// Who takes part, this node or not.
+    /// The participants, with or without this node.
     pub(crate) peers: BTreeSet<NodeId>,
-    /// The dealer of an import. It is no node: its messages come and go through the coordinator.
+    /// The dealer of an import. It is not a node, so its messages pass through the coordinator.
     pub(crate) dealer: Option<NodeId>,
 }
 
-/// A session under way.
+/// A running session.
 struct RunningSession {
     slot: SessionSlot,
     inbox: mpsc::Sender<Inbound>,
-    /// Everything said so far, to be said again when a tunnel had to be replaced.
+    /// All messages sent so far, resent when a tunnel is replaced.
     sent: Vec<Outbound>,
 }
 
@@ -63,14 +63,14 @@ pub(crate) struct EarlyMessage {
     pub(crate) envelope: Vec<u8>,
 }
 
-/// All key generations that are not finished.
+/// All unfinished ceremonies.
 #[derive(Default)]
 pub(crate) struct CeremonyTable {
     running: BTreeMap<[u8; 32], RunningSession>,
     uncertified: BTreeMap<[u8; 32], UncertifiedShare>,
     lockstep: Lockstep,
     early: BTreeMap<NodeId, VecDeque<EarlyMessage>>,
-    /// Requests whose key a dealer brought.
+    /// Requests whose key was imported by a dealer.
     imported: BTreeSet<[u8; 32]>,
 }
 
@@ -79,7 +79,7 @@ impl CeremonyTable {
         self.uncertified.insert(uncertified.order.request, uncertified);
     }
 
-    /// Forgets a share that waited for its certificate; what its order said of where the key comes from is kept.
+    /// Removes a share from the pending set, and remembers whether its key was imported.
     pub(crate) fn certified(&mut self, order: &DkgRequest) {
         self.uncertified.remove(&order.request);
         if order.imported {
@@ -87,7 +87,7 @@ impl CeremonyTable {
         }
     }
 
-    /// Whether the key of this request was brought by a dealer, who may still know it.
+    /// Returns whether this request's key was imported by a dealer, who may still know it.
     pub(crate) fn is_imported(&self, request: &[u8; 32]) -> bool {
         self.imported.contains(request)
     }
@@ -110,12 +110,12 @@ impl CeremonyTable {
         self.running.retain(|_, one| one.slot.reshare != Some((*key, place)));
     }
 
-    /// Whether a session is running that makes setups between nodes.
+    /// Returns whether a running session creates pair setups.
     fn makes_pairs(&self) -> bool {
         self.running.values().any(|one| one.slot.pairs)
     }
 
-    /// Whether as many key generations, or as many reshares, are running as there may be.
+    /// Returns whether the limit of concurrent key generations, or of reshares, is reached.
     fn is_full(&self, reshares: bool, limits: &Limits) -> bool {
         let most = if reshares { limits.reshare_sessions } else { limits.dkg_sessions };
         let running = self.running.values();
@@ -123,12 +123,12 @@ impl CeremonyTable {
         u64::try_from(alike.count()).unwrap_or(u64::MAX) >= most
     }
 
-    /// Whether another session has to wait.
+    /// Returns whether another session has to wait.
     pub(crate) fn are_busy(&self, reshare: bool, pairs: bool, limits: &Limits) -> bool {
         self.is_full(reshare, limits) || pairs && self.makes_pairs()
     }
 
-    /// Ends every reshare of a key that cannot lead anywhere any more.
+    /// Stops every reshare of a key up to the given position, since none can succeed now.
     pub(crate) fn stop_reshares_through(&mut self, key: &[u8; 32], place: SharingPosition) {
         let is_over = |slot: &SessionSlot| {
             slot.reshare.is_some_and(|(other, at)| other == *key && at <= place)
@@ -149,8 +149,8 @@ impl CeremonyTable {
         })
     }
 
-    /// Keeps a message until its key generation starts. Every peer has its own room, and its newest messages push out its oldest:
-    /// what one peer sends for generations that never start costs the others nothing.
+    /// Buffers a message until its ceremony starts. Each peer has its own buffer, which evicts its
+    /// oldest messages, so one peer cannot crowd out the others.
     fn keep_early(&mut self, early: EarlyMessage) {
         if early.envelope.len() > MAX_EARLY_BYTES {
             return;
@@ -209,7 +209,7 @@ impl CeremonyTable {
         &mut self.lockstep
     }
 
-    /// Makes room for a session, with the messages that came before it.
+    /// Registers a session and queues the messages that arrived before it.
     pub(crate) fn open_slot(
         &mut self,
         slot: SessionSlot,
@@ -230,11 +230,11 @@ impl CeremonyTable {
                 "wait for it to end",
             ));
         }
-        // Two at a time would make two setups of one generation.
+        // Two concurrent sessions would create two setups of the same generation.
         if slot.pairs && self.makes_pairs() {
             return Err(Refusal::new(
                 FailureCode::Conflict,
-                "another session makes pair setups",
+                "another session is creating pair setups",
                 "wait for it to end",
             ));
         }
@@ -299,7 +299,7 @@ impl CeremonyTable {
                 if running.slot.attempt == early.attempt && running.slot.peers.contains(&from) =>
             {
                 if running.inbox.try_send(Inbound { from, bytes: early.envelope }).is_err() {
-                    tracing::warn!(peer = %from, "too many messages wait for a key generation");
+                    tracing::warn!(peer = %from, "ceremony message queue is full");
                 }
             }
             _ => self.keep_early(early),
@@ -323,7 +323,9 @@ impl CeremonyTable {
                     tracing::debug!("a message of an import was dropped");
                 }
             }
-            Some(_) => tracing::debug!("a dealer's message for a session without one was dropped"),
+            Some(_) => {
+                tracing::debug!("dropped a dealer message for a session that is not an import")
+            }
             None => self.keep_early(EarlyMessage { from: DEALER, request, attempt, envelope }),
         }
     }
@@ -358,7 +360,7 @@ mod tests {
         let held: usize = ceremonies.early.values().map(bytes).sum();
         assert!(held <= 2 * MAX_EARLY_BYTES, "{held} bytes");
         assert_eq!(ceremonies.take_early(&[7; 32], 0).len(), 1);
-        // The newest of a peer are kept, those of another attempt are not handed out.
+        // A peer's newest messages are kept; messages of another attempt are not returned.
         assert_eq!(ceremonies.take_early(&[255; 32], 1).len(), 0);
         assert_eq!(ceremonies.take_early(&[254; 32], 0).len(), 1);
         assert_eq!(ceremonies.take_early(&[1; 32], 0).len(), 0);

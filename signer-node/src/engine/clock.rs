@@ -1,4 +1,5 @@
-//! The time by which this node decides, what others say about it, and the word of the operator of its host.
+//! The node's trusted time: its own clocks, the times reported by peers, and the operator's
+//! confirmation.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,21 +20,22 @@ use crate::seal::{self, Owner};
 
 impl From<SettleFault> for Refusal {
     fn from(fault: SettleFault) -> Self {
-        let hint = "look at the clock and settle it again";
+        let hint = "check the clock and confirm it again";
         Self::new(FailureCode::Stale, fault.to_string(), hint)
     }
 }
 
-/// What the node that this configuration is for makes of a reading of its host's clocks, by what it has stored. It may be running.
+/// Evaluates a reading of the host's clocks against the configured node's stored clock checkpoint.
+/// The node may be running.
 ///
 /// # Errors
-/// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
+/// [`OpenError`] if the cluster file, the unlock secret or the store is invalid.
 pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenError> {
     let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, _) = seal::look(config, &owner)?;
     let mut clock = Clock::resume(config.clock, contents.mark, reading);
-    // The clock keeps what is wrong.
+    // The clock remembers any fault.
     let _ = clock.now(reading);
     Ok((node, clock))
 }
@@ -61,14 +63,14 @@ impl ClockSettlements {
         })
     }
 
-    /// Takes up what the operator of this host has said about its clock.
+    /// Applies the clock confirmations that this host's operator has submitted.
     pub(crate) async fn process_submissions(&self) {
         for path in list_files(&self.inbox, Settlement::ENDING) {
             let line = match self.apply(&path).await {
                 Ok(()) => "taken: the clock of this host is right".to_owned(),
                 Err(refusal) => format!("refused: {refusal}"),
             };
-            tracing::warn!(file = %path.display(), line, "word of this host's operator about its clock");
+            tracing::warn!(file = %path.display(), line, "processed the operator's clock confirmation");
             write_answer(&path, &[line]);
         }
     }

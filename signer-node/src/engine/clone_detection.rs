@@ -1,8 +1,10 @@
-//! A memory image that is resumed twice brings back nonces that have been used (specification, 9.7).
+//! Detection of VM snapshots. A snapshot that is resumed twice brings back used nonces
+//! (specification, 9.7).
 //!
-//! Nothing inside an image tells that it is a copy. Three things outside of it can: the wall clock, the hypervisor ([`vm_generation`]) and the
-//! other nodes ([`markers`]). On any of these signs everything that holds a nonce is dropped, and what is drawn afterwards depends on the sign
-//! ([`hedged_rng`]), because the system's generator was part of the image.
+//! A process cannot tell from its own memory that it is a clone. Three outside sources can: the
+//! wall clock, the hypervisor, and the liveness markers that peers keep. On any such sign the node
+//! drops everything that holds a nonce. It also mixes the sign into its later randomness, because
+//! the system generator was part of the snapshot.
 
 pub(crate) mod confirmations;
 mod hedged_rng;
@@ -29,10 +31,12 @@ use crate::engine::state::keyring::Keyring;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 
-/// How much the wall clock may gain on the boot clock between two looks, in milliseconds: it is set by small steps, and reading both takes time.
+/// Tolerated gain of the wall clock on the boot clock between two readings, in milliseconds. The
+/// wall clock is adjusted in small steps, and reading both clocks takes time.
 const GAIN_MS: u64 = 2_000;
 
-/// Refuses more confirmations than can be had, and warns of fewer than two copies must share an honest peer among.
+/// Refuses more confirmations than there are peers. Warns if two clones could be confirmed without
+/// sharing an honest peer.
 pub(crate) fn check_confirmations(
     settings: &Snapshots,
     cluster: &ClusterFile,
@@ -55,9 +59,9 @@ pub(crate) fn check_confirmations(
     Ok(())
 }
 
-/// What this memory has seen of the world outside of it.
+/// This process's observations of the outside sources that reveal a resumed snapshot.
 pub(crate) struct SnapshotDetector {
-    /// The last look at the clocks.
+    /// The last clock reading.
     reading: Option<Reading>,
     generation: VmGeneration,
     markers: MarkerLog,
@@ -78,12 +82,12 @@ impl SnapshotDetector {
         })
     }
 
-    /// How often all nonces were dropped. One that was taken before the last time is not used.
+    /// Counts the nonce resets. A nonce taken before the latest reset must not be used.
     pub(crate) const fn losses(&self) -> u64 {
         self.losses
     }
 
-    /// The sign that this machine was resumed since the last look, if there is one.
+    /// Returns the sign, if any, that this machine was resumed since the last check.
     fn detect_resume(&mut self, reading: Reading) -> Result<Option<&'static str>, ClockFault> {
         let is_another = self.generation.has_changed()?;
         let ahead_ms = |reading: Reading| reading.wall_ms.saturating_sub(reading.boot_ms);
@@ -97,7 +101,8 @@ impl SnapshotDetector {
         })
     }
 
-    /// Everything in which two copies of this memory may differ; never the same twice in one of them.
+    /// Encodes every value in which two clones may differ. One process never produces the same
+    /// bytes twice.
     fn entropy_context(&mut self) -> Vec<u8> {
         self.draws = self.draws.wrapping_add(1);
         Writer::new()
@@ -145,11 +150,12 @@ impl CloneDetector {
         self.detector.losses()
     }
 
-    /// Reads the clocks. Whoever makes or uses a nonce does so first: those that another life of this memory may have used are dropped here.
+    /// Reads the clocks and drops the nonces that a clone may have used. Call it before creating or
+    /// using a nonce.
     pub(crate) fn read_clocks(&mut self, keyring: &Keyring) -> Result<Reading, ClockFault> {
         let reading = self.time.read()?;
         if let Some(sign) = self.detector.detect_resume(reading)? {
-            // The records of a session have nonces too.
+            // The TLS records of peer sessions have nonces too.
             self.peers.end_all_sessions();
             self.drop_nonces(keyring, sign);
         }
@@ -167,7 +173,7 @@ impl CloneDetector {
         self.publish_marker(keyring);
     }
 
-    /// Randomness for one purpose, which `about` describes as far as it is known.
+    /// Returns hedged randomness for one purpose, which `about` describes as far as it is known.
     pub(crate) fn randomness(&mut self, about: &[&[u8]]) -> Result<HedgedRng, Refusal> {
         let (entropy_context, system) = (self.detector.entropy_context(), &mut getrandom::SysRng);
         HedgedRng::new(system, &self.local.identity, &entropy_context, about)

@@ -39,7 +39,7 @@ impl Dialer {
         })
     }
 
-    /// Starts every tunnel over that went over this link: it is a new one, or has ended.
+    /// Restarts every tunnel that used this link, after the link was opened or closed.
     pub(crate) fn restart_tunnels(&self, link: u32) {
         let idle = self.state.lock().ceremonies.is_idle() && self.pools.lock().is_idle();
         self.peers.end_sessions_over(link, !idle);
@@ -48,12 +48,12 @@ impl Dialer {
         }
     }
 
-    /// Dials the peers that this node dials and has no tunnel with.
+    /// Opens tunnels to the peers that this node dials and has no tunnel with.
     pub(crate) fn redial(&self) {
         self.peers.dial().into_iter().for_each(|node| self.resend_to(node));
     }
 
-    /// Says everything again that running sessions have said to a node.
+    /// Resends to a peer everything that running sessions have sent to it.
     pub(crate) fn resend_to(&self, node: NodeId) {
         let messages = self.state.lock().ceremonies.messages_sent_to(node);
         let again = self.pools.lock().messages_sent_to(&self.local, &node);

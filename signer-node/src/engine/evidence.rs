@@ -1,7 +1,7 @@
-//! Evidence against other nodes: kept in files beside the store, and passed on.
+//! Evidence of other nodes' misbehaviour, stored in files beside the store and forwarded.
 //!
-//! It proves itself: what comes from the coordinator is judged here again, against this node's own roster, and dropped if it convicts
-//! nobody.
+//! Evidence is self-verifying. Evidence from the coordinator is verified again against this node's
+//! roster and dropped if it blames nobody.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::engine::peers::Peers;
 
 /// Verifies, stores and forwards evidence against other nodes.
 pub(crate) struct EvidenceLog {
-    /// What convicts other nodes.
+    /// Stored evidence of other nodes' misbehaviour.
     files: EvidenceFiles,
     local: Arc<NodeIdentity>,
     audit: Arc<AuditLog>,
@@ -43,7 +43,7 @@ impl EvidenceLog {
         self.files.against(node) > 0
     }
 
-    /// Keeps evidence that this node has come upon, and gives it to the coordinator, which gives it to the others.
+    /// Stores evidence found by this node and sends it to the coordinator, which distributes it.
     pub(crate) fn report(&self, evidence: &Evidence) {
         let bytes = evidence.encode();
         if self.store(&bytes) && bytes.len() <= limits::EVIDENCE {
@@ -52,12 +52,12 @@ impl EvidenceLog {
         }
     }
 
-    /// Takes evidence that somebody else has come upon.
+    /// Stores evidence found by another party.
     pub(crate) fn receive(&self, call: &v1::Evidence) {
         self.store(&call.evidence);
     }
 
-    /// True if the evidence holds and is new here.
+    /// Returns whether the evidence is valid and new to this node.
     fn store(&self, bytes: &[u8]) -> bool {
         let files = &self.files;
         if files.has(bytes) {
@@ -66,7 +66,7 @@ impl EvidenceLog {
         let (node, fault) = match evidence::verify(&self.local.roster, bytes) {
             Ok(verdict) => verdict,
             Err(error) => {
-                tracing::warn!(%error, "evidence that convicts nobody was dropped");
+                tracing::warn!(%error, "dropped evidence that blames nobody");
                 return false;
             }
         };
@@ -81,7 +81,7 @@ impl EvidenceLog {
             }
             Ok(Kept::Known | Kept::Enough) => false,
             Err(error) => {
-                tracing::error!(node = index.get(), %fault, %error, "evidence could not be kept");
+                tracing::error!(node = index.get(), %fault, %error, "failed to store evidence");
                 true
             }
         }

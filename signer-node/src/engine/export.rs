@@ -1,9 +1,11 @@
-//! Handing a share out. It takes three things at this node: people's order as this node's own policy wants it, two of this node's own
-//! operators, and a share that peers have not overtaken. Where the operators have named nobody, no share ever leaves.
+//! Export of a key share. It requires an export order signed as this node's policy demands, the
+//! consent of two of this node's operators, and a share that is not outdated. If no operators are
+//! configured, no share ever leaves.
 //!
-//! The order comes through the coordinator. The consents do not: each lies in a folder on this machine, as a file named after the
-//! order and the operator's key, with the operator's signature over the order and this node's name in hexadecimal. Before the share leaves, the key is
-//! marked here as handed out, and this node signs with it no more.
+//! The order comes through the coordinator; the consents do not. Each consent is a file on this
+//! host, named after the order and the operator's key, that holds the operator's hex signature over
+//! the order and this node's id. Before the share leaves, the key is marked as exported, and this
+//! node never signs with it again.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,10 +28,10 @@ use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record
 use crate::engine::state::keyring::retirement::read_key_action;
 use crate::failure::Refusal;
 
-/// How many of a node's operators must consent.
+/// Number of this node's operators who must consent.
 const OPERATORS: usize = 2;
 
-/// Who lets this node hand a share out.
+/// The operators who may consent to an export.
 pub(crate) struct ExportConsents {
     pub(crate) operators: Vec<IdentityPublic>,
     /// The folder with their signatures.
@@ -37,7 +39,7 @@ pub(crate) struct ExportConsents {
 }
 
 impl ExportConsents {
-    /// How many different operators have signed this.
+    /// Counts the distinct operators who signed this digest.
     fn given(&self, order: &[u8; 32], digest: &[u8; 32]) -> usize {
         let signed = |operator: &&IdentityPublic| {
             let name = consent_file(order, operator.as_bytes());
@@ -58,7 +60,7 @@ pub fn consent_file(order: &[u8; 32], operator: &[u8; 32]) -> String {
 
 /// Exports this node's share of a key.
 pub(crate) struct ShareExporter {
-    /// Who lets a share out of this node.
+    /// The consents required to export a share from this node.
     consents: ExportConsents,
     local: Arc<NodeIdentity>,
     audit: Arc<AuditLog>,
@@ -83,7 +85,7 @@ impl ShareExporter {
     pub(crate) async fn export(&self, call: Export) -> Result<Exported, Refusal> {
         let (statements, matter) = read_key_action(&call.statements)?;
         let Some(Matter::Export(order)) = matter else {
-            return Err(Refusal::malformed("the order hands no key out"));
+            return Err(Refusal::malformed("the order is not an export order"));
         };
         let key = order.key.key;
         if !self.state.lock().keyring.contains_key(&key) {
@@ -101,7 +103,7 @@ impl ShareExporter {
                 Refusal::new(
                     FailureCode::ShareLost,
                     "this node has no share of the active sharing",
-                    "the other members have theirs",
+                    "export the shares of the other members",
                 )
             })?;
             let record = SharingRecord::Exported {
@@ -127,7 +129,7 @@ impl ShareExporter {
         let sealed = sealed.map_err(Refusal::malformed)?;
         tracing::error!(
             key = %hex::encode(key), order = %hex::encode(order.request), recipient = %hex::encode(order.recipient), reason = order.reason,
-            "alert: this node has handed its share of a key out; it signs with that key no more"
+            "alert: this node exported its share of a key and no longer signs with it"
         );
         Ok(Exported {
             key_id: key.to_vec().into(),
@@ -137,7 +139,8 @@ impl ShareExporter {
         })
     }
 
-    /// Whether everybody has consented whom it takes at this node. A key that was handed out before may be so again.
+    /// Checks all approvals and consents that this node requires. An exported key may be exported
+    /// again.
     fn allow_export(
         &self,
         state: &LockedState,
@@ -151,18 +154,18 @@ impl ShareExporter {
         };
         let held = state.keyring.get(&order.key.key);
         let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
-        // A key with two certified sharings signs nothing more; handing it out may be all that is left.
+        // A forked key no longer signs, so exporting it may be the only way to recover it.
         if !matches!(held.stopped, Some(DisableReason::Exported | DisableReason::Conflict)) {
             held.in_use()?;
         }
         if state.governance.frozen(now) {
-            let hint = "it takes a signed unfreeze";
+            let hint = "submit a signed unfreeze";
             return Err(Refusal::new(FailureCode::Frozen, "this node is stopped", hint));
         }
         if held.unconfirmed {
             return Err(Refusal::new(
                 FailureCode::CatchingUp,
-                "the share came out of a backup and no peer has confirmed it",
+                "the share was restored from a backup and no peer has confirmed it",
                 "have the other nodes attest their state to this one",
             ));
         }
@@ -170,16 +173,16 @@ impl ShareExporter {
         let document = document.map(governance::Installed::document);
         if let Err(error) = governance::authorise(document, &local.cluster, statements, now.wall_ms)
         {
-            let hint = "have the order signed by the people whom the policy names";
+            let hint = "have the order signed by the approvers that the policy names";
             return refuse(error.to_string(), hint);
         }
         check_key(&order.key, &held.name, held.lineage.active()).map_err(Failure::from)?;
         let consents = &self.consents;
         if consents.operators.len() < OPERATORS {
             return refuse(
-                "this node hands no share out: its configuration names no operators who may let it"
+                "export is disabled on this node: its configuration names no export operators"
                     .to_owned(),
-                "only its own operators can change that, with `export_operators` in node.toml and a restart",
+                "the node's operators can set `export_operators` in node.toml and restart it",
             );
         }
         let cluster = local.cluster.cluster_id.as_str();

@@ -24,12 +24,12 @@ use crate::failure::Refusal;
 /// The most signatures under one document.
 const MAX_SIGNATURES: usize = 64;
 
-/// The most statements of one order.
+/// Maximum number of statements in one governance action.
 const MAX_STATEMENTS: usize = 64;
 
 /// Accepts policies and governance actions, and makes each decision durable.
 pub(crate) struct GovernanceService {
-    /// Held while a policy or an order is judged and stored.
+    /// Held while a policy or governance action is evaluated and stored.
     deciding: tokio::sync::Mutex<()>,
     local: Arc<NodeIdentity>,
     audit: Arc<AuditLog>,
@@ -170,7 +170,7 @@ impl GovernanceService {
         Ok(output)
     }
 
-    /// Writes the urgent records that the disk has not taken before.
+    /// Retries writing urgent records whose earlier write failed.
     pub(crate) async fn write_unwritten(&self) -> Result<(), Refusal> {
         if !self.state.lock().governance.has_unwritten() {
             return Ok(());

@@ -1,9 +1,11 @@
-//! Submissions by the operator of this node's host: governance records, past every coordinator, and
-//! the confirmation that the host's clock is right.
+//! Submissions by the operator of this node's host: governance records that bypass all
+//! coordinators, and confirmations of the host's clock.
 //!
-//! Each is one file in a folder beside the store, readable by the service's user alone. The node looks there at every tick, writes an
-//! answer beside it and removes it. The file's ending says how it is evaluated; a `.clock` is a
-//! [`Settlement`](crate::clock::Settlement). Whoever can write there can change the cluster file as well.
+//! Each submission is one file in a folder beside the store, readable only by the service user. At
+//! every tick the node processes the files, removes them and writes an answer beside each. The
+//! extension selects how a file is evaluated; `.clock` is a
+//! [`Settlement`](crate::clock::Settlement). Anyone who can write to the folder can also change the
+//! cluster file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,18 +25,19 @@ use crate::failure::Refusal;
 pub use crate::engine::audit::imported::leave_entry;
 pub use crate::engine::inbox::{ANSWER, Submission, folder};
 
-/// The ending of a file with records that are judged.
+/// Extension of a file whose records are evaluated normally.
 pub const JUDGED: &str = "records";
 
-/// The ending of a file with records for which the operator answers.
+/// Extension of a file whose records the operator vouches for.
 pub const VOUCHED: &str = "vouched";
 
-/// The ending of a file with one freeze, suspension or policy version that is evaluated with suspensions ignored.
+/// Extension of a file with one freeze, suspension or policy version that is evaluated with
+/// suspensions ignored.
 pub const DESPITE_SUSPENSION: &str = "despite-suspension";
 
 /// Processes the governance records that the host's operator submits.
 pub(crate) struct HostSubmissions {
-    /// Where this node's own operator hands in records.
+    /// Folder in which this node's operator submits governance records.
     inbox: PathBuf,
     local: Arc<NodeIdentity>,
     governance: Arc<GovernanceService>,
@@ -59,7 +62,7 @@ impl HostSubmissions {
         })
     }
 
-    /// Carries out what lies in the folder.
+    /// Processes the files in the submission folder.
     pub(crate) async fn process_submissions(&self) {
         for ending in [JUDGED, DESPITE_SUSPENSION, VOUCHED] {
             for path in list_files(&self.inbox, ending) {
@@ -70,13 +73,14 @@ impl HostSubmissions {
                     (Err(reason), _) => Err(reason),
                 };
                 let lines = outcome.unwrap_or_else(|reason| vec![format!("refused: {reason}")]);
-                tracing::warn!(file = %path.display(), ?lines, "records of this node's own host");
+                tracing::warn!(file = %path.display(), ?lines, "processed governance records submitted on this host");
                 write_answer(&path, &lines);
             }
         }
     }
 
-    /// Accepts what enough other nodes attest, and evaluates the rest at first hand.
+    /// Accepts the records that enough other nodes attest, and evaluates the rest as direct
+    /// submissions.
     async fn accept_evaluated(&self, call: &Records) -> Result<Vec<String>, String> {
         let decoded = decode(call)?;
         let replicated = self.replication.accept_records(call, Role::Node).await;
@@ -107,7 +111,7 @@ impl HostSubmissions {
         }
     }
 
-    /// Accepts records on the operator's word; see [`Role::Operator`].
+    /// Accepts records that the operator vouches for; see [`Role::Operator`].
     async fn accept_on_operator_authority(&self, call: &Records) -> Result<Vec<String>, String> {
         let decoded = decode(call)?;
         let refused = self.replication.accept_records(call, Role::Operator).await;
@@ -121,7 +125,8 @@ impl HostSubmissions {
         Ok(lines.collect())
     }
 
-    /// Tells the records of an export that none of its attestations lists, such as a vetoed version.
+    /// Returns a predicate for the records of an export that none of its attestations lists, such
+    /// as a vetoed version.
     fn unattested(&self, call: &Records) -> impl Fn(&Record) -> bool + use<> {
         let said = testimonies(call, &self.local.cluster);
         move |record| {
@@ -150,7 +155,7 @@ fn decode(call: &Records) -> Result<Vec<Record>, String> {
     records.collect::<Result<_, _>>().map_err(|failure| failure.message)
 }
 
-/// The line of the answer about one record. It is no failure to refuse what no node has either.
+/// Formats the answer line of one record. Refusing a record that no node attests is not a failure.
 fn line(record: &Record, refusal: Option<impl core::fmt::Display>, is_unattested: bool) -> String {
     let name = format!("{} {}", record.kind().first_line(), record.id());
     match refusal {
@@ -163,5 +168,6 @@ fn line(record: &Record, refusal: Option<impl core::fmt::Display>, is_unattested
 }
 
 fn records(path: &Path) -> Result<Records, String> {
-    Records::decode(&*read_file(path)?).map_err(|error| format!("no file with records: {error}"))
+    Records::decode(&*read_file(path)?)
+        .map_err(|error| format!("not a file of governance records: {error}"))
 }

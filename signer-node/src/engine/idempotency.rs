@@ -125,7 +125,7 @@ impl IdempotencySync {
     /// Handles a peer's query for idempotency keys.
     pub(crate) fn on_query(&self, from: NodeId, question: &[u8]) {
         if let Err(refusal) = self.send_page(from, question) {
-            tracing::warn!(peer = %from, %refusal, "a question for names is not answered");
+            tracing::warn!(peer = %from, %refusal, "failed to answer a peer's query for idempotency keys");
         }
     }
 
@@ -134,7 +134,7 @@ impl IdempotencySync {
         let (this, told) = (Arc::clone(self), told.to_vec());
         tokio::spawn(async move {
             if let Err(refusal) = this.receive_page(from, told).await {
-                tracing::warn!(peer = %from, %refusal, "names of a peer were not taken");
+                tracing::warn!(peer = %from, %refusal, "failed to store a peer's idempotency keys");
             }
         });
     }

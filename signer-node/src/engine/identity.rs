@@ -7,14 +7,14 @@ use quorate_core::identity::IdentityKey;
 use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
 
-/// Who this node is; never changes while it runs.
+/// The node's identity, fixed while it runs.
 pub(crate) struct NodeIdentity {
     pub(crate) cluster: ClusterFile,
     pub(crate) roster: Roster,
     pub(crate) node: NodeId,
     pub(crate) index: PartyIndex,
     pub(crate) identity: Arc<IdentityKey>,
-    /// Fresh at every start; commitments of another start are dead.
+    /// Random at every start. Nonce commitments from another start are invalid.
     pub(crate) boot: [u8; 16],
 }
 

@@ -15,10 +15,10 @@ use rustix::io::Errno;
 
 use crate::seal::random;
 
-/// The ending of the node's answer, one line for each thing that was handed in.
+/// Extension of the node's answer, which has one line per submitted item.
 pub const ANSWER: &str = "answer";
 
-/// The folder of a node with this store.
+/// Returns the submission folder of the node with this store.
 #[must_use]
 pub fn folder(store: &Path) -> PathBuf {
     let mut name = OsString::from(store);
@@ -62,7 +62,7 @@ impl Submission {
         Ok(Self { folder, name, path })
     }
 
-    /// Where the file waits for the node.
+    /// The path of the submitted file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

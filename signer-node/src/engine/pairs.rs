@@ -43,7 +43,7 @@ use crate::store::{Change, StoreError, Table};
 /// The lock around the pair setups. It stores and reports their failures.
 pub(crate) struct Pairs {
     table: RwLock<PairTable>,
-    /// Where a failed check is noted if the store takes nothing.
+    /// Fallback record of failed pair checks, used if the store rejects the write.
     failure_file: FailureFile,
     local: Arc<NodeIdentity>,
     vault: Arc<Vault>,

@@ -149,7 +149,7 @@ impl Peers {
     pub(crate) fn receive(&self, link: u32, frame: &Tunnel) -> Option<Received> {
         let mut tunnels = self.tunnels();
         let Some((from, outcome)) = tunnels.receive(link, frame) else {
-            tracing::warn!("a tunnel frame by a stranger or for another node was dropped");
+            tracing::warn!("dropped a tunnel frame from an unknown node or for another node");
             return None;
         };
         self.relay(&tunnels, outcome.frames);
@@ -167,7 +167,7 @@ impl Peers {
         begun
     }
 
-    /// Asks the peers that dial this node to do so, where they have not.
+    /// Asks the peers that should dial this node to do so, if they have not.
     pub(crate) fn request_dials(&self) {
         let tunnels = self.tunnels();
         for outgoing in tunnels.request_dials(&self.links_up()) {
@@ -188,7 +188,7 @@ impl Peers {
         self.tunnels().forget_all();
     }
 
-    /// Queues pieces while the tunnels are locked: their numbers must leave in order.
+    /// Queues tunnel frames. The tunnels stay locked so that sequence numbers leave in order.
     fn relay(&self, _order: &MutexGuard<'_, Tunnels>, frames: Vec<TunnelFrame>) {
         for outgoing in frames {
             self.send_over(outgoing.link, node_frame::Body::Tunnel(outgoing.frame));

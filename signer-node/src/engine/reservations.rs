@@ -36,7 +36,7 @@ const STEPS: usize = 8;
 
 /// Handles the calls about spending limits, and archives finished requests.
 pub(crate) struct Reservations {
-    /// Held while requests that are over leave the ledger.
+    /// Held while finished requests are archived.
     archiving: tokio::sync::Mutex<()>,
     local: Arc<NodeIdentity>,
     limits: Arc<Limits>,

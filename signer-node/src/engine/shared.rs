@@ -54,7 +54,7 @@ impl SharedState {
         Ok(())
     }
 
-    /// Refuses early while the disk still has room for what is already under way.
+    /// Refuses new work while the disk still has space for work in progress.
     pub(crate) fn check_space(&self) -> Result<(), Refusal> {
         if self.store.free_bytes() >= self.min_free_bytes {
             return Ok(());
@@ -71,7 +71,8 @@ impl SharedState {
         Arc::clone(state.key_locks.entry(*key).or_default())
     }
 
-    /// Waits for the answers. They may have had the nonces dropped: the caller looks at that afterwards.
+    /// Waits for the confirmations. They may have caused a nonce reset, which the caller must check
+    /// afterwards.
     pub(crate) async fn await_confirmation(
         &self,
         pending: PendingConfirmation,
@@ -97,7 +98,7 @@ pub(crate) struct LockedState {
     clock: Clock,
     pub(crate) clones: CloneDetector,
     pub(crate) ceremonies: CeremonyTable,
-    /// Pool entries that are spent, until that is on disk.
+    /// Spent pool entries whose removal is not yet durable.
     pub(crate) spent: BTreeSet<[u8; 32]>,
     /// Per-key locks that serialise changes.
     key_locks: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,

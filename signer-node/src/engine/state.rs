@@ -38,7 +38,7 @@ pub(crate) struct State {
     pub(crate) keyring: Keyring,
     pub(crate) limits: LimitState,
     pub(crate) requests: Requests,
-    /// What transactions say that need many signatures.
+    /// Cache of decoded transactions that need many signatures.
     decoded: Memory,
 }
 
@@ -84,7 +84,7 @@ impl State {
         self.requests.plan_sync(&self.governance, &self.limits, now)
     }
 
-    /// From here on it is known which windows reach back too far.
+    /// Records the time before which this node's spending is unknown.
     pub(crate) fn settle(&mut self, before_ms: u64) {
         if self.keyring.settle(before_ms) {
             self.limits.mark_lost_before(before_ms);

@@ -34,7 +34,7 @@ fn fits(status: &NodeStatus) -> bool {
 
 /// Builds the node's status.
 pub(crate) struct StatusReporter {
-    /// The certificate of the outer channel, to say when it ends.
+    /// Path of the TLS certificate for coordinator links, used to report its expiry.
     certificate: PathBuf,
     local: Arc<NodeIdentity>,
     limits: Arc<Limits>,

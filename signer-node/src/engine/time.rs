@@ -8,13 +8,13 @@ use crate::clock::{ClockFault, Reading, Witnesses};
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 
-/// Where the time comes from: the system, or a test.
+/// The source of time: the system clocks, or a test.
 pub type TimeSource = Arc<dyn Fn() -> Result<Reading, ClockFault> + Send + Sync>;
 
 /// Reads the host's clocks, and collects the times of other nodes to compare them with.
 pub(crate) struct HostTime {
     source: TimeSource,
-    /// The times that other nodes have said.
+    /// The times reported by other nodes.
     witnesses: Mutex<Witnesses>,
     local: Arc<NodeIdentity>,
 }
@@ -29,7 +29,7 @@ impl HostTime {
         (self.source)()
     }
 
-    /// Milliseconds that no one can set: what the deadlines of key generations run on.
+    /// Monotonic milliseconds since boot, used for ceremony deadlines.
     pub(crate) fn boot_ms(&self) -> Result<u64, Refusal> {
         Ok(self.read()?.boot_ms)
     }
@@ -39,7 +39,7 @@ impl HostTime {
         self.witnesses().time(self.local.cluster.threshold, boot_ms)
     }
 
-    /// Takes note of the time that another node has signed, or said in a session with this one.
+    /// Records a time that another node signed or sent in a peer session.
     pub(crate) fn observe_peer_time(&self, node: NodeId, said_ms: u64) {
         if node == self.local.node {
             return;

@@ -7,7 +7,7 @@ use super::head::{Extent, Head};
 use super::keyed::{self, Tags};
 use super::open::{damaged, failed, meta, run};
 use super::{StoreError, Table, log};
-use crate::engine::names;
+use crate::engine::state::requests::idempotency::binding_of_announcement;
 use crate::seal::Vault;
 
 /// The layout version; increased with every change of the layout.
@@ -85,7 +85,7 @@ fn bind_names(connection: &Connection, vault: &Vault, old: &Head) -> Result<Exte
     let bodies = read.query_map([], |row| row.get::<_, Vec<u8>>(0));
     for body in bodies.map_err(|error| failed(&error))? {
         let body = body.map_err(|error| failed(&error))?;
-        let Some((name, bound)) = names::of_announcement(&body) else {
+        let Some((name, bound)) = binding_of_announcement(&body) else {
             continue;
         };
         last = last.saturating_add(1);

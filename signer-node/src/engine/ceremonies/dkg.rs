@@ -1,8 +1,9 @@
-//! Key generation: drives the protocol's session, writes before it sends, and never drops a share that may be needed.
+//! Distributed key generation. Drives the protocol session, writes before it sends, and never drops
+//! a share that may be needed.
 //!
-//! A session lives in memory only. Its first id goes into the replay log before its first message leaves, so a session
-//! that does not survive a crash is never run again. A share is sealed and stored before this node signs for it, and stays
-//! until the certificate is there, however late.
+//! A session lives only in memory. Its id enters the replay log before its first message leaves, so
+//! a session lost in a crash never runs again. The share is sealed and stored before this node
+//! signs the certificate, and is kept until the certificate arrives, however late.
 
 mod driver;
 mod import;
@@ -32,7 +33,7 @@ use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::Vault;
 
-/// How far ahead of this node's clock a request may have been made, in milliseconds.
+/// Maximum time by which a request may be ahead of this node's clock, in milliseconds.
 const AHEAD_MS: u64 = 10 * 60_000;
 
 fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
@@ -45,7 +46,7 @@ fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
 
 /// Generates and imports keys.
 pub(crate) struct KeyGenerator {
-    /// The name and the public key whose import this node's operator has allowed; empty for none.
+    /// Name and public key of the import that this node's operator allows; empty for none.
     import: String,
     local: Arc<NodeIdentity>,
     limits: Arc<Limits>,
@@ -206,18 +207,18 @@ impl KeyGenerator {
             })
         };
         let members: Option<Vec<Member>> = (1..).zip(nodes).map(member).collect();
-        let members = members
-            .ok_or_else(|| Refusal::malformed("the committee names a node that is not there"))?;
+        let members =
+            members.ok_or_else(|| Refusal::malformed("the committee names an unknown node"))?;
         let roster = Roster::new(members).map_err(Refusal::malformed)?;
         if !nodes.is_sorted() || roster.get(&local.node).is_none() {
             return Err(Refusal::malformed(
-                "a committee is listed in ascending order, this node among it",
+                "the committee must be in ascending order and include this node",
             ));
         }
         Ok(roster)
     }
 
-    /// The answer for an order that is being carried out or has been.
+    /// Returns the progress of a request that is running or already complete.
     fn existing_progress(&self, order: &DkgRequest) -> Option<DkgProgress> {
         let state = self.state.lock();
         let mut held = state.keyring.values();
@@ -230,8 +231,8 @@ impl KeyGenerator {
             .then(|| progress(order, "round1"))
     }
 
-    /// The time in a request's name is part of what the nodes agree on. A node that came out of a backup has lost its log of sessions:
-    /// to begin one of before again would be to say two things in it.
+    /// Checks the timestamp in a request id, on which all nodes agree. A restored node has lost its
+    /// session log, so rerunning an older session could make it equivocate.
     fn check_age(&self, request: &[u8; 32]) -> Result<(), Refusal> {
         let mut state = self.state.lock();
         let now = state.now()?;
@@ -245,15 +246,15 @@ impl KeyGenerator {
         match state.keyring.origin() {
             Some(origin) if ordered_ms <= origin.restored_ms => Err(Refusal::new(
                 FailureCode::Stale,
-                "this node came out of a backup after the key was asked for",
+                "this node was restored from a backup after the key was requested",
                 "use a fresh request id",
             )),
             _ => Ok(()),
         }
     }
 
-    /// Whether there is room for one more key, nothing of this request is left over, and the name is free: this node confirms to people
-    /// which key has which name, so no name may have two.
+    /// Checks the key limit, that nothing of this request is left over, and that the name is free.
+    /// The node confirms key names to approvers, so a name must identify one key.
     fn check_new_key(&self, order: &DkgRequest) -> Result<(), Refusal> {
         self.check_age(&order.request)?;
         let state = self.state.lock();
@@ -265,7 +266,7 @@ impl KeyGenerator {
         if held.any(|held| held.name == order.name) || state.ceremonies.is_generating(&order.name) {
             return Err(Refusal::new(
                 FailureCode::Conflict,
-                "this node has a key of this name, or is making one",
+                "a key with this name exists or is being generated on this node",
                 "choose another name",
             ));
         }
@@ -274,7 +275,7 @@ impl KeyGenerator {
             return Err(Refusal::new(
                 FailureCode::Conflict,
                 "a share of this request waits for its certificate",
-                "hand over the certificate, or use a fresh request id",
+                "submit the certificate, or use a fresh request id",
             ));
         }
         Ok(())
@@ -285,7 +286,7 @@ impl KeyGenerator {
             array("request id", &call.request_id).map_err(Refusal::malformed)?;
         let parts: Vec<Vec<u8>> = call.parts.iter().map(|part| part.to_vec()).collect();
         let done = self.finish(&request, &parts).await?;
-        // A session that still waits for a part has nothing left to do.
+        // A session still waiting for a certificate part is now redundant.
         self.sessions.close_slot(&request);
         Ok(done)
     }

@@ -15,7 +15,7 @@ use crate::engine::state::keyring::restore::{RestoreAttestation, RestoreOutcome}
 use crate::engine::status::StatusReporter;
 use crate::failure::Refusal;
 
-/// The most statements of one call.
+/// Maximum number of attestations in one call.
 const MAX_STATEMENTS: usize = 64;
 
 /// Attests this node's sharings to restored peers, and has its own restored shares confirmed.
@@ -41,13 +41,15 @@ impl RestoreConfirmation {
         })
     }
 
-    /// Says what this node knows, to one that came back.
+    /// Attests this node's view of all keys to a restored node.
     pub(crate) fn attest(&self, call: &AttestQuery) -> Result<Attestation, Refusal> {
         let local = &self.local;
         let about = array("about", &call.about).map_err(Refusal::malformed)?;
         if local.roster.get(&NodeId::from_bytes(about)).is_none() || about == *local.node.as_bytes()
         {
-            return Err(Refusal::malformed("an attestation is about another node"));
+            return Err(Refusal::malformed(
+                "an attestation must be about another node of the cluster",
+            ));
         }
         let challenge = array("challenge", &call.challenge).map_err(Refusal::malformed)?;
         let said = self.state.lock().keyring.attest(about, challenge);
@@ -57,8 +59,8 @@ impl RestoreConfirmation {
         Ok(Attestation { signed: signed.into() })
     }
 
-    /// Takes peers' statements. Every restored key that they confirm signs again once that is durable, the answer is
-    /// the status.
+    /// Processes peers' attestations and returns the node's status. A restored key that they
+    /// confirm may sign once the confirmation is durable.
     pub(crate) async fn catch_up(&self, call: CatchUp) -> Result<NodeStatus, Refusal> {
         if call.attestations.len() > MAX_STATEMENTS {
             return Err(Refusal::malformed("too many attestations"));
@@ -69,13 +71,13 @@ impl RestoreConfirmation {
             .attestations
             .iter()
             .map(|signed| RestoreAttestation::open(local, &challenge, signed));
-        // One that is nobody's, or for another start, takes nothing from the others.
+        // An invalid or stale attestation does not invalidate the others.
         let (said, bad): (Vec<_>, Vec<_>) = said.partition(Result::is_ok);
         let said: Vec<RestoreAttestation> = said.into_iter().flatten().collect();
         let mut bad = bad.into_iter().filter_map(Result::err);
         match bad.next() {
             Some(refusal) if said.is_empty() => return Err(refusal),
-            Some(refusal) => tracing::warn!(%refusal, "an attestation is left out"),
+            Some(refusal) => tracing::warn!(%refusal, "ignoring an invalid attestation"),
             None => {}
         }
         let (RestoreOutcome { confirmed, refused }, unknown_before_ms, pending) = {

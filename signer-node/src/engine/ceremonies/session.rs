@@ -75,7 +75,7 @@ pub(crate) trait Ceremony: Sized + Send + Sync {
 
 /// Runs the protocol sessions of key generations and reshares, and carries their messages.
 pub(crate) struct SessionRunner {
-    /// Held by whoever is next to start a key generation, and by whoever is next to start a reshare.
+    /// Start queues, one for key generations and one for reshares.
     starting: [tokio::sync::Mutex<()>; 2],
     /// Held while a key and its pair setups become active.
     activation: tokio::sync::Mutex<()>,
@@ -130,8 +130,7 @@ impl SessionRunner {
         self.release_waiters(open);
     }
 
-    /// Sends messages of sessions, each with request and attempt, and remembers them for tunnels that come later. All that is for one peer
-    /// travels together.
+    /// Sends session messages, batched per peer, and keeps them for resending over a new tunnel.
     pub(super) fn send_messages<'a>(
         &self,
         messages: impl IntoIterator<Item = (&'a [u8; 32], u32, &'a Outbound)>,

@@ -1,4 +1,4 @@
-//! What the log of ceremonies says.
+//! Rows of the ceremony table.
 
 use quorate_core::id::Purpose;
 
@@ -6,7 +6,7 @@ use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::key_store::sealed_digest;
 use crate::seal::{Kind, Label};
 
-/// What an operator asked for.
+/// A key generation request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DkgRequest {
     pub(crate) name: String,
@@ -16,12 +16,12 @@ pub(crate) struct DkgRequest {
     pub(crate) threshold: u16,
     /// The committee by node numbers; the first has index 1 in the key.
     pub(crate) nodes: Vec<u16>,
-    /// Whether a dealer brings the key: whoever kept a copy can sign alone.
+    /// Set if a dealer imports the key. Anyone who kept a copy of it can sign alone.
     pub(crate) imported: bool,
 }
 
 impl DkgRequest {
-    /// The place of the share until its certificate is there.
+    /// The storage label of the share while it awaits its certificate.
     pub(crate) const fn pending_label(&self) -> Label {
         Label::new(Kind::Pending, self.request, self.attempt, 0)
     }
@@ -44,7 +44,7 @@ pub(crate) struct CertifiedKey {
     pub(crate) key_id: [u8; 32],
 }
 
-/// A row of the log of ceremonies. The digest ties it to the sealed record that was written with it.
+/// A row of the ceremony table. The digest binds it to the sealed record written with it.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum DkgRecord {
     /// The share was stored; this node may have signed for it.
@@ -76,7 +76,8 @@ impl DkgRecord {
         }
     }
 
-    /// Reads a row. A stored share comes back without its sealed record; the second value is that record's digest.
+    /// Decodes a row. A stored share is returned without its sealed record; the second value is
+    /// that record's digest.
     pub(crate) fn decode(bytes: &[u8]) -> Result<(Self, [u8; 32]), Malformed> {
         let mut reader = Reader::new("ceremony", bytes);
         let kind = reader.u8()?;

@@ -8,7 +8,7 @@ use crate::codec::{Malformed, Reader, Writer};
 /// First byte of a message of a ceremony.
 pub(crate) const CEREMONY: u8 = 1;
 
-/// A message inside a tunnel: which key generation it belongs to, and the envelope.
+/// Encodes a ceremony message for a tunnel: request, attempt and envelope.
 pub(crate) fn encode_ceremony_message(
     request: &[u8; 32],
     attempt: u32,

@@ -1,9 +1,9 @@
-//! When a node leaves a note with its peers, and for whose answers it waits.
+//! Rules for sending liveness markers to peers and waiting for their confirmations.
 //!
-//! | `snapshots.confirmations` | a note for | waits for | without them |
+//! | `snapshots.confirmations` | marker sent for | waits for | on timeout |
 //! |---|---|---|---|
-//! | 0 | the first use of a nonce after a pause | the peers that have been answering | goes on |
-//! | more | every use of a nonce | so many peers | refuses |
+//! | 0 | the first use of a nonce after a pause | the peers that have been answering | continues |
+//! | more | every use of a nonce | that many peers | refuses |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +20,14 @@ use crate::config::Snapshots;
 use crate::engine::state::keyring::Keyring;
 use crate::failure::Refusal;
 
-/// No use of a nonce for so long is a pause, in milliseconds.
+/// Time without a nonce use that counts as a pause, in milliseconds.
 const PAUSE_MS: u64 = 1_000;
 
-/// Where peers are not needed, each can have the nonces dropped once in so many milliseconds: a liar must not keep the others from signing.
+/// Minimum time between nonce resets caused by one peer when confirmations are optional, in
+/// milliseconds. A lying peer must not be able to block signing.
 const DROP_INTERVAL_MS: u64 = 60_000;
 
-/// The peers that have kept a note.
+/// The peers that have confirmed a marker.
 type AnsweringPeers = BTreeSet<NodeId>;
 
 /// A use of a nonce that has to be [confirmed](Self::wait) before anything of it leaves.
@@ -45,19 +46,20 @@ enum AwaitedPeers {
 pub(super) struct Confirmations {
     confirmations: usize,
     patience: Duration,
-    /// Notes that somebody may still wait for.
+    /// Markers whose confirmations may still be awaited.
     open: BTreeMap<LivenessMarker, watch::Sender<AnsweringPeers>>,
-    /// The note that ended the last pause.
+    /// The marker that ended the last pause.
     after_pause: Option<watch::Receiver<AnsweringPeers>>,
-    /// The last use: boot clock, and how often the sessions had been broken off.
+    /// The last nonce use: boot-clock time and number of session interruptions.
     used: Option<(u64, u64)>,
-    /// Peers that have answered, and not been waited for in vain since. One of an older build never is among them.
+    /// Peers that have answered and not timed out since. Peers of older builds never answer.
     answering: BTreeSet<NodeId>,
-    /// When each peer last had the nonces dropped.
+    /// The time at which each peer last caused a nonce reset.
     dropped_ms: BTreeMap<NodeId, u64>,
-    /// Peers whose finding came too soon after their last one; it counts with their first answer after that time.
+    /// Peers that reported a clone too soon after their last report. It counts at their first
+    /// answer after the interval.
     postponed: BTreeSet<NodeId>,
-    /// How often each peer has dropped its own.
+    /// Each peer's own nonce reset count.
     losses: BTreeMap<NodeId, u64>,
 }
 
@@ -74,7 +76,8 @@ impl Confirmations {
         self.confirmations > 0
     }
 
-    /// Counts a use. The clocks of a resumed machine need not show its pause, but its connections are broken.
+    /// Records a nonce use and returns whether it ends a pause. A resumed machine's clocks may not
+    /// show the pause, but its connections are broken.
     fn ends_pause(&mut self, now_ms: u64, breaks: u64) -> bool {
         let before = self.used.replace((now_ms, breaks));
         before.is_none_or(|(used_ms, known)| {
@@ -87,7 +90,7 @@ impl Confirmations {
         self.open.entry(marker).or_default().subscribe()
     }
 
-    /// Why an answer has the nonces dropped, if it does.
+    /// Returns the reason if a peer's answer requires a nonce reset.
     fn drop_reason(
         &mut self,
         peer: NodeId,
@@ -145,7 +148,8 @@ impl PendingConfirmation {
 }
 
 impl CloneDetector {
-    /// Tells the peers of a use of a nonce, where that is due. `about` names the nonce and all that it is used on.
+    /// Sends a marker for a nonce use if one is due. `about` identifies the nonce and everything it
+    /// is used on.
     pub(crate) fn request_confirmation(
         &mut self,
         about: &[&[u8]],
@@ -162,14 +166,14 @@ impl CloneDetector {
         let Some(answered) = &tracker.after_pause else {
             return self.request_confirmation_if_required(about);
         };
-        // Uses that follow the first closely must not overtake it.
+        // Uses that closely follow the first must not overtake it.
         let is_open = !tracker.answering.is_subset(&answered.borrow());
         let awaited = is_open
             .then(|| (answered.clone(), AwaitedPeers::IfTheyAnswer(tracker.answering.clone())));
         Ok(PendingConfirmation(awaited, tracker.patience))
     }
 
-    /// As [`Self::request_confirmation`], for a step that peers hear of only where every one has to be confirmed.
+    /// Sends a marker only if every nonce use must be confirmed.
     pub(crate) fn request_confirmation_if_required(
         &mut self,
         about: &[&[u8]],
@@ -189,18 +193,18 @@ impl CloneDetector {
         tracker.after_pause.take_if(|last| last.same_channel(&answered));
     }
 
-    /// Leaves a note that nobody waits for, by which an image of before is known.
+    /// Sends a marker without waiting, so that an earlier snapshot can be recognised.
     pub(crate) fn publish_marker(&mut self, keyring: &Keyring) {
-        // Without a key there are no nonces, and no reason for a session.
+        // Without a key there are no nonces, so no peer session is needed.
         if keyring.has_shares() {
             self.peers.request_dials();
         }
         if let Err(refusal) = self.create_marker(&[]) {
-            tracing::warn!(%refusal, "no note is left with the other nodes");
+            tracing::warn!(%refusal, "failed to send a liveness marker to the other nodes");
         }
     }
 
-    /// Makes a note and sends it in every session.
+    /// Creates a marker and sends it in every peer session.
     fn create_marker(&mut self, about: &[&[u8]]) -> Result<LivenessMarker, Refusal> {
         let mut marker = LivenessMarker::default();
         self.randomness(&[&[b"note".as_slice()], about].concat())?.fill_bytes(&mut marker);
@@ -212,14 +216,14 @@ impl CloneDetector {
     }
 
     fn send_marker(&self, peer: &NodeId, marker: LivenessMarker) {
-        // Builds that say their versions drop in silence what they do not know.
+        // Builds that announce their versions ignore unknown messages.
         if self.peers.peer_version(peer).is_some_and(|version| version > GREETING) {
             let losses = self.detector.losses;
             self.peers.send_to_peer(peer, &MarkerMessage::Store { marker, losses }.encode());
         }
     }
 
-    /// Says in a new session what is still waited for, and the last note in any case.
+    /// Resends the unconfirmed markers and the newest marker in a new session.
     pub(crate) fn resend_markers(&mut self, keyring: &Keyring, peer: &NodeId) {
         let Some(newest) = self.detector.markers.newest() else {
             return self.publish_marker(keyring);
@@ -232,7 +236,7 @@ impl CloneDetector {
         }
     }
 
-    /// Takes a peer's note, or its answer to one.
+    /// Handles a peer's marker, or its answer to one.
     pub(crate) fn on_marker(&mut self, keyring: &Keyring, from: NodeId, message: MarkerMessage) {
         match message {
             MarkerMessage::Store { marker, losses } => self.store_peer_marker(from, marker, losses),
@@ -246,7 +250,7 @@ impl CloneDetector {
             self.pools.lock().forget_entries_with(&from);
         }
         let page = detector.markers.keep(from, marker, self.local.boot);
-        // Under the lock: answers leave in the order of their counts.
+        // Sent under the lock, so that answers leave in the order of their counts.
         if self.peers.has_spare_capacity(&from) {
             self.peers.send_to_peer(&from, &MarkerMessage::Stored(page).encode());
         }

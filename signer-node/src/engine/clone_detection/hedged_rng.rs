@@ -1,4 +1,5 @@
-//! Randomness that differs between two copies of a memory as soon as anything else does, also where the system's generator repeats itself.
+//! Hedged randomness. It differs between two VM clones as soon as anything else does, even if the
+//! system generator repeats itself.
 
 use core::convert::Infallible;
 
@@ -10,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::codec::Writer;
 
-/// The random values for one purpose. Secret; wiped when dropped.
+/// A random stream for one purpose. Secret; wiped on drop.
 pub(crate) struct HedgedRng {
     seed: SecretBytes<32>,
     block: u64,

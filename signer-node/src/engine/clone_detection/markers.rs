@@ -1,7 +1,8 @@
-//! The lists that nodes keep of each other's steps, and what a node learns from its own.
+//! The lists of liveness markers that nodes keep for each other.
 //!
-//! A peer numbers the notes that it is given and answers each with the end of its list. Two copies of a node write into the same list, so the
-//! one that comes second finds a note there that it has not made.
+//! A peer numbers the markers that it receives and answers each with the end of its list. Two
+//! clones of a node append to the same list, so the second one finds a marker that it did not
+//! create.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,17 +11,19 @@ use quorate_core::id::NodeId;
 use super::wire::{LivenessMarker, MarkerPage, PAGE};
 use crate::codec::Writer;
 
-/// How many of its own notes a node knows again. An older one looks like that of a copy, which costs only nonces.
+/// Number of its own markers that a node remembers. An older one looks like a clone's, which only
+/// costs nonces.
 const MAX_OWN: usize = 4_096;
 
-/// What an answer shows of a list since the answer before.
+/// The change in a peer's list since its previous answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MarkerFinding {
-    /// Every note was made by this memory.
+    /// This process created every new marker.
     Own,
-    /// Nothing: it is the first answer of this start of the peer.
+    /// Unknown: this is the peer's first answer since it started.
     Begun,
-    /// A note that this memory has not made, or more notes than are shown.
+    /// The list has a marker that this process did not create, or more new markers than the answer
+    /// shows.
     Unknown,
 }
 
@@ -28,7 +31,7 @@ pub(super) enum MarkerFinding {
 pub(super) struct MarkerLog {
     /// Newest first.
     own: VecDeque<LivenessMarker>,
-    /// How far the list of each peer was read: the peer's start, and the count.
+    /// The read position in each peer's list: the peer's boot id and the count.
     read: BTreeMap<NodeId, ([u8; 16], u64)>,
     /// The lists that this node keeps for others.
     kept: BTreeMap<NodeId, MarkerPage>,
@@ -44,7 +47,7 @@ impl MarkerLog {
         self.own.front().copied()
     }
 
-    /// Adds a peer's note to its list, and gives the answer. `boot` is this start of the node.
+    /// Appends a peer's marker to its list and returns the answer. `boot` is this node's boot id.
     pub(super) fn keep(
         &mut self,
         peer: NodeId,
@@ -75,7 +78,7 @@ impl MarkerLog {
         }
     }
 
-    /// How far all lists were read.
+    /// Encodes the read positions of all lists.
     pub(super) fn read_positions(&self) -> Vec<u8> {
         let mut out = Writer::new();
         for (peer, (boot, count)) in &self.read {
@@ -93,7 +96,7 @@ mod tests {
     const PEER: NodeId = NodeId::from_bytes([2; 32]);
     const BOOT: [u8; 16] = [3; 16];
 
-    /// A peer, and two copies of a node that has heard from it.
+    /// Returns a peer and two clones of a node that has read its list.
     fn copied() -> (MarkerLog, [MarkerLog; 2]) {
         let mut peer = MarkerLog::default();
         let page = peer.keep(NODE, [0; 32], BOOT);
@@ -105,7 +108,8 @@ mod tests {
         (peer, copies)
     }
 
-    /// In each of five steps either copy makes a note, and a relay loses it, loses its answer, or passes the answer to one copy or both.
+    /// In each of five steps either clone creates a marker, and a relay drops it, drops its answer,
+    /// or passes the answer to one clone or both.
     #[test]
     fn a79_whatever_a_relay_does_at_most_one_copy_is_confirmed() {
         let mut confirmations = 0;

@@ -1,7 +1,8 @@
-//! What a hypervisor tells its guest about snapshots, as far as Linux hands it on.
+//! The hypervisor's snapshot signals, as far as Linux exposes them.
 //!
-//! The VM generation id itself stays in the kernel (`drivers/virt/vmgenid.c`); a program sees only the line that is logged when it changes.
-//! The `vmclock` device has a counter that can be read (`include/uapi/linux/vmclock-abi.h`), and that has changed before the guest runs again.
+//! The VM generation id itself stays in the kernel (`drivers/virt/vmgenid.c`); a program sees only
+//! the line that is logged when it changes. The `vmclock` device has a counter that can be read
+//! (`include/uapi/linux/vmclock-abi.h`), and that has changed before the guest runs again.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek as _, SeekFrom};
@@ -13,7 +14,7 @@ use rustix::fs::{Mode, OFlags};
 use crate::clock::ClockFault;
 use crate::config::Snapshots;
 
-/// Where `struct vmclock_abi` has `flags` and `vm_generation_counter`, and where it ends.
+/// Offsets of `flags` and `vm_generation_counter` in `struct vmclock_abi`, and its size.
 const FLAGS_AT: usize = 24;
 
 const COUNTER_AT: usize = 104;
@@ -23,16 +24,16 @@ const VMCLOCK_BYTES: usize = 112;
 /// `VMCLOCK_FLAG_VM_GEN_COUNTER_PRESENT`.
 const HAS_COUNTER: u64 = 1 << 8;
 
-/// What `add_vmfork_randomness` logs.
+/// The line that `add_vmfork_randomness` logs.
 const FORKED: &[u8] = b"crng reseeded due to virtual machine fork";
 
-/// Room for any record of the kernel's log; one read gives one record.
+/// Buffer size that fits any kernel log record; one read returns one record.
 const RECORD_BYTES: usize = 8_192;
 
-/// Records that one look reads.
+/// Maximum number of records read in one check.
 const MAX_RECORDS: usize = 4_096;
 
-/// The sources that the operator has named.
+/// The snapshot signals that the operator configured.
 pub(super) struct VmGeneration {
     vmclock: Option<File>,
     counter: u64,
@@ -52,12 +53,13 @@ impl VmGeneration {
         Ok(generation)
     }
 
-    /// The counter at the last look; zero without one.
+    /// The counter at the last check; zero without a `vmclock` device.
     pub(super) const fn counter(&self) -> u64 {
         self.counter
     }
 
-    /// Whether the machine may have been loaded from a snapshot since the last look that succeeded.
+    /// Returns whether the machine may have been resumed from a snapshot since the last successful
+    /// check.
     pub(super) fn has_changed(&mut self) -> Result<bool, ClockFault> {
         let counter = self.vmclock.as_ref().map_or(Ok(0), read_counter);
         let counter = counter.map_err(|error| ClockFault::Vmclock(error.kind()))?;
@@ -67,7 +69,7 @@ impl VmGeneration {
     }
 }
 
-/// The driver repeats a read that an update has crossed.
+/// Reads the generation counter. The driver retries a read that overlaps an update.
 fn read_counter(device: &File) -> io::Result<u64> {
     let mut page = [0; VMCLOCK_BYTES];
     device.read_exact_at(&mut page, 0)?;
@@ -85,7 +87,8 @@ fn open_log(path: &Path) -> io::Result<File> {
     Ok(log)
 }
 
-/// Reads on in the log. Records that were overwritten, or are too many to read now, may have told of one.
+/// Reads new kernel log records. Overwritten records, and records beyond the limit, count as a
+/// possible fork.
 fn may_tell_of_fork(log: &mut impl Read) -> io::Result<bool> {
     let mut room = [0; RECORD_BYTES];
     for _ in 0..MAX_RECORDS {

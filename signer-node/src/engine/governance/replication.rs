@@ -33,16 +33,17 @@ use crate::engine::state::governance::replication::{
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 
-/// Bytes of an answer to a coordinator.
+/// Maximum size of a response to a coordinator, in bytes.
 const MAX_ANSWER_BYTES: usize = 7 << 19;
 
-/// Bytes of an answer to another node. A larger document comes through a coordinator or an operator.
+/// Maximum size of a response to a peer, in bytes. A larger policy must come through a coordinator
+/// or an operator.
 const MAX_PEER_ANSWER_BYTES: usize = MAX_MESSAGE - 64;
 
-/// Of them so many for testimonies of other nodes.
+/// Bytes of a response reserved for other nodes' attestations.
 const ATTESTATION_BYTES: usize = 256 << 10;
 
-/// Bytes that an answer takes for each part beside the part itself.
+/// Framing overhead of each item in a response, in bytes.
 const FRAMING: usize = 8;
 
 /// Exchanges governance records with peers and coordinators.
@@ -74,7 +75,7 @@ impl Replication {
         })
     }
 
-    /// The records that the asker does not have, as many as fit, and all testimonies that are known here.
+    /// Returns as many of the requester's missing records as fit, and all known attestations.
     pub(crate) fn records_for(&self, query: &RecordsQuery) -> Result<Records, Refusal> {
         self.records_within(query, MAX_ANSWER_BYTES)
     }
@@ -93,14 +94,14 @@ impl Replication {
             .filter(|(id, ..)| !have.contains(id) && own.mentions(id))
             .map(|(_, record, at)| (at, record))
             .collect();
-        // What is older first: the later rests on it.
+        // Oldest first, because later records depend on earlier ones.
         missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
         let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
         let mut said: Vec<Bytes> = Vec::new();
         for one in core::iter::once(&own).chain(&others) {
             let one = one.encode();
             let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
-            // The others hand on their own.
+            // Omitted nodes send their own attestations.
             if said.is_empty() || rest >= for_records {
                 left = rest;
                 said.push(one.into());
@@ -135,7 +136,7 @@ impl Replication {
         let shown = shown.filter_map(|record| match Record::try_from(record) {
             Ok(record) => Some(record),
             Err(failure) => {
-                tracing::warn!(reason = failure.message, "a record that does not read is left out");
+                tracing::warn!(reason = failure.message, "ignoring a malformed governance record");
                 None
             }
         });
@@ -171,7 +172,7 @@ impl Replication {
         let Some(speakers) = self.state.lock().governance.peers_to_compare(now_ms) else {
             return;
         };
-        // Whoever is dialled anew is told when the session begins.
+        // Newly dialled peers get the summary when their session begins.
         self.dialer.redial();
         let summary = self.dialer.governance_summary();
         for peer in speakers {
@@ -179,7 +180,7 @@ impl Replication {
         }
     }
 
-    /// Takes what another node says about records.
+    /// Handles a peer's replication message.
     pub(crate) fn on_records(self: &Arc<Self>, from: NodeId, message: &[u8]) {
         let answer = match message {
             [_, SUMMARY, said @ ..] => {
@@ -203,7 +204,7 @@ impl Replication {
                         [vec![RECORDS, RECORDS_ANSWER], records.encode_to_vec()].concat()
                     }
                     Err(refusal) => {
-                        tracing::warn!(peer = %from, %refusal, "a question about records is not answered");
+                        tracing::warn!(peer = %from, %refusal, "failed to answer a peer's query for governance records");
                         return;
                     }
                 }
@@ -213,7 +214,7 @@ impl Replication {
                     return;
                 }
                 let Ok(records) = Records::decode(records) else {
-                    tracing::warn!(peer = %from, "records of a peer do not decode");
+                    tracing::warn!(peer = %from, "a peer sent malformed governance records");
                     return;
                 };
                 let this = Arc::clone(self);
@@ -223,7 +224,7 @@ impl Replication {
                             this.state.lock().governance.note_unaccepted(from, unaccepted);
                         }
                         Err(refusal) => {
-                            tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");
+                            tracing::warn!(peer = %from, %refusal, "failed to apply a peer's governance records");
                         }
                     }
                 });

@@ -1,4 +1,4 @@
-//! Checks that were begun and may not have ended: they are repeated at every start.
+//! Pair consistency checks that a crash may have interrupted. They are repeated at every start.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub(crate) struct PendingCheck {
     pub(crate) extend: Vec<u8>,
 }
 
-/// The place of a check.
+/// The storage label of a check.
 pub(crate) fn check_label(session: SessionId, peer: PartyIndex) -> Label {
     Label::new(Kind::Check, *session.as_bytes(), peer.get().into(), 0)
 }
@@ -69,8 +69,8 @@ impl PendingCheck {
         Ok(check)
     }
 
-    /// Whether the peer has failed. A setup that is not in use any more, or bytes that are no genuine messages, leave nothing
-    /// to check.
+    /// Returns the peer's failure, if any. There is nothing to check if the setup was replaced or
+    /// the messages are not authentic.
     fn failure(&self, roster: &Roster, me: &NodeId, pairs: &PairTable) -> Option<Error> {
         let live = pairs.live(&self.peer)?;
         if *live.name().as_bytes() != self.pair {
@@ -83,8 +83,8 @@ impl PendingCheck {
     }
 }
 
-/// Repeats every check that is written down. A failure stands in memory at once; the changes that make it last, and those that
-/// clear the checks, are for the first tick. Until they are written the checks themselves are on disk.
+/// Repeats every stored check. A failure takes effect in memory at once. The first tick persists it
+/// and erases the checks, which stay on disk until then.
 pub(super) fn repeat_pending_checks(
     local: &NodeIdentity,
     contents: &Contents,
@@ -104,7 +104,7 @@ pub(super) fn repeat_pending_checks(
             pairs.unwritten.push(vec![erase]);
             continue;
         };
-        tracing::error!(peer = %check.peer, "a check that a crash had interrupted failed: the pair is poisoned");
+        tracing::error!(peer = %check.peer, "a check interrupted by a crash failed; the pair is poisoned");
         let poison = PairFailure {
             peer: check.peer,
             generation: pairs.last_generation(&check.peer),

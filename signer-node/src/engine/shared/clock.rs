@@ -9,7 +9,7 @@ use crate::engine::clone_detection::wire::MarkerMessage;
 use crate::failure::Refusal;
 
 impl LockedState {
-    /// The time, where it is believed.
+    /// Returns the current time if the clock is trusted.
     pub(crate) fn now(&mut self) -> Result<Now, Refusal> {
         let waited = self.clock.wait().is_some();
         let now = self.read_clocks().and_then(|reading| {
@@ -22,7 +22,7 @@ impl LockedState {
                 self.audit.note_clock("fault", Some(fault.to_string()));
             }
             Ok(_) if waited => {
-                tracing::warn!("the clock is believed again");
+                tracing::warn!("the clock is trusted again");
                 self.audit.note_clock("believed", None);
             }
             _ => {}
@@ -30,7 +30,7 @@ impl LockedState {
         Ok(now?)
     }
 
-    /// Why this node waits for its clock, for its status.
+    /// Describes the clock fault for the node's status.
     pub(crate) fn clock_state(&self, refusal: &Refusal) -> ClockState {
         let wait = self.clock.wait();
         ClockState {

@@ -1,4 +1,5 @@
-//! The two online rounds of an ECDSA signature: a pool entry is spent on an approved request, once.
+//! The two online rounds of an ECDSA signature. Each pool entry is spent once, on an approved
+//! request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::failure::Refusal;
 use crate::release::{Spend, ecdsa_request, opening_digest, spend};
 use crate::store::{Pending, Table};
 
-/// An entry that is burnt and debited, on its way to the disk.
+/// A spent pool entry whose debit is being written to disk.
 struct SpentEntry {
     spend: Spend,
     pending: Pending,
@@ -38,7 +39,7 @@ struct SpentEntry {
     key: Arc<ActiveShare>,
     pairs: BTreeMap<NodeId, PairId>,
     confirmation: PendingConfirmation,
-    /// How often all nonces had been dropped by then.
+    /// The nonce reset count when the entry was spent.
     losses: u64,
 }
 
@@ -199,8 +200,9 @@ impl EcdsaSigner {
         Ok(answer)
     }
 
-    /// Explains this node's answer of a signature that does not verify, once. What it reveals are group elements of a session that is
-    /// spent; it needs the answers of all signers, which show that the signature fails over this node's own.
+    /// Explains, once, this node's response in a signature that failed to verify. The explanation
+    /// reveals only group elements of a spent session. It requires the responses of all signers,
+    /// which prove that the signature fails with this node's response.
     pub(crate) fn ecdsa_explain(&self, call: &EcdsaExplain) -> Result<EcdsaExplanation, Refusal> {
         let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
         let plain =
@@ -210,10 +212,10 @@ impl EcdsaSigner {
         let (responded, pairs) = {
             let mut pools = self.pools.lock();
             let held = pools.take_answered(&name).ok_or_else(|| {
-                Refusal::stale("this node has nothing to explain about that entry")
+                Refusal::stale("this node has no response to explain for that entry")
             })?;
             if !pools.may_explain(now_ms) {
-                let hint = "find out who spoils signatures; it goes on within the hour";
+                let hint = "find the node that causes invalid signatures; explanations resume within an hour";
                 return Err(Refusal::unavailable("too many explanations", hint));
             }
             held
@@ -237,22 +239,22 @@ impl EcdsaSigner {
 
     fn no_explanation(&self, error: &Error) -> Refusal {
         let culprits = self.local.indices(&error.culprits());
-        let hint = "show both rounds of all signers, as they were given";
+        let hint = "send both rounds of all signers, unmodified";
         Refusal::new(FailureCode::Denied, error.to_string(), hint).with_culprits(culprits)
     }
 
-    /// Takes what waits for its second round, if it may still be answered. It is gone afterwards either way.
+    /// Takes the signature that awaits its second round, if it may still be answered. It is removed
+    /// in either case.
     async fn take_opened(
         &self,
         name: &SessionId,
         openings: &[Vec<u8>],
     ) -> Result<OpenedSignature, Refusal> {
-        let waiting = self
-            .pools
-            .lock()
-            .take_opened(name)
-            .ok_or_else(|| Refusal::stale("no signature waits for its second round there"))?;
-        // Two responses to different openings give as much away as two for different requests.
+        let waiting =
+            self.pools.lock().take_opened(name).ok_or_else(|| {
+                Refusal::stale("no signature awaits its second round for that entry")
+            })?;
+        // Two responses to different openings leak as much as two responses for different requests.
         let mut about = vec![name.as_bytes().as_slice()];
         about.extend(openings.iter().map(Vec::as_slice));
         let confirmation = self.state.lock().clones.request_confirmation(&about)?;

@@ -40,7 +40,7 @@ struct PendingShare {
     task: u32,
     pending: Pending,
     confirmation: PendingConfirmation,
-    /// How often all nonces had been dropped by then.
+    /// The nonce reset count when the entry was spent.
     losses: u64,
 }
 

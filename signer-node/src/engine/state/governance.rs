@@ -24,14 +24,14 @@ use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 use crate::store::Change;
 
-/// The most freezes that a status names.
+/// Maximum number of freezes listed in a status.
 const MAX_STANDING: usize = 32;
 
 /// The governance records of this node.
 #[derive(Debug)]
 pub(crate) struct Governance {
     book: Arc<Book>,
-    /// The rows of urgent records that the disk has not taken yet. They hold all the same.
+    /// Rows of urgent records that are not durable yet. The records are already in force.
     unwritten: Vec<Change>,
     replication: ReplicationState,
 }
@@ -49,12 +49,12 @@ impl Governance {
         &self.book
     }
 
-    /// The book, for use without the lock of the state.
+    /// Shares the governance records for use outside the state lock.
     pub(crate) fn shared(&self) -> Arc<Book> {
         Arc::clone(&self.book)
     }
 
-    /// One hash over the records, to compare with other parties.
+    /// A digest of all records, for comparison with other parties.
     pub(crate) fn digest(&self, now: Option<Now>) -> [u8; 32] {
         now.map_or_else(|| self.book.summary(), |now| self.book.digest(&now.into()))
     }
@@ -79,11 +79,12 @@ impl Governance {
         self.book.phase(&now.into()) != Phase::Running
     }
 
-    /// The keepers of the limits that each document names, if it does, and from when on; witnessed milliseconds, oldest first.
+    /// The quota holders named by each policy version, if any, with the witnessed time in
+    /// milliseconds from which they apply. Oldest first.
     pub(super) fn keepers(&self) -> Vec<(u64, Option<BTreeSet<u16>>)> {
         let mut keepers: Vec<(u64, Option<BTreeSet<u16>>)> = Vec::new();
         for version in self.book.versions() {
-            // What waited and was not in force yet has lost its place to this one.
+            // This version supersedes earlier ones that were still pending.
             keepers.retain(|(from, _)| *from <= version.at.witnessed_ms);
             let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
             let from_ms = accepted.witnessed(version.effective_ms);
@@ -92,7 +93,7 @@ impl Governance {
         keepers
     }
 
-    /// The keys of all wallets, by the newest document.
+    /// The key ids of all wallets in the newest policy.
     pub(crate) fn keys(&self) -> impl Iterator<Item = [u8; 32]> {
         let newest = self.book.newest().map(Installed::document);
         newest
@@ -101,12 +102,12 @@ impl Governance {
             .map(|wallet| wallet.key_id)
     }
 
-    /// When people signed the first document, unix milliseconds.
+    /// The time at which the first policy was signed, in Unix milliseconds.
     pub(super) fn first_signed_ms(&self) -> Option<u64> {
         self.book.versions().first()?.signed_ms
     }
 
-    /// How long names are remembered, in milliseconds; for ever without a policy.
+    /// Retention of idempotency keys in milliseconds; unlimited without a policy.
     pub(super) fn key_retention_ms(&self, now: Now) -> u64 {
         let active = self.active(&now);
         active.map_or(u64::MAX, |active| active.document().names().as_ms())
@@ -189,7 +190,7 @@ impl Governance {
         self.unwritten.clear();
     }
 
-    /// Whether an intent is for this cluster, and by an initiator of the active policy.
+    /// Checks that an intent is for this cluster and signed by an initiator of the active policy.
     pub(crate) fn check_origin(
         &self,
         local: &NodeIdentity,
@@ -214,7 +215,7 @@ impl Governance {
     }
 }
 
-/// The wallet of the policy that an intent is for.
+/// Finds the policy's wallet for an intent.
 pub(crate) fn wallet_of<'d>(
     document: &'d Document,
     intent: &Intent,
@@ -235,9 +236,9 @@ fn restriction_refused(error: &RestrictionError) -> Refusal {
     let (code, hint) = match error {
         RestrictionError::Record(_) => (
             FailureCode::NotAuthorised,
-            "a guardian signs a restriction alone, people as for a tightening",
+            "a restriction needs one guardian's signature or the quorum for a tightening",
         ),
-        _ => (FailureCode::Denied, "what is in force stays"),
+        _ => (FailureCode::Denied, "the current restrictions remain in force"),
     };
     Refusal::new(code, error.to_string(), hint)
 }
@@ -250,7 +251,7 @@ fn record_refused(error: &RecordError) -> Refusal {
         ),
         RecordError::WaitsHere { .. } => (
             FailureCode::NotYet,
-            "ask again once this node has been up for as long as the policy must wait",
+            "retry once this node has been running for the policy's full delay",
         ),
         RecordError::Freeze(_) | RecordError::Order(_) | RecordError::UnknownCredential { .. } => (
             FailureCode::NotAuthorised,
@@ -258,8 +259,8 @@ fn record_refused(error: &RecordError) -> Refusal {
         ),
         RecordError::NoPolicy => (FailureCode::Denied, "install a signed policy first"),
         RecordError::Lifted => (FailureCode::Conflict, "sign a new freeze if signing must stop"),
-        RecordError::Suspended { .. } => (FailureCode::Conflict, "nothing has to be done"),
-        RecordError::Full => (FailureCode::Limit, "nothing has to be done"),
+        RecordError::Suspended { .. } => (FailureCode::Conflict, "no action is needed"),
+        RecordError::Full => (FailureCode::Limit, "no action is needed"),
     };
     Refusal::new(code, error.to_string(), hint)
 }

@@ -33,13 +33,13 @@ pub(crate) struct Keyring {
     local: Arc<NodeIdentity>,
     /// Every key that is known here, with or without a share.
     keys: Sharings,
-    /// Active shares of the highest certified sharings, to sign with.
+    /// The shares used for signing: those of each key's highest certified sharing.
     shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
-    /// That the store came out of a backup.
+    /// Set if the store was restored from a backup.
     origin: Option<BackupOrigin>,
-    /// Nodes that are lost for good, by the word of whoever restored this store.
+    /// Nodes that the operator declared permanently lost when restoring this store.
     lost: BTreeSet<NodeId>,
-    /// What peers' attestations must answer; fresh at every start.
+    /// The challenge that peers' attestations must answer. Random at every start.
     challenge: [u8; 32],
 }
 
@@ -173,7 +173,7 @@ impl Keyring {
         if held.unconfirmed {
             return refuse(
                 FailureCode::CatchingUp,
-                "the share came out of a backup and no peer has confirmed it",
+                "the share was restored from a backup and no peer has confirmed it",
                 "have the other nodes attest their state to this one",
             );
         }

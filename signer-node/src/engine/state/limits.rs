@@ -32,7 +32,7 @@ use crate::failure::Refusal;
 pub(crate) struct LimitState {
     local: Arc<NodeIdentity>,
     ledger: Ledger,
-    /// The nodes of the cluster file, and those that keep the limits, since each change of them.
+    /// History of the cluster's nodes and of the quota holders.
     nodes: NodeHistory,
     holders: Keepers,
 }

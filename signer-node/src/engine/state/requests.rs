@@ -56,11 +56,13 @@ impl Requests {
         self.intents.note_turn(intent, turn);
     }
 
-    /// The row that goes with the first share for an intent that nobody announced here: its name is taken and its time runs from
-    /// `first_seen_ms`, as if it had been announced. `None` for an announced one.
+    /// Builds the row stored with the first signature share of an intent that was never announced
+    /// here. It binds the idempotency key and starts delays at `first_seen_ms`, as an announcement
+    /// would. Returns `None` for an announced intent.
     ///
     /// # Errors
-    /// `Conflict` if another intent has the name: who relays requests cannot have both signed by announcing neither.
+    /// `Conflict` if another intent has the idempotency key. Otherwise a coordinator could get both
+    /// signed by announcing neither.
     pub(super) fn unannounced(
         &mut self,
         limits: &LimitState,
@@ -82,7 +84,8 @@ impl Requests {
         }))
     }
 
-    /// The name of a request that is not known here, unless another one has it, or this one may have been known here before.
+    /// Returns the idempotency key of a new request. Refuses if another request has the key, or if
+    /// this node may have seen and forgotten the request.
     fn key_for_new_request(
         &self,
         limits: &LimitState,
@@ -91,7 +94,7 @@ impl Requests {
     ) -> Result<[u8; 32], Refusal> {
         let intent = signed.intent();
         if now.forgotten.may_have(intent.created_ms, intent.expires_ms) {
-            let message = "the request had ended by this node's clock, which was put back since, and may have been withdrawn";
+            let message = "the request had expired before this node's clock was set back, and may have been withdrawn";
             let hint = "other nodes may still sign it; check this node's clock";
             return Err(Refusal::new(FailureCode::Denied, message, hint));
         }

@@ -1,4 +1,4 @@
-//! What a key generation does with the results of its session.
+//! Applies the results of a key generation session.
 
 use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
 use quorate_core::lineage::Lineage;
@@ -47,13 +47,11 @@ impl Ceremony for DkgRequest {
                 let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
                 generator.finish(&self.request, &parts).await.map(|_| ())
             }
-            _ => {
-                Err(Refusal::internal("a key generation asked for a write this node does not know"))
-            }
+            _ => Err(Refusal::internal("key generation requested an unknown kind of write")),
         }
     }
 
-    /// The write of the certificate has made the key active when the session ends.
+    /// By the time the session ends, writing the certificate has activated the key.
     async fn take(
         &self,
         generator: &KeyGenerator,
@@ -97,7 +95,7 @@ impl Ceremony for DkgRequest {
 }
 
 impl KeyGenerator {
-    /// Stores the new share, sealed, and its setups, all of them waiting for the certificate.
+    /// Stores the new sealed share and its pair setups as pending until the certificate arrives.
     async fn store_pending(&self, order: &DkgRequest, bytes: &[u8]) -> Result<(), Refusal> {
         let label = order.pending_label();
         let sealed = self.vault.seal(&label, bytes).map_err(StoreError::from)?;
@@ -119,7 +117,7 @@ impl KeyGenerator {
         Ok(())
     }
 
-    /// Completes a stored share with the parts of its certificate, whoever brought them.
+    /// Completes a pending share with the parts of its certificate, from any source.
     pub(super) async fn finish(
         &self,
         request: &[u8; 32],
@@ -142,7 +140,7 @@ impl KeyGenerator {
         self.activate(&order, made).await
     }
 
-    /// Stores a certified share and takes it into use.
+    /// Stores a certified share and activates it.
     async fn activate(&self, order: &DkgRequest, made: DkgOutput) -> Result<DkgProgress, Refusal> {
         let DkgOutput { share, certificate, pairs } = made;
         let _one_at_a_time = self.sessions.lock_activation().await;

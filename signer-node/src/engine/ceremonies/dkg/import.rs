@@ -1,7 +1,8 @@
-//! The dealer of an import: no node of the cluster, so its messages come and go through the coordinator.
+//! The dealer of a key import. It is not a cluster node, so its messages pass through the
+//! coordinator.
 //!
-//! That is enough: the dealer broadcasts only, what it broadcasts is signed with the key that the announcement names, and the shares
-//! in it are encrypted to the members.
+//! This is safe because the dealer only broadcasts, signs with the key named in the announcement,
+//! and encrypts the shares to the members.
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::import::Announcement;
@@ -12,8 +13,8 @@ use super::KeyGenerator;
 use crate::failure::Refusal;
 
 impl KeyGenerator {
-    /// What the coordinator says is to be imported, if this node's own operator has said the same, name and key. Without that, a coordinator could pass
-    /// a key that it knows off as a new one.
+    /// Accepts an import only if this node's operator configured the same name and public key.
+    /// Otherwise a coordinator could pass off a key that it knows as a new one.
     pub(super) fn allowed_import(
         &self,
         name: &str,
@@ -37,7 +38,7 @@ impl KeyGenerator {
         })
     }
 
-    /// Hands a dealer's message to the session it is for, or keeps it until that starts.
+    /// Delivers a dealer's message to its session, or buffers it until the session starts.
     pub(crate) fn on_import(&self, call: &ImportMessage) -> Result<(), Refusal> {
         let request = array("request id", &call.request_id).map_err(Refusal::malformed)?;
         let envelope = call.envelope.to_vec();

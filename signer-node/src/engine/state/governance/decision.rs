@@ -11,7 +11,7 @@ use crate::store::{Change, Table};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordSource {
     FirstHand(Origin),
-    /// Attestations of other nodes, or the word of the node's operator.
+    /// Attestations of other nodes, or a submission that the node's operator vouches for.
     Replicated,
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct Decision {
 }
 
 impl Decision {
-    /// The book after one record at first hand. Nothing is stored if it was accepted before.
+    /// The decision on one directly submitted record. Nothing is stored if it was already accepted.
     pub(crate) fn of(before: &Book, after: Book, record: RecordId) -> Self {
         let accepted = Vec::from_iter((!before.follows(&record)).then_some(record));
         Self { book: after, accepted }
@@ -34,8 +34,9 @@ impl Decision {
         accepted.map(|(record, _)| record)
     }
 
-    /// Whether it holds before it is on disk, and also if the disk fails: a freeze, a suspension, or
-    /// a veto, whose target could come into force during the write.
+    /// Returns whether the decision applies before it is durable, even if the write fails. That
+    /// holds for a freeze, a suspension, and a veto, whose target could take effect during the
+    /// write.
     pub(crate) fn is_urgent(&self, before: &Book) -> bool {
         self.records().any(Record::only_stops) || self.book.vetoed() != before.vetoed()
     }

@@ -1,4 +1,4 @@
-//! Freezes, unfreezes and suspensions: their rows in the store, and accepting one at first hand.
+//! Freezes, unfreezes and suspensions: their stored rows and their direct submission.
 
 use quorate_policy::records::{Book, Moment, Origin, Record};
 use quorate_policy::statement::SignedStatement;
@@ -9,8 +9,9 @@ use super::record_refused;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::failure::Refusal;
 
-/// A row of the log of orders: the moment from which an order counts, its statements, and the encoded
-/// [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored a freeze state in its place.
+/// Encodes a governance action: the moment from which it applies, its statements, and the encoded
+/// [`Acceptance`](quorate_policy::records::Acceptance). Rows of earlier releases hold a freeze
+/// state in place of the acceptance.
 pub(crate) fn encode_action_row(
     statements: &[SignedStatement],
     at: Moment,
@@ -21,7 +22,7 @@ pub(crate) fn encode_action_row(
     Writer::new().u64(at.wall_ms).u64(at.witnessed_ms).list(&statements).bytes(decision).finish()
 }
 
-/// Reads a row back.
+/// Decodes a row.
 pub(crate) fn decode_action_row(
     bytes: &[u8],
 ) -> Result<(Vec<SignedStatement>, Moment, &[u8]), Malformed> {
@@ -36,7 +37,7 @@ pub(crate) fn decode_action_row(
     Ok((statements, at, decision))
 }
 
-/// Whether a statement is part of an accepted order.
+/// Returns whether a statement is part of an accepted governance action.
 fn is_used(book: &Book, statement: &SignedStatement) -> bool {
     let orders = book.records().filter_map(|(id, record, _)| match record {
         Record::Order(statements) => book.follows(id).then_some(statements),
@@ -53,7 +54,7 @@ pub(crate) fn evaluate_action(
     now: Moment,
 ) -> Result<Decision, Refusal> {
     let used = |statement| is_used(book, statement);
-    // The answer to a repeated order is the present state; nothing is done again.
+    // A repeated action is answered with the current state and has no effect.
     if record.statements().iter().all(used) {
         let (book, accepted) = (book.clone(), Vec::new());
         return Ok(Decision { book, accepted });

@@ -27,7 +27,7 @@ pub(crate) fn encode_policy_row(signed: &SignedDocument, at: Moment, decision: &
     }
 }
 
-/// Reads a row back.
+/// Decodes a row.
 pub(crate) fn decode_policy_row(
     bytes: &[u8],
 ) -> Result<(SignedDocument, Moment, &[u8]), Malformed> {

@@ -22,37 +22,37 @@ pub(crate) const QUERY: u8 = 2;
 
 pub(crate) const RECORDS_ANSWER: u8 = 3;
 
-/// How often nodes compare their records, in milliseconds.
+/// Interval at which nodes compare their records, in milliseconds.
 const COMPARE_MS: u64 = 60_000;
 
-/// For so long a node does not ask again for records that it cannot follow, in milliseconds.
+/// Time for which a node does not request refused records again, in milliseconds.
 const REFUSED_MS: u64 = 3_600_000;
 
-/// The most records of one message that are looked at.
+/// Maximum number of records processed from one message.
 pub(crate) const MAX_RECORDS: usize = 1_024;
 
-/// What this node has heard from others about records.
+/// State of the replication of governance records.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicationState {
-    /// The newest testimony of each node.
+    /// The newest attestation of each node.
     attestations: BTreeMap<u16, Testimony>,
-    /// The nodes that speak of records.
+    /// The peers that support record replication.
     replicating_peers: BTreeSet<NodeId>,
-    /// Those that were asked for records and have not answered.
+    /// Peers with an unanswered query.
     asked: BTreeSet<NodeId>,
     /// The records that each peer has shown and this node has refused. Kept by peer, so that a bad
     /// copy from one does not hide a good one from another.
     refused: BTreeMap<NodeId, RefusedRecords>,
     /// The records that other nodes have applied and this one has not.
     disagreements: BTreeMap<RecordId, Disagreement>,
-    /// Until when they are not asked for, by the boot clock.
+    /// Boot-clock time at which the cache of refused records expires.
     refused_until_ms: u64,
-    /// When the others were last asked, by the boot clock.
+    /// Boot-clock time of the last comparison.
     compared_ms: Option<u64>,
 }
 
 impl ReplicationState {
-    /// Has refused records asked for again: they may rest on what was accepted since.
+    /// Clears the cache of refused records, which may depend on records accepted since.
     pub(crate) fn forget_refused(&mut self) {
         self.refused.clear();
     }
@@ -111,7 +111,7 @@ impl Governance {
         role: Role,
         now: Now,
     ) -> Vec<Testimony> {
-        // One that a wrong clock has dated ahead would hide all later ones.
+        // An attestation dated in the future by a wrong clock would hide all later ones.
         said.retain(|_, said| said.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
         for (node, said) in &said {
             let known = self.replication.attestations.get(node);
@@ -148,7 +148,7 @@ impl Governance {
         Some(self.replication.replicating_peers.clone())
     }
 
-    /// This node's records as one hash and its time, for another node.
+    /// Encodes the digest of this node's records and its time for a peer.
     pub(crate) fn summary(&self, now: Option<Now>) -> Vec<u8> {
         let clock = now.map_or_else(Vec::new, |now| now.wall_ms.to_be_bytes().to_vec());
         let summary = self.digest(now);

@@ -1,11 +1,13 @@
-//! Coming back from a backup: nothing is signed with a restored share before peers have confirmed, against a challenge of this very
-//! start, that it is of the sharing in use.
+//! Catching up after a restore. A restored share does not sign until peers confirm, against this
+//! start's challenge, that its sharing is the active one.
 //!
-//! A coordinator carries the peers' signed statements and is not believed itself. As many other members must confirm as sign for the
-//! key, so at least one honest one is among them, and this node is then no worse than a member that is merely behind. Nodes that came
-//! out of a backup themselves do not count, unless all other members agree that are not lost for good: that is how a cluster comes back of
-//! which nothing but backups is left. What a node has spent is in no backup: from the moment it may sign again, windows of limits that reach back before
-//! count as used up.
+//! The coordinator only relays the peers' signed attestations. A threshold of other members must
+//! confirm, so at least one of them is honest and this node is no worse than a member that is
+//! merely behind. Restored peers do not count unless all other members that are not permanently
+//! lost agree; this lets a cluster recover from backups alone.
+//!
+//! Backups do not contain spending. Once the node may sign again, limit windows that reach back
+//! before that moment count as exhausted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,14 +25,14 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::state::effects::Effects;
 use crate::failure::Refusal;
 
-/// The second form. Earlier builds told in it what they had spent; today nobody asks, so these fields are empty.
+/// Attestation format 2. Its spending fields are unused and written empty.
 const VERSION: u8 = 2;
 
 const NO_TOTALS: [u8; 4] = [0; 4];
 
 const TAG: &[u8] = b"quorate/attestation/v1";
 
-/// What a peer says of one key.
+/// A peer's view of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AttestedSharing {
     place: SharingPosition,
@@ -44,7 +46,7 @@ fn hash_of(public: &PublicKeyPackage) -> [u8; 32] {
     Sha256::digest(public.encode()).into()
 }
 
-/// What a peer says about the state of the cluster, to a node that came back.
+/// A peer's attestation of the cluster's state to a restored node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RestoreAttestation {
     from: [u8; 32],
@@ -117,13 +119,13 @@ impl RestoreAttestation {
         Ok(Self { from, about, challenge, keys })
     }
 
-    /// What the identity key signs.
+    /// The digest that the identity key signs.
     pub(crate) fn digest(cluster: &str, body: &[u8]) -> [u8; 32] {
         let bytes = Writer::new().bytes(TAG).bytes(cluster.as_bytes()).bytes(body).finish();
         Sha256::digest(bytes).into()
     }
 
-    /// Reads a signed statement that is for this node and this start of it.
+    /// Verifies a signed attestation addressed to this node and this start.
     pub(crate) fn open(
         local: &NodeIdentity,
         challenge: &[u8; 32],
@@ -139,10 +141,10 @@ impl RestoreAttestation {
             .roster
             .get(&from)
             .filter(|_| from != local.node)
-            .ok_or_else(|| Refusal::malformed("an attestation by a stranger"))?;
+            .ok_or_else(|| Refusal::malformed("attestation from an unknown node"))?;
         let digest = Self::digest(local.cluster.cluster_id.as_str(), body);
         if !peer.identity.verify(&digest, &signature) {
-            return Err(Refusal::malformed("an attestation that its node has not signed"));
+            return Err(Refusal::malformed("attestation has an invalid signature"));
         }
         if attestation.about != *local.node.as_bytes() || attestation.challenge != *challenge {
             return Err(Refusal::new(
@@ -163,7 +165,7 @@ pub(crate) struct RestoreOutcome {
 }
 
 impl Keyring {
-    /// Whether this node came out of a backup and has not been allowed to sign since.
+    /// Returns whether this node was restored and has not yet been cleared to sign.
     pub(crate) fn is_unsettled(&self) -> bool {
         self.origin.is_some_and(|origin| origin.settled.is_none())
     }
@@ -178,7 +180,7 @@ impl Keyring {
         self.challenge
     }
 
-    /// What peers must answer while a restored share waits for them; empty otherwise.
+    /// The challenge for peers while a restored share is unconfirmed; otherwise empty.
     pub(crate) fn open_challenge(&self) -> Vec<u8> {
         if self.values().any(|held| held.unconfirmed) {
             self.challenge.to_vec()
@@ -238,7 +240,8 @@ impl Keyring {
     }
 }
 
-/// Whether peers confirm the sharing of a restored key. That a peer claims to know a higher one is no proof; its certificate is.
+/// Checks that peers confirm the sharing of a restored key. A peer's claim of a higher sharing is
+/// not proof; only its certificate is.
 fn check_confirmed(
     held: &KnownKey,
     key: &[u8; 32],
@@ -259,7 +262,7 @@ fn check_confirmed(
             higher = higher.max(Some(seen.place));
         }
         let from = NodeId::from_bytes(statement.from);
-        // Whoever has the keys of a lost node must not stand in for one that is left.
+        // The holder of a lost node's keys must not count in place of a remaining node.
         let counts = public.index_of(&from).is_some() && !lost.contains(&from);
         if seen.place == own && seen.record == record && counts {
             if seen.confirmed {
@@ -274,7 +277,8 @@ fn check_confirmed(
     let others = members.saturating_sub(lost.count());
     let threshold = usize::from(public.params().threshold());
     let (needed, all) = (threshold.min(members), sure.union(&restored).count());
-    // Everybody who is left agrees, and with this node they are enough to sign: nobody else could know better.
+    // All remaining members agree and, with this node, reach the threshold, so no newer sharing can
+    // exist.
     let are_all = all >= others && all.saturating_add(1) >= threshold;
     if sure.len() >= needed || are_all {
         return Ok(());

@@ -100,7 +100,7 @@ impl Keyring {
         let document = document.map(governance::Installed::document);
         let cluster = &self.local.cluster;
         governance::authorise(document, cluster, statements, now.wall_ms).map_err(|error| {
-            let hint = "have the order signed by the people whom the policy names";
+            let hint = "have the order signed by the approvers that the policy names";
             Refusal::new(FailureCode::NotAuthorised, error.to_string(), hint)
         })?;
         check_key(&order.key, &held.name, held.lineage.active()).map_err(Failure::from)?;
