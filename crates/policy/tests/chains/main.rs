@@ -20,4 +20,5 @@ mod bitcoin_wallets;
 mod ethereum;
 mod keys;
 mod messages;
+mod pinned;
 mod psbt;
