@@ -7,12 +7,9 @@
 //! | `bitcoin:*` | `bip340` | P2TR spent by key alone, bech32m (BIP 350); the tweak of BIP 341 is applied here |
 //! | `solana:*` | `ed25519` | the 32 bytes in base58 |
 
-#[cfg(feature = "bitcoin")]
-mod secp256k1;
-
-#[cfg(feature = "bitcoin")]
-pub(crate) use self::secp256k1::{output, point};
 use crate::chain::{Address, Chain, Family};
+#[cfg(feature = "bitcoin")]
+use crate::chains::secp256k1::{output, point};
 use crate::transaction::Scheme;
 
 /// Why a key has no address on a chain.

@@ -56,10 +56,9 @@
 pub mod address;
 pub mod amount;
 pub mod approval;
-#[cfg_attr(not(feature = "bitcoin"), path = "bitcoin/absent.rs")]
-pub mod bitcoin;
 pub mod bookings;
 pub mod chain;
+mod chains;
 pub mod cluster;
 pub mod codec;
 pub mod conflict;
@@ -70,8 +69,6 @@ pub mod digest;
 pub mod division;
 pub mod document;
 mod ed25519;
-#[cfg_attr(not(feature = "ethereum"), path = "ethereum/absent.rs")]
-pub mod ethereum;
 pub mod evaluate;
 pub mod gate;
 pub mod governance;
@@ -87,7 +84,6 @@ pub mod part;
 pub mod passkey;
 pub mod reading;
 pub mod records;
-pub mod solana;
 pub mod sshsig;
 pub mod statement;
 pub mod text;
@@ -96,3 +92,5 @@ pub mod token;
 pub mod transaction;
 pub mod transaction_hash;
 mod verified;
+
+pub use self::chains::{bitcoin, evm as ethereum, solana};

@@ -18,19 +18,17 @@
 
 #[cfg_attr(not(feature = "ethereum"), expect(unreachable_pub, reason = "`typed` exports them"))]
 mod bounds;
-#[cfg(feature = "ethereum")]
-mod effect;
 mod refusal;
-#[cfg(feature = "ethereum")]
-mod safe;
 mod text;
 #[cfg(feature = "ethereum")]
 pub mod typed;
 
 use crate::address;
 use crate::amount::Amount;
-use crate::bitcoin;
 use crate::chain::{Address, Asset, Chain, Family, Kind};
+use crate::chains::bitcoin::decoder as bitcoin;
+#[cfg(feature = "ethereum")]
+use crate::chains::evm::message::{effect, typed::TypedData};
 use crate::codec::is_printable;
 use crate::statement::MAX_BODY;
 use crate::transaction::{
@@ -40,6 +38,7 @@ use crate::transaction::{
 pub use self::refusal::Refusal;
 #[cfg(feature = "bitcoin")]
 pub(crate) use self::text::escaped;
+pub(crate) use self::text::quoted;
 
 /// The tag under which BIP 322 hashes a message.
 pub(crate) const BITCOIN: &[u8] = b"BIP0322-signed-message";
@@ -177,7 +176,7 @@ pub(crate) fn decode(
         |hash, message| Task { scheme, path: path.to_vec(), hash, message, tweak: Tweak::None };
     #[cfg(feature = "ethereum")]
     if let (Chain::Ethereum(chain_id), Some(b'{')) = (chain, raw.first()) {
-        let data = typed::TypedData::read(raw, chain_id)?;
+        let data = TypedData::read(raw, chain_id)?;
         let task = task(Hash::Keccak256, data.preimage());
         let mut caveats = Caveats::default();
         let (transfers, lines) = effect::of(&data, wallet, &mut caveats)?;
@@ -204,7 +203,7 @@ pub(crate) fn decode(
     };
     let mut lines =
         vec![format!("signs a text of {} bytes as {wallet}, and no transaction", text.len())];
-    lines.extend(text::quoted("text:", text));
+    lines.extend(quoted("text:", text));
     let transfer = Transfer {
         kind: Kind::Message,
         asset: Asset::Native,
@@ -262,7 +261,9 @@ pub(crate) fn assemble(
             proof.ok_or(transaction::Refusal::Key)?.witness(signature)
         }
         #[cfg(feature = "ethereum")]
-        Chain::Ethereum(_) => Ok(crate::ethereum::signature(signature)?.as_bytes().to_vec()),
+        Chain::Ethereum(_) => {
+            Ok(crate::chains::evm::decoder::signature(signature)?.as_bytes().to_vec())
+        }
         Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet => {
             match signature.len() {
                 64 => Ok(signature.clone()),

@@ -11,8 +11,10 @@ use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::chains::bitcoin::decoder as bitcoin;
+use crate::chains::evm::decoder as ethereum;
 use crate::conflict::ConflictKey;
-use crate::{bitcoin, ethereum, message, solana};
+use crate::{message, solana};
 
 pub use self::memory::{Memory, Remembering};
 pub(crate) use self::terms::Terms;

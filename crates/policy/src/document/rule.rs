@@ -7,7 +7,7 @@ use super::reader::Value;
 use super::typed::{Allowed, parse_type, read_fields};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind, Misspelt, Selector};
-use crate::ethereum;
+use crate::chains::evm::decoder as ethereum;
 use crate::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::time::Period;
 

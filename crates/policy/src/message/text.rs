@@ -18,7 +18,7 @@ fn escape(one: char) -> String {
 }
 
 /// A whole text behind a label, in quotes: a new line after each of its own, and before one gets too long.
-pub(super) fn quoted(label: &str, text: &str) -> Vec<String> {
+pub(crate) fn quoted(label: &str, text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     for one in text.chars() {

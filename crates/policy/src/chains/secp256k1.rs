@@ -7,7 +7,7 @@ use bitcoin::{
     secp256k1::{PublicKey, Secp256k1},
 };
 
-use super::AddressError;
+use crate::address::AddressError;
 use crate::chain::BitcoinScript;
 use crate::transaction::Scheme;
 

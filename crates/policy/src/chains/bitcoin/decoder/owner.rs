@@ -5,8 +5,8 @@
 
 use super::psbt::Named;
 use super::{HARDENED, MAX_BELOW};
-use crate::address::output;
 use crate::chain::BitcoinScript;
+use crate::chains::secp256k1::output;
 use crate::transaction::{MAX_PATH, Scheme, WalletKeys};
 
 /// A key of the wallet and the output that pays it.

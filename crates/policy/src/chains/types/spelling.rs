@@ -5,7 +5,7 @@
 
 use core::fmt::Display;
 
-use super::place::MAX_TEXT;
+use super::address::MAX_TEXT;
 use super::{Address, Asset, ChainError};
 
 /// Why a text is not the one of an address or asset, and how that would be written.

@@ -3,12 +3,12 @@
 //! A batch is a call of `MultiSendCallOnly` with the Safe's own rights (`operation` 1), which makes the calls in its data one after the other
 //! and nothing else. Its code has known addresses. With any other code the Safe could do anything.
 
-use super::Refusal;
 use super::effect::Effect;
 use super::typed::{TypedData, Value};
 use crate::amount::Amount;
 use crate::chain::Address;
-use crate::ethereum;
+use crate::chains::evm::decoder;
+use crate::message::Refusal;
 use crate::transaction::{self, Caveats, Transfer};
 
 /// `MultiSendCallOnly` of the versions 1.3.0 (two addresses), 1.4.1 and 1.5.0 (safe-global/safe-deployments, `src/assets`).
@@ -75,10 +75,10 @@ pub(super) fn confirmation(
     )];
     let mut transfers = Vec::new();
     for (instruction, Call { to, value, data }) in calls.into_iter().enumerate() {
-        let (transfer, words) = ethereum::call(safe, to, value, data)?;
+        let (transfer, words) = decoder::call(safe, to, value, data)?;
         transfers.push(Transfer { instruction, ..transfer });
         lines.extend(words);
-        if ethereum::raises_allowance(data) {
+        if decoder::raises_allowance(data) {
             caveats.raises.insert(instruction);
         }
     }

@@ -3,10 +3,10 @@
 use super::{Action, Context, Purpose, address, number};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
+use crate::chains::solana::Refusal;
+use crate::chains::solana::derive::{MAX_SEED, with_seed};
+use crate::chains::solana::known::{RECENT_BLOCKHASHES, RENT};
 use crate::codec::CodecError;
-use crate::solana::Refusal;
-use crate::solana::derive::{MAX_SEED, with_seed};
-use crate::solana::known::{RECENT_BLOCKHASHES, RENT};
 use crate::transaction::Transfer;
 
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {

@@ -1,7 +1,7 @@
 //! What the fee depends on.
 
 use super::{Action, Context};
-use crate::solana::{MAX_COMPUTE_UNITS, Refusal};
+use crate::chains::solana::{MAX_COMPUTE_UNITS, Refusal};
 
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     const SET_LIMIT: u8 = 2;

@@ -7,8 +7,8 @@ use bitcoin::hashes::Hash as _;
 
 use super::owner::{Own, Wallet};
 use super::psbt::{self, Psbt};
+use super::render::{End, Way};
 use super::spend::Spend;
-use super::words::{End, Way};
 use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network};

@@ -104,7 +104,7 @@ fn bip_341() {
 #[test]
 fn bip_370() {
     let mut count = 0;
-    for line in include_str!("../../tests/data/psbt/bip-0370.txt").lines() {
+    for line in include_str!("../../../../tests/data/psbt/bip-0370.txt").lines() {
         let mut fields = line.split('\t');
         let [expected, psbt, case] = core::array::from_fn(|_| fields.next().unwrap());
         let raw = BASE64_STANDARD.decode(psbt).unwrap();

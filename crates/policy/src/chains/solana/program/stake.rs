@@ -4,8 +4,8 @@
 //! they name them; either form is taken, a mixture is not.
 
 use super::{Action, Context, Purpose, address, number};
-use crate::solana::Refusal;
-use crate::solana::known::{CLOCK, RENT, STAKE_CONFIG, STAKE_HISTORY, SYSTEM};
+use crate::chains::solana::Refusal;
+use crate::chains::solana::known::{CLOCK, RENT, STAKE_CONFIG, STAKE_HISTORY, SYSTEM};
 
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     const INITIALIZE: u32 = 0;

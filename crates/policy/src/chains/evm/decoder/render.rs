@@ -1,8 +1,8 @@
 //! A transaction in plain words. Every side renders for itself and compares, so the words are part of the format.
 
+use super::call::may_be_erc721;
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
-use crate::ethereum::call::may_be_erc721;
 use crate::transaction::{Transfer, decimal};
 
 /// Decimals of the coin.

@@ -31,6 +31,7 @@
 //! The destination of an SPL transfer is a *token account*, not its owner. A policy may name either, see
 //! [`associated_token_account`].
 
+pub(crate) mod address;
 pub mod build;
 mod derive;
 mod draft;
@@ -44,11 +45,11 @@ mod wire;
 
 use std::collections::BTreeSet;
 
+use self::draft::Draft;
+use self::program::Context;
+use self::wire::Message;
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
-use crate::solana::draft::Draft;
-use crate::solana::program::Context;
-use crate::solana::wire::Message;
 use crate::transaction::Transfer;
 
 pub(crate) use self::derive::is_possible_key;

@@ -3,9 +3,9 @@
 use super::{Action, Context, Opening, Token, number};
 use crate::amount::Amount;
 use crate::chain::{Asset, Kind};
-use crate::solana::derive::{TokenProgram, associated_token_account};
-use crate::solana::known::{Program, RENT, SYSTEM};
-use crate::solana::{Refusal, rent};
+use crate::chains::solana::derive::{TokenProgram, associated_token_account};
+use crate::chains::solana::known::{Program, RENT, SYSTEM};
+use crate::chains::solana::{Refusal, rent};
 use crate::transaction::Transfer;
 
 /// The size of a token account.

@@ -10,11 +10,12 @@
 //! A contract takes a signature for the one type that it knows, to the letter. So a type that is not exactly one of these has no such
 //! effect, whatever it is called.
 
+use super::safe;
 use super::typed::{Struct, TypedData, Value};
-use super::{Refusal, safe};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
-use crate::ethereum::{self, PERMIT2};
+use crate::chains::evm::decoder::{self, PERMIT2};
+use crate::message::Refusal;
 use crate::time::{MAX_INSTANT_MS, format_utc};
 use crate::transaction::{self, Caveats, Transfer};
 
@@ -42,7 +43,7 @@ const PERMIT2_BEGINNINGS: [&str; 2] = [
 pub(super) type Effect = (Vec<Transfer>, Vec<String>);
 
 /// What a signature of the wallet brings about.
-pub(super) fn of(
+pub(crate) fn of(
     data: &TypedData,
     wallet: Address,
     caveats: &mut Caveats,
@@ -92,7 +93,7 @@ fn leave(
     let transfer = movement(Kind::Erc20Approve, asset, (owner, spender), amount);
     let line = format!(
         "permit: {spender} may take {} of token {} from {owner} {lasts}; it can be used until {used}, and counts as spent",
-        ethereum::all_or(amount),
+        decoder::all_or(amount),
         Address::Ethereum(token)
     );
     (transfer, line)
@@ -159,7 +160,7 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
             Some(end) => format!("until {}", instant(end)),
             None => "once".to_owned(),
         };
-        let amount = if is_lasting { ethereum::permit2_allowance(amount) } else { amount };
+        let amount = if is_lasting { decoder::permit2_allowance(amount) } else { amount };
         Some(leave(details.account("token")?, (wallet, spender), amount, (&used, &lasts)))
     };
     let all: Option<Vec<(Transfer, String)>> = match message.get(permitted)? {

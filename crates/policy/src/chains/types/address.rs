@@ -1,12 +1,11 @@
 //! Where money goes: the addresses of every chain, compared by all their bytes and never by a prefix.
 
-#[cfg_attr(not(feature = "bitcoin"), path = "place/absent.rs")]
-mod script;
-
 use core::fmt;
 
-use super::{Chain, ChainError, Network};
-use crate::digest::keccak256;
+use super::{Chain, ChainError};
+use crate::chains::bitcoin::address::BitcoinAddress;
+use crate::chains::evm::address::checksummed;
+use crate::chains::solana;
 
 /// No address has a longer text. The bound keeps hostile text from being converted at all.
 pub(super) const MAX_TEXT: usize = 90;
@@ -21,38 +20,6 @@ pub enum Address {
     Ethereum([u8; 20]),
     /// A Solana account: 32 bytes, shown in base58.
     Solana([u8; 32]),
-}
-
-/// A Bitcoin address: what an output locks to, and the networks whose prefix its text has.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct BitcoinAddress {
-    prefix: Prefix,
-    script: BitcoinScript,
-}
-
-/// Which networks write an address like this one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Prefix {
-    Mainnet,
-    /// `bcrt1…`
-    Regtest,
-    /// `tb1…`, and the base58 addresses of every network but the main one.
-    Tests,
-}
-
-/// The forms of output that an address can name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum BitcoinScript {
-    /// Pay to public key hash.
-    P2pkh([u8; 20]),
-    /// Pay to script hash.
-    P2sh([u8; 20]),
-    /// Pay to taproot output key.
-    P2tr([u8; 32]),
-    /// Pay to witness public key hash.
-    P2wpkh([u8; 20]),
-    /// Pay to witness script hash.
-    P2wsh([u8; 32]),
 }
 
 impl Address {
@@ -83,7 +50,7 @@ impl Address {
             let mut bytes = [0; 20];
             hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Self::Ethereum(bytes))
         } else {
-            solana(text).or_else(|| BitcoinAddress::read(text).map(Self::Bitcoin))
+            solana::address::parse(text).or_else(|| BitcoinAddress::read(text).map(Self::Bitcoin))
         };
         // EIP-55's case, bech32's case: one address, one text.
         read.filter(|address| address.to_string() == text).ok_or(ChainError::BadAddress)
@@ -94,7 +61,7 @@ impl Address {
     pub fn is_on(&self, chain: Chain) -> bool {
         match (self, chain) {
             (Self::Bitcoin(address), Chain::Bitcoin(network)) => {
-                BitcoinAddress::new(network, address.script) == *address
+                BitcoinAddress::new(network, *address.script()) == *address
             }
             (Self::Ethereum(_), Chain::Ethereum(_)) => true,
             (
@@ -104,52 +71,6 @@ impl Address {
             _ => false,
         }
     }
-}
-
-fn solana(text: &str) -> Option<Address> {
-    // 32 bytes take at most 44 characters.
-    if text.len() > 44 {
-        return None;
-    }
-    let mut bytes = [0; 32];
-    match bs58::decode(text).onto(&mut bytes) {
-        Ok(32) => Some(Address::Solana(bytes)),
-        _ => None,
-    }
-}
-
-impl BitcoinAddress {
-    /// The address of such an output on a network.
-    #[must_use]
-    pub const fn new(network: Network, script: BitcoinScript) -> Self {
-        let bech32 = matches!(
-            script,
-            BitcoinScript::P2tr(_) | BitcoinScript::P2wpkh(_) | BitcoinScript::P2wsh(_)
-        );
-        let prefix = match network {
-            Network::Mainnet => Prefix::Mainnet,
-            Network::Regtest if bech32 => Prefix::Regtest,
-            Network::Regtest | Network::Signet | Network::Testnet => Prefix::Tests,
-        };
-        Self { prefix, script }
-    }
-
-    /// What it locks to.
-    #[must_use]
-    pub const fn script(&self) -> &BitcoinScript {
-        &self.script
-    }
-}
-
-/// EIP-55: a letter is a capital where the hash of the digits has a high one.
-fn checksummed(account: &[u8; 20]) -> String {
-    let digits = hex::encode(account);
-    let hash = hex::encode(keccak256(digits.as_bytes()));
-    let cased = |(digit, of_hash): (char, char)| match of_hash {
-        '0'..='7' => digit,
-        _ => digit.to_ascii_uppercase(),
-    };
-    digits.chars().zip(hash.chars()).map(cased).collect()
 }
 
 impl fmt::Display for Address {
@@ -168,15 +89,10 @@ impl fmt::Debug for Address {
     }
 }
 
-impl fmt::Debug for BitcoinAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "BitcoinAddress({self})")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chain::BitcoinScript;
 
     proptest::proptest! {
         #[test]

@@ -1,0 +1,69 @@
+//! Bitcoin addresses and the output scripts that they stand for.
+
+#[cfg_attr(not(feature = "bitcoin"), path = "address/absent.rs")]
+mod script;
+
+use core::fmt;
+
+use crate::chain::Network;
+
+/// A Bitcoin address: what an output locks to, and the networks whose prefix its text has.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BitcoinAddress {
+    prefix: Prefix,
+    script: BitcoinScript,
+}
+
+/// Which networks write an address like this one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Prefix {
+    Mainnet,
+    /// `bcrt1…`
+    Regtest,
+    /// `tb1…`, and the base58 addresses of every network but the main one.
+    Tests,
+}
+
+/// The forms of output that an address can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum BitcoinScript {
+    /// Pay to public key hash.
+    P2pkh([u8; 20]),
+    /// Pay to script hash.
+    P2sh([u8; 20]),
+    /// Pay to taproot output key.
+    P2tr([u8; 32]),
+    /// Pay to witness public key hash.
+    P2wpkh([u8; 20]),
+    /// Pay to witness script hash.
+    P2wsh([u8; 32]),
+}
+
+impl BitcoinAddress {
+    /// The address of such an output on a network.
+    #[must_use]
+    pub const fn new(network: Network, script: BitcoinScript) -> Self {
+        let bech32 = matches!(
+            script,
+            BitcoinScript::P2tr(_) | BitcoinScript::P2wpkh(_) | BitcoinScript::P2wsh(_)
+        );
+        let prefix = match network {
+            Network::Mainnet => Prefix::Mainnet,
+            Network::Regtest if bech32 => Prefix::Regtest,
+            Network::Regtest | Network::Signet | Network::Testnet => Prefix::Tests,
+        };
+        Self { prefix, script }
+    }
+
+    /// What it locks to.
+    #[must_use]
+    pub const fn script(&self) -> &BitcoinScript {
+        &self.script
+    }
+}
+
+impl fmt::Debug for BitcoinAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "BitcoinAddress({self})")
+    }
+}

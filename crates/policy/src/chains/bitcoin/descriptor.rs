@@ -1,0 +1,146 @@
+//! Output descriptors of a Bitcoin wallet.
+
+use bitcoin::NetworkKind;
+use bitcoin::bech32::Fe32;
+use bitcoin::bech32::primitives::checksum::{Checksum, Engine, PackedFe32 as _};
+use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
+use bitcoin::secp256k1::Secp256k1;
+
+use super::MAX_BELOW;
+use crate::chain::Network;
+use crate::chains::secp256k1::point;
+use crate::transaction::{MAX_PATH, Scheme};
+
+/// A Bitcoin wallet as other software reads it. Together the descriptors give every address to which change may go back, and no other.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Descriptors {
+    /// The wallet's extended public key behind its origin: `[fingerprint/path]xpub…`, on test networks `tpub…`.
+    pub extended_key: String,
+    /// The one address at the wallet's own path.
+    pub own: String,
+    /// The addresses directly below it: `…/*`.
+    pub numbered: String,
+    /// Those that wallet software receives at: `…/0/*`.
+    pub receive: String,
+    /// Those that wallet software sends change to: `…/1/*`.
+    pub change: String,
+}
+
+/// The descriptors of the wallet at `path` below a stored key, which is a SEC 1 compressed point with its BIP 32 chain code.
+///
+/// `None` where there are none: for a scheme that Bitcoin does not take, bytes that are no key, a path that leaves no room for two more
+/// steps, and the one index in 2^127 that has no key.
+#[must_use]
+pub fn of(
+    network: Network,
+    scheme: Scheme,
+    (public_key, chain_code): (&[u8], &[u8; 32]),
+    path: &[u32],
+) -> Option<Descriptors> {
+    let function = match scheme {
+        Scheme::Bip340 => "tr",
+        Scheme::Ecdsa => "wpkh",
+        Scheme::Ed25519 => return None,
+    };
+    if path.len().checked_add(MAX_BELOW)? > MAX_PATH {
+        return None;
+    }
+    let steps = path.iter().map(|step| ChildNumber::from_normal_idx(*step));
+    let steps: Vec<ChildNumber> = steps.collect::<Result<_, _>>().ok()?;
+    let root = Xpub {
+        network: match network {
+            Network::Mainnet => NetworkKind::Main,
+            Network::Regtest | Network::Signet | Network::Testnet => NetworkKind::Test,
+        },
+        depth: 0,
+        parent_fingerprint: Fingerprint::default(),
+        child_number: ChildNumber::Normal { index: 0 },
+        public_key: point(public_key).ok()?,
+        chain_code: ChainCode::from(*chain_code),
+    };
+    let wallet = root.derive_pub(&Secp256k1::verification_only(), &steps);
+    let origin =
+        path.iter().fold(root.fingerprint().to_string(), |origin, step| format!("{origin}/{step}"));
+    let extended_key = format!("[{origin}]{}", wallet.ok()?);
+    let below = |steps: &str| {
+        let text = format!("{function}({extended_key}{steps})");
+        checksum(&text).map(|sum| format!("{text}#{sum}"))
+    };
+    Some(Descriptors {
+        own: below("")?,
+        numbered: below("/*")?,
+        receive: below("/0/*")?,
+        change: below("/1/*")?,
+        extended_key,
+    })
+}
+
+/// The code behind the checksum of BIP 380, a longer sister of bech32's.
+#[derive(Clone, Copy, Debug)]
+enum Bip380 {}
+
+impl Checksum for Bip380 {
+    type MidstateRepr = u64;
+    // As long as any three errors are found.
+    const CODE_LENGTH: usize = 49_154;
+    const CHECKSUM_LENGTH: usize = 8;
+    const GENERATOR_SH: [u64; 5] =
+        [0xf5_dee5_1989, 0xa9_fdca_3312, 0x1b_ab10_e32d, 0x37_06b1_677a, 0x64_4d62_6ffd];
+    const TARGET_RESIDUE: u64 = 1;
+}
+
+/// The eight characters behind `#`; `None` if the text has a character that no descriptor has.
+fn checksum(text: &str) -> Option<String> {
+    /// Three groups of 32. What counts of a character is its place within its group, and the groups of each three characters together.
+    const CHARACTERS: &str = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
+    let place = |c: char| u8::try_from(CHARACTERS.find(c)?).ok();
+    let places: Vec<u8> = text.chars().map(place).collect::<Option<_>>()?;
+    let mut engine = Engine::<Bip380>::new();
+    for three in places.chunks(3) {
+        let mut groups = 0_u8;
+        for place in three.iter().copied() {
+            engine.input_fe(Fe32::try_from(place & 31).ok()?);
+            groups = groups.checked_mul(3)?.checked_add(place >> 5)?;
+        }
+        engine.input_fe(Fe32::try_from(groups).ok()?);
+    }
+    engine.input_target_residue();
+    let character = |place| Fe32::try_from(engine.residue().unpack(place)).ok();
+    (0..Bip380::CHECKSUM_LENGTH).rev().map(|place| character(place).map(Fe32::to_char)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_are_those_that_are_published() {
+        Bip380::sanity_check();
+        for text in [
+            // BIP 380, test vectors.
+            "raw(deadbeef)#89f8spxm",
+            // Bitcoin Core, the example in the help of `getdescriptorinfo`.
+            "wpkh([d34db33f/84h/0h/0h]xpub6DJ2dNUysrn5Vt36jH2KLBT2i1auw1tTSSomg8PhqNiUtx8QX2SvC9nrHu81fT41fvDUnhMjEzQgXnQjKEu3oaqMSzhSrHMxyyoEAmUHQbY/0/*)#cjjspncu",
+        ] {
+            let (body, sum) = text.split_once('#').unwrap();
+            assert_eq!(checksum(body).as_deref(), Some(sum), "{body}");
+        }
+        assert_ne!(checksum("raw(deedbeef)").as_deref(), Some("89f8spxm"));
+        assert_eq!(checksum("raw(\u{dc})"), None);
+    }
+
+    #[test]
+    fn only_bitcoins_schemes_and_paths_with_room_have_descriptors() {
+        let key = hex::decode("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
+            .unwrap();
+        let there = |scheme, key: &[u8], path: &[u32]| {
+            of(Network::Mainnet, scheme, (key, &[7; 32]), path).is_some()
+        };
+        assert!(there(Scheme::Ecdsa, &key, &[0; 14]));
+        assert!(there(Scheme::Bip340, &key, &[]));
+        assert!(!there(Scheme::Ecdsa, &key, &[0; 15]));
+        assert!(!there(Scheme::Ecdsa, &key, &[1 << 31]));
+        assert!(!there(Scheme::Ecdsa, &key[1..], &[]));
+        assert!(!there(Scheme::Ed25519, &key[1..], &[]));
+    }
+}

@@ -1,0 +1,5 @@
+//! Typed data (EIP-712).
+
+pub(crate) mod effect;
+mod safe;
+pub(crate) mod typed;
