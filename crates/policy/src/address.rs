@@ -7,9 +7,7 @@
 //! | `bitcoin:*` | `bip340` | P2TR spent by key alone, bech32m (BIP 350); the tweak of BIP 341 is applied here |
 //! | `solana:*` | `ed25519` | the 32 bytes in base58 |
 
-use crate::chain::{Address, Chain, Family};
-#[cfg(feature = "bitcoin")]
-use crate::chains::secp256k1::{output, point};
+use crate::chain::{Address, Chain};
 use crate::transaction::Scheme;
 
 /// Why a key has no address on a chain.
@@ -46,27 +44,7 @@ pub fn of(chain: &str, scheme: &str, public_key: &[u8]) -> Result<String, Addres
 /// # Errors
 /// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature of the chain.
 pub fn at(chain: Chain, scheme: Scheme, public_key: &[u8]) -> Result<Address, AddressError> {
-    match (chain.family(), scheme, chain) {
-        #[cfg(feature = "bitcoin")]
-        (Family::Bitcoin, Scheme::Bip340 | Scheme::Ecdsa, Chain::Bitcoin(network)) => {
-            let script = output(scheme, public_key)?;
-            Ok(Address::Bitcoin(crate::chain::BitcoinAddress::new(network, script)))
-        }
-        #[cfg(feature = "ethereum")]
-        (Family::Ethereum, Scheme::Ecdsa, _) => {
-            let point = point(public_key)?.serialize_uncompressed();
-            let raw = point.get(1..).ok_or(AddressError::Key)?;
-            let address = alloy_primitives::Address::from_raw_public_key(raw);
-            Ok(Address::Ethereum(address.into_array()))
-        }
-        (Family::Solana, Scheme::Ed25519, _) => {
-            let key = <[u8; 32]>::try_from(public_key).map_err(|_| AddressError::Key)?;
-            Ok(Address::Solana(key))
-        }
-        (Family::Bitcoin, ..) if cfg!(not(feature = "bitcoin")) => Err(AddressError::Chain),
-        (Family::Ethereum, ..) if cfg!(not(feature = "ethereum")) => Err(AddressError::Chain),
-        _ => Err(AddressError::Scheme),
-    }
+    chain.implementation().address_of(chain, scheme, public_key)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Chains, addresses, assets and transfer kinds, as a policy names them.
 
 pub use crate::chains::bitcoin::address::{BitcoinAddress, BitcoinScript};
-pub(crate) use crate::chains::types::Coin;
 pub use crate::chains::types::{
     Address, Asset, Chain, ChainError, Family, Kind, Misspelt, Network, Selector,
 };

@@ -75,6 +75,8 @@ pub mod governance;
 pub mod id;
 pub mod initiator;
 pub mod intent;
+#[doc(hidden)]
+pub mod internal;
 pub mod keepers;
 pub mod ledger;
 pub mod lint;

@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind, Selector};
-use crate::chains::bitcoin::decoder as bitcoin;
-use crate::chains::evm::decoder as ethereum;
+use crate::chains::family::{Decoded, WalletRef, single_signature};
 use crate::conflict::ConflictKey;
-use crate::{message, solana};
+use crate::message;
 
 pub use self::memory::{Memory, Remembering};
 pub(crate) use self::terms::Terms;
+pub use crate::chains::refusal::Refusal;
 
 /// The most steps of a wallet's path and of what a transaction adds to it, together.
 pub const MAX_PATH: usize = 16;
@@ -111,10 +111,18 @@ pub(crate) struct Remarks {
     pub(crate) terms: Terms,
     /// Its recent blockhash is put in when everything else holds.
     pub(crate) is_open: bool,
-    /// A new Solana nonce account whose own key could spend what it gets.
-    pub(crate) overfunded_nonce: Option<Address>,
+    /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that payments
+    /// signed before the check existed still decode.
+    pub(crate) violation: Option<Violation>,
     /// It is typed data, which rules can name.
     pub(crate) typed: Option<message::Typed>,
+}
+
+/// An effect of a transaction that no wallet may have.
+#[derive(Clone, Debug)]
+pub(crate) struct Violation {
+    pub(crate) message: String,
+    pub(crate) remedy: String,
 }
 
 /// What the movements do not say, and without which their headlines would mislead.
@@ -182,26 +190,6 @@ impl WalletKeys for RootKey {
     fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>> {
         path.is_empty().then(|| self.public_key.clone())
     }
-}
-
-/// Why a transaction is not signed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// By the decoder of Bitcoin transactions.
-    #[error(transparent)]
-    Bitcoin(#[from] bitcoin::Refusal),
-    /// By the decoder of Ethereum transactions.
-    #[error(transparent)]
-    Ethereum(#[from] ethereum::Refusal),
-    /// The wallet's key is of a scheme that the chain does not take, or there is no key at the wallet's path.
-    #[error("the wallet's key is not one of this chain, or has no child at the wallet's path")]
-    Key,
-    /// By the decoder of messages.
-    #[error(transparent)]
-    Message(#[from] message::Refusal),
-    /// By the decoder of Solana messages.
-    #[error(transparent)]
-    Solana(#[from] solana::Refusal),
 }
 
 /// Why signatures and a transaction do not go together.
@@ -277,96 +265,14 @@ pub(crate) fn decode_with_remarks(
     keys: &dyn WalletKeys,
     path: &[u32],
 ) -> Result<(Transaction, Remarks), Refusal> {
-    memory::remembered(chain, raw, keys, path, || read(chain, raw, keys, path))
-}
-
-fn read(
-    chain: Chain,
-    raw: &[u8],
-    keys: &dyn WalletKeys,
-    path: &[u32],
-) -> Result<(Transaction, Remarks), Refusal> {
-    if message::is_message(chain.family(), raw) {
-        return message::decode(chain, raw, keys, path);
-    }
-    match bitcoin_plan(chain, raw, keys, path)? {
-        Some(plan) => Ok((plan.transaction, plan.remarks)),
-        None => decode_other(chain, raw, keys, path),
-    }
-}
-
-/// `None` for other chains.
-fn bitcoin_plan(
-    chain: Chain,
-    raw: &[u8],
-    keys: &dyn WalletKeys,
-    path: &[u32],
-) -> Result<Option<bitcoin::Plan>, Refusal> {
-    match (chain, keys.scheme()) {
-        (Chain::Bitcoin(network), Some(scheme @ (Scheme::Bip340 | Scheme::Ecdsa))) => {
-            Ok(Some(bitcoin::plan(raw, network, scheme, keys, path)?))
-        }
-        (Chain::Bitcoin(_), _) => Err(Refusal::Key),
-        _ => Ok(None),
-    }
-}
-
-fn decode_other(
-    chain: Chain,
-    raw: &[u8],
-    keys: &dyn WalletKeys,
-    path: &[u32],
-) -> Result<(Transaction, Remarks), Refusal> {
-    let scheme = keys.scheme().ok_or(Refusal::Key)?;
-    match (chain, scheme) {
-        (Chain::Ethereum(chain_id), Scheme::Ecdsa) => {
-            let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
-            let transaction = ethereum::decode(raw, chain_id, &key, path)?;
-            // Nothing to oneself is how people take the place of another transaction.
-            let cancels = transaction.transfers.iter().all(Transfer::is_empty);
-            let remarks = Remarks {
-                purpose: if cancels { None } else { ethereum::purpose(raw) },
-                ..Remarks::default()
-            };
-            Ok((transaction, remarks))
-        }
-        (Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet, Scheme::Ed25519) => {
-            let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
-            let key = <[u8; 32]>::try_from(key).map_err(|_| Refusal::Key)?;
-            let decoded = solana::decode(raw, &key)?;
-            let nonce = decoded.nonce_account.map(|account| ConflictKey::DurableNonce {
-                chain,
-                account,
-                value: decoded.blockhash,
-            });
-            let remarks = Remarks {
-                is_open: solana::is_open(raw),
-                overfunded_nonce: decoded.overfunded_nonce,
-                ..Remarks::default()
-            };
-            let transaction = Transaction {
-                transfers: decoded.transfers,
-                fee_max: decoded.fee_max,
-                rent: decoded.rent,
-                conflicts: nonce.into_iter().collect(),
-                rendering: decoded.rendering,
-                caveats: Caveats {
-                    decimals: decoded.decimals,
-                    has_memo: decoded.memo.is_some(),
-                    ..Caveats::default()
-                },
-                tasks: vec![Task {
-                    scheme,
-                    path: path.to_vec(),
-                    hash: Hash::None,
-                    message: raw.to_vec(),
-                    tweak: Tweak::None,
-                }],
-            };
-            Ok((transaction, remarks))
-        }
-        _ => Err(Refusal::Key),
-    }
+    memory::remembered(chain, raw, keys, path, || {
+        let (family, wallet) = (chain.implementation(), WalletRef { chain, keys, path });
+        let Decoded { transaction, remarks } = match message::format_of(family, raw) {
+            Some(format) => format.decode(&wallet, raw)?,
+            None => family.decode(&wallet, raw)?,
+        };
+        Ok((transaction, remarks))
+    })
 }
 
 /// The transaction that goes to the chain, ready to be sent; on Solana with free places where others sign too. Of a message, the
@@ -382,31 +288,12 @@ pub fn assemble(
     path: &[u32],
     signatures: &[Vec<u8>],
 ) -> Result<Vec<u8>, AssembleError> {
-    if message::is_message(chain.family(), raw) {
-        return message::assemble(chain, raw, keys, path, signatures);
-    }
-    if let Some(plan) = bitcoin_plan(chain, raw, keys, path)? {
-        return plan.assemble(signatures);
-    }
-    let (decoded, _) = decode_other(chain, raw, keys, path)?;
-    let (needed, got) = (decoded.tasks.len(), signatures.len());
-    if needed != got {
-        return Err(AssembleError::Count { needed, got });
-    }
-    match (chain, signatures) {
-        (Chain::Ethereum(_), [signature]) => ethereum::assemble(raw, signature),
-        (_, [signature]) => {
-            let signature = signature.as_slice().try_into();
-            let signature = signature.map_err(|_| AssembleError::Signature {
-                index: 0,
-                why: "it does not have 64 bytes",
-            })?;
-            let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
-            let key = <[u8; 32]>::try_from(key).map_err(|_| Refusal::Key)?;
-            Ok(solana::assemble_for(raw, &key, signature).map_err(Refusal::from)?)
-        }
-        _ => Err(AssembleError::Count { needed, got }),
-    }
+    let (family, wallet) = (chain.implementation(), WalletRef { chain, keys, path });
+    let Some(format) = message::format_of(family, raw) else {
+        return family.assemble(&wallet, raw, signatures);
+    };
+    format.decode(&wallet, raw)?;
+    format.encode_signature(&wallet, raw, single_signature(signatures)?)
 }
 
 /// An integer with its decimal point moved `places` to the left, without superfluous zeros: exact, no floating point.

@@ -1,8 +1,6 @@
 //! The hash by which a chain and its explorers identify a signed transaction.
 
-use sha3::{Digest as _, Keccak256};
-
-use crate::chain::{Chain, Family};
+use crate::chain::Chain;
 
 /// Returns the hash of a signed transaction in the notation of its chain.
 ///
@@ -11,27 +9,7 @@ use crate::chain::{Chain, Family};
 /// signed [message](crate::message): it has no transaction hash.
 #[must_use]
 pub fn transaction_hash(chain: Chain, signed_tx: &[u8]) -> Option<String> {
-    match chain.family() {
-        Family::Bitcoin => bitcoin_txid(signed_tx),
-        Family::Ethereum => (!signed_tx.is_empty())
-            .then(|| format!("0x{}", hex::encode(Keccak256::digest(signed_tx)))),
-        Family::Solana => {
-            // A packet holds fewer than 128 signatures, so their count takes one byte.
-            let first = signed_tx.get(1..)?.first_chunk::<64>()?;
-            (*first != [0; 64]).then(|| bs58::encode(first).into_string())
-        }
-    }
-}
-
-#[cfg(feature = "bitcoin")]
-fn bitcoin_txid(signed_tx: &[u8]) -> Option<String> {
-    let transaction: bitcoin::Transaction = bitcoin::consensus::deserialize(signed_tx).ok()?;
-    Some(transaction.compute_txid().to_string())
-}
-
-#[cfg(not(feature = "bitcoin"))]
-const fn bitcoin_txid(_: &[u8]) -> Option<String> {
-    None
+    chain.implementation().transaction_hash(signed_tx)
 }
 
 #[cfg(test)]

@@ -21,9 +21,11 @@
 
 pub(crate) mod address;
 #[cfg_attr(not(feature = "bitcoin"), path = "bitcoin/absent.rs")]
-pub(crate) mod decoder;
+mod decoder;
 #[cfg(feature = "bitcoin")]
 pub(crate) mod descriptor;
+pub(super) mod family;
+mod message;
 
 pub use self::decoder::Refusal;
 #[cfg(feature = "bitcoin")]

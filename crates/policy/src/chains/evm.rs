@@ -16,10 +16,10 @@
 //! passes as unknown data. The fee counted is the whole gas limit at the highest price; second layers that take a further fee
 //! outside of gas take it on top.
 
-pub(crate) mod address;
+pub(super) mod address;
 #[cfg_attr(not(feature = "ethereum"), path = "evm/absent.rs")]
-pub(crate) mod decoder;
-#[cfg(feature = "ethereum")]
+mod decoder;
+pub(super) mod family;
 pub(crate) mod message;
 
 pub use self::decoder::Refusal;

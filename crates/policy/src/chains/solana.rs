@@ -31,11 +31,12 @@
 //! The destination of an SPL transfer is a *token account*, not its owner. A policy may name either, see
 //! [`associated_token_account`].
 
-pub(crate) mod address;
 pub mod build;
 mod derive;
 mod draft;
+pub(super) mod family;
 mod known;
+mod message;
 mod nonce;
 mod open;
 mod program;
@@ -52,9 +53,7 @@ use crate::amount::Amount;
 use crate::chain::{Address, Asset};
 use crate::transaction::Transfer;
 
-pub(crate) use self::derive::is_possible_key;
 pub use self::derive::{TokenProgram, associated_token_account};
-pub(crate) use self::known::NATIVE_MINTS;
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
 pub use self::refusal::Refusal;

@@ -8,8 +8,9 @@ use core::fmt;
 use std::collections::BTreeSet;
 
 pub use self::address::Address;
-pub(crate) use self::coin::Coin;
+pub use self::coin::Coin;
 pub use self::spelling::Misspelt;
+use super::families;
 
 /// A chain that wallets live on.
 ///
@@ -142,24 +143,9 @@ impl Chain {
     /// # Errors
     /// [`ChainError::BadChain`] for any other text.
     pub fn parse(text: &str) -> Result<Self, ChainError> {
-        let (family, name) = text.split_once(':').ok_or(ChainError::BadChain)?;
-        match (family, name) {
-            ("solana", "devnet") => Ok(Self::SolanaDevnet),
-            ("solana", "localnet") => Ok(Self::SolanaLocalnet),
-            ("solana", "mainnet") => Ok(Self::SolanaMainnet),
-            ("bitcoin", _) => Network::ALL
-                .into_iter()
-                .find(|network| network.as_str() == name)
-                .map(Self::Bitcoin)
-                .ok_or(ChainError::BadChain),
-            ("ethereum", _) => name
-                .parse()
-                .ok()
-                .filter(|id: &u64| *id > 0 && id.to_string() == name)
-                .map(Self::Ethereum)
-                .ok_or(ChainError::BadChain),
-            _ => Err(ChainError::BadChain),
-        }
+        let (prefix, name) = text.split_once(':').ok_or(ChainError::BadChain)?;
+        let family = families().find(|family| family.info().prefix == prefix);
+        family.and_then(|family| family.parse_network(name)).ok_or(ChainError::BadChain)
     }
 
     /// Which form its transactions have.
@@ -175,10 +161,7 @@ impl Chain {
     /// Whether a transaction for this chain could also be put on the other one.
     #[must_use]
     pub fn shares_transactions_with(self, other: Self) -> bool {
-        match (self, other) {
-            (Self::Ethereum(one), Self::Ethereum(two)) => one == two,
-            _ => self.family() == other.family(),
-        }
+        self.family() == other.family() && self.implementation().shares_transactions(self, other)
     }
 }
 
@@ -220,11 +203,17 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ChainError::BadKind)
     }
 
-    /// All kinds that a policy means by those it names. `transfer` lets coins go anywhere, so it covers what leaves them in the
-    /// wallet's hands; a policy that names only the latter allows less.
-    pub(crate) fn meant_by(mut named: BTreeSet<Self>) -> BTreeSet<Self> {
+    /// Adds the kinds that `transfer` implies. It lets coins go anywhere, so it also covers those
+    /// that leave them under the wallet's control. A policy that names only these allows less.
+    pub(crate) fn meant_by(named: BTreeSet<Self>) -> BTreeSet<Self> {
+        Self::meant_among(named, &Self::ALL)
+    }
+
+    /// Like [`meant_by`](Self::meant_by), but adds only kinds that are in `supported`.
+    pub(crate) fn meant_among(mut named: BTreeSet<Self>, supported: &[Self]) -> BTreeSet<Self> {
         if named.contains(&Self::Transfer) {
-            named.extend([Self::OwnAccount, Self::Stake]);
+            let implied = [Self::OwnAccount, Self::Stake].into_iter();
+            named.extend(implied.filter(|kind| supported.contains(kind)));
         }
         named
     }

@@ -2,7 +2,8 @@
 
 use super::problem::Problems;
 use super::reader::Value;
-use crate::chain::{Asset, Chain, Family};
+use crate::chain::{Asset, Chain};
+use crate::chains::token_address;
 
 /// The longest name, in characters: too short for an address of any chain.
 const MAX_NAME: usize = 16;
@@ -43,19 +44,19 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
 /// The policy cannot say of a coin what its chain says otherwise.
 fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     let (chain, coin) = (entry.chain, entry.chain.coin());
-    match (entry.asset, chain.family()) {
-        (Asset::Native, _) if coin.is_named() => {
+    match token_address(entry.asset) {
+        None if coin.is_named() => {
             Err(format!("the coin of {chain} is {}; leave this entry out", coin.name))
         }
-        (Asset::Native, _) if entry.decimals != coin.decimals => {
+        None if entry.decimals != coin.decimals => {
             Err(format!("the coin of {chain} has {} decimals", coin.decimals))
         }
-        (Asset::Native, _) => Ok(()),
+        None => Ok(()),
         _ if entry.name.eq_ignore_ascii_case(coin.name) => Err(format!(
             "{} stands for the coin of {chain}; give the token another name",
             coin.name
         )),
-        (Asset::Erc20(_), Family::Ethereum) | (Asset::SplMint(_), Family::Solana) => Ok(()),
+        Some(token) if token.is_on(chain) => Ok(()),
         _ => Err("the token is not one of its chain".to_owned()),
     }
 }

@@ -11,7 +11,6 @@ use super::people::{Machine, Person};
 use super::problem::Problems;
 use super::rule::{Requirement, Rule};
 use super::wallet::{AddressEntry, Wallet};
-use crate::chain::Family;
 use crate::credential::CredentialKey;
 use crate::id::{GroupId, PrincipalId, WalletId};
 
@@ -138,7 +137,7 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
 
 /// Whether one transaction could be signed for both wallets of one key. On Bitcoin a wallet has all the keys below its path.
 fn overlap(one: &Wallet, other: &Wallet) -> bool {
-    let paths = if one.chain.family() == Family::Bitcoin {
+    let paths = if one.chain.implementation().info().owns_child_keys {
         one.path.starts_with(&other.path) || other.path.starts_with(&one.path)
     } else {
         one.path == other.path

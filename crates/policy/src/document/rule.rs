@@ -7,7 +7,7 @@ use super::reader::Value;
 use super::typed::{Allowed, parse_type, read_fields};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind, Misspelt, Selector};
-use crate::chains::evm::decoder as ethereum;
+use crate::chains::family_of_address;
 use crate::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::time::Period;
 
@@ -275,12 +275,14 @@ fn read_destinations(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Opti
 
 /// A contract's address.
 fn parse_contract(text: &str) -> Result<Address, String> {
+    let has_contracts = |address| family_of_address(&address).contracts().is_some();
     match Address::read(text) {
-        Ok(address @ Address::Ethereum(_)) => Ok(address),
-        Err(
-            misspelt @ (Misspelt::Case(Address::Ethereum(_))
-            | Misspelt::Checksum(Address::Ethereum(_))),
-        ) => Err(misspelt.to_string()),
+        Ok(address) if has_contracts(address) => Ok(address),
+        Err(misspelt @ (Misspelt::Case(right) | Misspelt::Checksum(right)))
+            if has_contracts(right) =>
+        {
+            Err(misspelt.to_string())
+        }
         _ => Err("contract must be an ethereum address in the case of EIP-55".to_owned()),
     }
 }
@@ -292,11 +294,12 @@ fn parse_selector(
 ) -> Result<Selector, &'static str> {
     let is_understood = |selector| {
         contracts.into_iter().flatten().any(|contract| {
-matches!(contract, Address::Ethereum(at) if ethereum::is_understood(*at, selector))
-})
+            let hook = family_of_address(contract).contracts();
+            hook.is_some_and(|hook| hook.is_decoded(contract, selector))
+        })
     };
     match Selector::parse(text) {
-        Ok(Selector(bytes)) if is_understood(bytes) => Err(
+        Ok(selector) if is_understood(selector) => Err(
             "calls of this function are understood and are never of unknown effect; name them by the kind erc20_transfer or erc20_approve",
         ),
         Ok(selector) => Ok(selector),

@@ -6,7 +6,7 @@ use super::problem::Problems;
 use super::reader::Value;
 use super::{Document, Match};
 use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Family, Kind};
+use crate::chain::{Address, Asset, Chain, Kind};
 use crate::id::WalletId;
 use crate::time::{Period, parse_utc};
 use crate::transaction::MAX_PATH;
@@ -88,9 +88,10 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
             problems,
         );
     }
-    if max_replacement_fee.is_some() && chain.family() == Family::Solana {
+    let family = chain.implementation().info();
+    if max_replacement_fee.is_some() && !family.has_replacements {
         return value.fault(
-            "max_replacement_fee is for chains on which a payment can be replaced; on solana none can",
+            format!("max_replacement_fee is for chains on which a payment can be replaced; on {} none can", family.prefix),
             problems,
         );
     }
@@ -99,10 +100,7 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
         key_id: key_id?,
         path: path?.unwrap_or_default(),
         chain,
-        kinds: match chain.family() {
-            Family::Solana => Kind::meant_by(kinds),
-            Family::Bitcoin | Family::Ethereum => kinds,
-        },
+        kinds: Kind::meant_among(kinds, family.kinds),
         max_fee,
         max_replacement_fee,
         refresh_every: refresh_every?,

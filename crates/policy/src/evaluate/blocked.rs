@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::reach::{Recipient, recipients, token_address};
+use super::reach::{Recipient, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
 use crate::chain::Address;
+use crate::chains::token_address;
 use crate::document::Document;
 use crate::document::restriction::Blocked;
 

@@ -3,13 +3,11 @@
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::{Facts, MAX_SKEW_MS};
-use crate::chain::Address;
+use crate::chains::hooks::Bound;
 use crate::credential::CredentialKey;
 use crate::document::Document;
 use crate::intent::SignedIntent;
-use crate::solana;
 use crate::statement::{LateBlockhash, SignedStatement, Statement};
-use crate::transaction::{Hash, Scheme, Task, Tweak};
 
 /// What a request signs in the end.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,6 +33,9 @@ pub(super) fn complete(
     if !request.remarks.is_open {
         return Bytes::AsAsked;
     }
+    let Some(hook) = request.wallet.chain.implementation().late_binding() else {
+        return Bytes::Open;
+    };
     let mut said = statements.iter();
     let said = said.find_map(|statement| late_blockhash(document, signed, statement));
     let Some(late) = said else {
@@ -43,7 +44,7 @@ pub(super) fn complete(
     if late.common.check_time(facts.now_ms, MAX_SKEW_MS).is_err() {
         let message = format!(
             "its blockhash {} is too old to be signed: the chain has forgotten it",
-            Address::from_bytes(late.blockhash)
+            bs58::encode(late.blockhash).into_string()
         );
         denials.push(
             Reason::new(Code::Expired, message)
@@ -51,15 +52,10 @@ pub(super) fn complete(
         );
         return Bytes::Open;
     }
-    match solana::with_blockhash(&signed.intent().raw_tx, &late.blockhash) {
+    match hook.bind(&signed.intent().raw_tx, &late.blockhash) {
         Ok(message) => {
-            request.transaction.tasks = vec![Task {
-                scheme: Scheme::Ed25519,
-                path: request.wallet.path.clone(),
-                hash: Hash::None,
-                message: message.clone(),
-                tweak: Tweak::None,
-            }];
+            let bound = Bound { raw: &message, path: &request.wallet.path };
+            request.transaction.tasks = vec![hook.task(bound)];
             Bytes::With(message)
         }
         Err(refusal) => {

@@ -2,32 +2,28 @@
 
 mod recipients;
 
+use core::ops::Range;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::recipients::{Recipient, recipients, token_address};
+pub(super) use self::recipients::{Recipient, recipients};
 use crate::chain::{Address, Asset, Chain};
+use crate::chains::{family_of_address, token_address};
 use crate::document::AddressEntry;
-use crate::solana::{TokenProgram, associated_token_account};
 use crate::transaction::Transfer;
-
-/// How an address can be reached: by itself, or by the account that follows from it under a token program. Which program keeps a
-/// mint is not known here; it keeps no account that follows from the other one.
-const WAYS: [Option<TokenProgram>; 3] =
-    [None, Some(TokenProgram::Token), Some(TokenProgram::Token2022)];
 
 /// Token accounts by owner, mint and program, each derived once: it costs some ten microseconds, and a policy may name thousands of
 /// owners in many rules.
 #[derive(Debug, Default)]
 pub(crate) struct Reach {
-    accounts: RefCell<BTreeMap<(Address, Address, TokenProgram), Option<Address>>>,
+    accounts: RefCell<BTreeMap<(Address, Address, usize), Option<Address>>>,
 }
 
 impl Reach {
     /// Whether a transfer goes to one of the addresses, or into a token account that follows from one.
     pub(super) fn is_to_one(&self, addresses: &BTreeSet<Address>, transfer: &Transfer) -> bool {
         addresses.contains(&transfer.to)
-            || WAYS.into_iter().flatten().any(|program| {
+            || programs_of(transfer.asset).any(|program| {
                 let mut owners = addresses.iter();
                 owners.any(|owner| self.is_to(owner, Some(program), transfer))
             })
@@ -42,7 +38,7 @@ impl Reach {
     ) -> bool {
         recipients.iter().any(|recipient| match *recipient {
             // In a field the zero address means "none": every Safe transaction has it twice.
-            Recipient::Field { address, .. } if address == Address::Ethereum([0; 20]) => false,
+            Recipient::Field { address, .. } if is_null(&address) => false,
             Recipient::Destination(address)
             | Recipient::Field { address, .. }
             | Recipient::SameKey(address) => addresses.contains(&address),
@@ -52,8 +48,7 @@ impl Reach {
 
     /// Whether an account is the associated token account of an owner for a mint, under either token program.
     pub(super) fn owns(&self, owner: &Address, account: Address, mint: Address) -> bool {
-        let mut programs = WAYS.into_iter().flatten();
-        programs.any(|program| self.account(owner, mint, program) == Some(account))
+        programs(&mint).any(|program| self.account(owner, mint, program) == Some(account))
     }
 
     /// From when on the allow-list has the destination of a transfer: now, if any entry says so, and otherwise the earliest.
@@ -82,7 +77,8 @@ impl Reach {
         chain: Chain,
         transfer: &Transfer,
     ) -> impl Iterator<Item = &'d AddressEntry> {
-        WAYS.into_iter().flat_map(move |way| {
+        let ways = core::iter::once(None).chain(programs_of(transfer.asset).map(Some));
+        ways.flat_map(move |way| {
             entries
                 .iter()
                 .filter(move |entry| entry.chain == chain && entry.assets.contains(&transfer.asset))
@@ -90,20 +86,39 @@ impl Reach {
         })
     }
 
-    fn is_to(&self, address: &Address, way: Option<TokenProgram>, transfer: &Transfer) -> bool {
+    fn is_to(&self, address: &Address, way: Option<usize>, transfer: &Transfer) -> bool {
         let Some(program) = way else {
             return *address == transfer.to;
         };
-        let Asset::SplMint(mint) = transfer.asset else {
+        let Some(mint) = token_address(transfer.asset) else {
             return false;
         };
-        self.account(address, Address::from_bytes(mint), program) == Some(transfer.to)
+        self.account(address, mint, program) == Some(transfer.to)
     }
 
-    fn account(&self, owner: &Address, mint: Address, program: TokenProgram) -> Option<Address> {
+    fn account(&self, owner: &Address, mint: Address, program: usize) -> Option<Address> {
         let mut accounts = self.accounts.borrow_mut();
-        *accounts
-            .entry((*owner, mint, program))
-            .or_insert_with(|| associated_token_account(owner, &mint, program))
+        *accounts.entry((*owner, mint, program)).or_insert_with(|| {
+            family_of_address(&mint).token_accounts()?.derive(owner, &mint, program)
+        })
     }
+}
+
+/// Returns the indices of the token programs that may hold a mint. Trying all of them is safe: a
+/// program has no accounts at the addresses derived for another one.
+fn programs(mint: &Address) -> Range<usize> {
+    0..family_of_address(mint).token_accounts().map_or(0, |hook| hook.programs())
+}
+
+fn programs_of(asset: Asset) -> Range<usize> {
+    token_address(asset).map_or(0..0, |mint| programs(&mint))
+}
+
+/// Returns whether transfers of an asset go to a token account instead of its owner.
+pub(super) fn has_token_accounts(asset: Asset) -> bool {
+    !programs_of(asset).is_empty()
+}
+
+fn is_null(address: &Address) -> bool {
+    family_of_address(address).contracts().is_some_and(|hook| hook.is_null(address))
 }

@@ -11,9 +11,8 @@ use crate::document::{Document, Wallet};
 use crate::id::{PrincipalId, WalletId};
 use crate::intent::SignedIntent;
 use crate::ledger::Debit;
-use crate::solana::build::NONCE_ACCOUNT_LAMPORTS;
 use crate::time::format_utc;
-use crate::transaction::{self, Remarks, Transaction, WalletKeys};
+use crate::transaction::{self, Remarks, Transaction, Violation, WalletKeys};
 
 /// A request whose names, signature and transaction hold.
 #[derive(Debug)]
@@ -168,13 +167,7 @@ impl<'d> Request<'d> {
                 });
             }
         }
-        if let Some(account) = self.remarks.overfunded_nonce {
-            let message = format!(
-                "nonce account {account} gets more than its rent and has a key of its own, which could spend the rest as fees"
-            );
-            let remedy = format!(
-                "fund it with at most {NONCE_ACCOUNT_LAMPORTS} lamports, or create it with a seed: quorate nonce-account create"
-            );
+        if let Some(Violation { message, remedy }) = self.remarks.violation.clone() {
             denials.push(Reason::new(Code::KindNotAllowed, message).remedy(remedy));
         }
         if self.transaction.fee_max > self.wallet.max_fee {

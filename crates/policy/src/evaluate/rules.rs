@@ -4,10 +4,10 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::messages;
-use super::reach::{Reach, Recipient, recipients};
+use super::reach::{Reach, Recipient, has_token_accounts, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::chain::{Address, Chain, Kind};
 use crate::document::{AddressEntry, Destinations, Document, Effect, Match, Rule};
 use crate::message::Typed;
 use crate::time::{Period, format_utc};
@@ -163,10 +163,7 @@ impl<'d> Matched<'d> {
             request.initiator
         );
         let reason = Reason::new(Code::NoRule, message);
-        let owner = match transfer.asset {
-            Asset::SplMint(_) => " or its owner",
-            _ => "",
-        };
+        let owner = if has_token_accounts(transfer.asset) { " or its owner" } else { "" };
         let listed = near().find(|(_, rule, _)| rule.matches.to == Destinations::Allowlist);
         let listed = listed.map(|(_, rule, _)| {
             format!(

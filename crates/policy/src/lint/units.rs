@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::wallets_of;
 use crate::amount::Amount;
-use crate::chain::{Asset, Coin};
+use crate::chain::Asset;
+use crate::chains::types::Coin;
 use crate::document::{Document, Match};
 use crate::transaction::decimal;
 

@@ -1,5 +1,6 @@
 //! The text form of EVM addresses (EIP-55).
 
+use crate::chain::{Address, Misspelt};
 use crate::digest::keccak256;
 
 /// EIP-55: a letter is a capital where the hash of the digits has a high one.
@@ -11,4 +12,23 @@ pub(in crate::chains) fn checksummed(account: &[u8; 20]) -> String {
         _ => digit.to_ascii_uppercase(),
     };
     digits.chars().zip(hash.chars()).map(cased).collect()
+}
+
+/// Decodes 40 hexadecimal digits in any case.
+pub(super) fn from_digits(digits: &str) -> Option<Address> {
+    let mut bytes = [0; 20];
+    hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Address::Ethereum(bytes))
+}
+
+/// Classifies a text that has the digits of an address but not its EIP-55 case.
+pub(super) fn correct(text: &str) -> Option<Misspelt<Address>> {
+    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"))?;
+    let right = from_digits(digits)?;
+    let has = |is: fn(&u8) -> bool| digits.bytes().any(|digit| is(&digit));
+    let mixed = has(u8::is_ascii_lowercase) && has(u8::is_ascii_uppercase);
+    Some(if mixed && !right.to_string().ends_with(digits) {
+        Misspelt::Checksum(right)
+    } else {
+        Misspelt::Case(right)
+    })
 }

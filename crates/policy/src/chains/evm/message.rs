@@ -1,5 +1,121 @@
-//! Typed data (EIP-712).
+//! Signed texts (EIP-191) and typed data (EIP-712).
 
-pub(crate) mod effect;
+#[cfg(feature = "ethereum")]
+mod effect;
+#[cfg(feature = "ethereum")]
 mod safe;
+#[cfg(feature = "ethereum")]
 pub(crate) mod typed;
+
+use crate::chains::family::{Decoded, WalletRef};
+use crate::chains::hooks::MessageFormat;
+use crate::message::{self, Refusal};
+use crate::transaction::{self, AssembleError, Hash, Scheme, Task, Tweak};
+#[cfg(feature = "ethereum")]
+use crate::{chain::Address, transaction::Caveats};
+
+const PREFIX: &[u8] = b"\x19Ethereum Signed Message:\n";
+/// The most decimal digits in the length of a text.
+const MAX_DIGITS: usize = 7;
+/// The length of a digest in bytes.
+const DIGEST: usize = 32;
+
+pub(super) struct EvmMessages;
+
+impl MessageFormat for EvmMessages {
+    fn text_prefix(&self) -> &'static [u8] {
+        PREFIX
+    }
+
+    /// Neither byte is a transaction type, and a legacy transaction starts with a higher one.
+    fn is_message(&self, raw: &[u8]) -> bool {
+        matches!(raw.first(), Some(b'{' | 0x19))
+    }
+
+    fn encode_text(&self, text: &str) -> Vec<u8> {
+        [PREFIX, text.len().to_string().as_bytes(), text.as_bytes()].concat()
+    }
+
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, transaction::Refusal> {
+        let address = wallet.address()?;
+        #[cfg(feature = "ethereum")]
+        if let (crate::chain::Chain::Ethereum(chain_id), Some(b'{')) = (wallet.chain, raw.first()) {
+            return decode_typed(&typed::TypedData::read(raw, chain_id)?, address, wallet.path);
+        }
+        let text = read_text(raw)?;
+        message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))
+    }
+
+    /// Returns r, s, and 27 or 28.
+    #[cfg(feature = "ethereum")]
+    fn encode_signature(
+        &self,
+        _: &WalletRef<'_>,
+        _: &[u8],
+        signature: &[u8],
+    ) -> Result<Vec<u8>, AssembleError> {
+        Ok(super::decoder::signature(signature)?.as_bytes().to_vec())
+    }
+
+    #[cfg(not(feature = "ethereum"))]
+    fn encode_signature(
+        &self,
+        _: &WalletRef<'_>,
+        _: &[u8],
+        _: &[u8],
+    ) -> Result<Vec<u8>, AssembleError> {
+        Err(transaction::Refusal::Key.into())
+    }
+
+    fn print_signature(&self, encoded: &[u8]) -> String {
+        format!("0x{}", hex::encode(encoded))
+    }
+}
+
+fn task(path: &[u32], message: Vec<u8>) -> Task {
+    let path = path.to_vec();
+    Task { scheme: Scheme::Ecdsa, path, hash: Hash::Keccak256, message, tweak: Tweak::None }
+}
+
+#[cfg(feature = "ethereum")]
+fn decode_typed(
+    data: &typed::TypedData,
+    address: Address,
+    path: &[u32],
+) -> Result<Decoded, transaction::Refusal> {
+    let mut caveats = Caveats::default();
+    let (transfers, lines) = effect::of(data, address, &mut caveats)?;
+    let mut decoded = message::decoded(transfers, lines, task(path, data.preimage()))?;
+    decoded.transaction.caveats = caveats;
+    decoded.remarks.typed = Some(data.for_rules());
+    Ok(decoded)
+}
+
+fn read_text(raw: &[u8]) -> Result<&str, Refusal> {
+    if raw.starts_with(&[0x19, 1]) {
+        return Err(Refusal::Digest);
+    }
+    let body = raw.strip_prefix(PREFIX).and_then(|rest| {
+        let mut splits = (1..=MAX_DIGITS).filter_map(|digits| rest.split_at_checked(digits));
+        let (_, text) =
+            splits.find(|(digits, text)| *digits == text.len().to_string().as_bytes())?;
+        Some(text)
+    });
+    let text = message::check_text(&EvmMessages, raw, body)?;
+    if may_be_digest(text) { Err(Refusal::MaybeDigest) } else { Ok(text) }
+}
+
+/// Returns whether a text could be the digest of something else.
+///
+/// A Safe, for example, accepts a signed text that equals the hash of its transaction, and an
+/// attacker can search for a hash that reads as text. That takes hours if all characters are
+/// allowed, and is affordable for letters, digits and spaces. With letters of only one case it
+/// takes 2^89 attempts.
+fn may_be_digest(text: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_digit() || byte == b' ';
+    let mut lower = text.bytes();
+    let mut upper = text.bytes();
+    let is_one_case = lower.all(|byte| byte.is_ascii_lowercase() || is_plain(byte))
+        || upper.all(|byte| byte.is_ascii_uppercase() || is_plain(byte));
+    text.len() == DIGEST && !is_one_case
+}

@@ -53,7 +53,7 @@ pub fn associated_token_account(
 
 /// Whether a Solana account could have a private key. Token accounts that follow from an owner cannot.
 #[must_use]
-pub(crate) fn is_possible_key(address: &Address) -> bool {
+pub(super) fn is_possible_key(address: &Address) -> bool {
     address.solana().is_some_and(|bytes| VerifyingKey::from_bytes(bytes).is_ok())
 }
 

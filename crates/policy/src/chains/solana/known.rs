@@ -69,7 +69,7 @@ const TOKEN: Address = known("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA");
 const TOKEN_2022: Address = known("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb");
 
 /// The mints of wrapped SOL, of Token and of Token-2022: lamports that are sent to one of their accounts are its owner's.
-pub(crate) const NATIVE_MINTS: [Address; 2] = [
+pub(super) const NATIVE_MINTS: [Address; 2] = [
     known("So11111111111111111111111111111111111111112"),
     known("9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP"),
 ];

@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-use super::{Chain, ChainError};
+use super::{Chain, ChainError, Family};
 use crate::chains::bitcoin::address::BitcoinAddress;
 use crate::chains::evm::address::checksummed;
-use crate::chains::solana;
+use crate::chains::families;
 
 /// No address has a longer text. The bound keeps hostile text from being converted at all.
 pub(super) const MAX_TEXT: usize = 90;
@@ -34,7 +34,7 @@ impl Address {
     pub const fn solana(&self) -> Option<&[u8; 32]> {
         match self {
             Self::Solana(bytes) => Some(bytes),
-            Self::Bitcoin(_) | Self::Ethereum(_) => None,
+            _ => None,
         }
     }
 
@@ -46,29 +46,22 @@ impl Address {
         if text.len() > MAX_TEXT {
             return Err(ChainError::BadAddress);
         }
-        let read = if let Some(digits) = text.strip_prefix("0x") {
-            let mut bytes = [0; 20];
-            hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Self::Ethereum(bytes))
-        } else {
-            solana::address::parse(text).or_else(|| BitcoinAddress::read(text).map(Self::Bitcoin))
-        };
-        // EIP-55's case, bech32's case: one address, one text.
-        read.filter(|address| address.to_string() == text).ok_or(ChainError::BadAddress)
+        // Requiring the canonical text enforces the letter case of EIP-55 and of bech32.
+        let mut candidates = families().filter_map(|family| family.parse_address(text));
+        candidates.find(|address| address.to_string() == text).ok_or(ChainError::BadAddress)
     }
 
     /// Whether the address can be on the chain.
     #[must_use]
     pub fn is_on(&self, chain: Chain) -> bool {
-        match (self, chain) {
-            (Self::Bitcoin(address), Chain::Bitcoin(network)) => {
-                BitcoinAddress::new(network, *address.script()) == *address
-            }
-            (Self::Ethereum(_), Chain::Ethereum(_)) => true,
-            (
-                Self::Solana(_),
-                Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet,
-            ) => true,
-            _ => false,
+        self.family() == chain.family() && chain.implementation().is_on_network(self, chain)
+    }
+
+    pub(crate) const fn family(&self) -> Family {
+        match self {
+            Self::Bitcoin(_) => Family::Bitcoin,
+            Self::Ethereum(_) => Family::Ethereum,
+            Self::Solana(_) => Family::Solana,
         }
     }
 }

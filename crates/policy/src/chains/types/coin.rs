@@ -1,32 +1,18 @@
-//! The coin of each chain, as people count it.
+//! The native coin of a chain.
 
-use super::{Chain, Family};
-
-/// Which coin the chains have that copy Ethereum is not known here; all count it like ether.
-const UNNAMED: &str = "coins";
-
-/// How a chain's coin is written.
+/// The name and precision with which amounts of a native coin are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Coin {
+pub struct Coin {
     pub(crate) decimals: u8,
     pub(crate) name: &'static str,
     pub(crate) base_unit: &'static str,
 }
 
 impl Coin {
-    pub(crate) fn is_named(self) -> bool {
-        self.name != UNNAMED
-    }
-}
+    /// The name of a coin that this crate does not know. A policy may give it one.
+    pub(crate) const UNNAMED: &str = "coins";
 
-impl Chain {
-    pub(crate) const fn coin(self) -> Coin {
-        let (decimals, name, base_unit) = match (self.family(), self) {
-            (Family::Bitcoin, _) => (8, "BTC", "satoshi"),
-            (Family::Ethereum, Self::Ethereum(1)) => (18, "ETH", "wei"),
-            (Family::Ethereum, _) => (18, UNNAMED, "wei"),
-            (Family::Solana, _) => (9, "SOL", "lamports"),
-        };
-        Coin { decimals, name, base_unit }
+    pub(crate) fn is_named(self) -> bool {
+        self.name != Self::UNNAMED
     }
 }

@@ -7,6 +7,7 @@ use core::fmt::Display;
 
 use super::address::MAX_TEXT;
 use super::{Address, Asset, ChainError};
+use crate::chains::families;
 
 /// Why a text is not the one of an address or asset, and how that would be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,26 +40,7 @@ impl Address {
         if text.len() > MAX_TEXT {
             return Err(unknown);
         }
-        // The checksum of bech32 is the same in either case, so the letters are right.
-        if let Ok(address @ Self::Bitcoin(_)) = Self::parse(&text.to_ascii_lowercase()) {
-            return Err(Misspelt::Case(address));
-        }
-        let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
-        let mut bytes = [0; 20];
-        match digits.map(|digits| (digits, hex::decode_to_slice(digits, &mut bytes))) {
-            Some((digits, Ok(()))) => Err(ethereum(digits, Self::Ethereum(bytes))),
-            _ => Err(unknown),
-        }
-    }
-}
-
-fn ethereum(digits: &str, right: Address) -> Misspelt<Address> {
-    let has = |is: fn(&u8) -> bool| digits.bytes().any(|digit| is(&digit));
-    let mixed = has(u8::is_ascii_lowercase) && has(u8::is_ascii_uppercase);
-    if mixed && !right.to_string().ends_with(digits) {
-        Misspelt::Checksum(right)
-    } else {
-        Misspelt::Case(right)
+        Err(families().find_map(|family| family.correct_address(text)).unwrap_or(unknown))
     }
 }
 
@@ -74,7 +56,7 @@ impl Asset {
         };
         let erc20 = |right| match right {
             Address::Ethereum(contract) => Some(Self::Erc20(contract)),
-            Address::Bitcoin(_) | Address::Solana(_) => None,
+            _ => None,
         };
         let misspelt = match text.strip_prefix("erc20:").map(Address::read) {
             Some(Err(Misspelt::Case(right))) => erc20(right).map(Misspelt::Case),

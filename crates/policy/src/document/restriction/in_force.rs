@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{BlockList, Measure, Restriction};
 use crate::chain::Address;
+use crate::chains::token_accounts;
 use crate::document::{Document, Rule};
 use crate::records::RecordId;
-use crate::solana::{TokenProgram, associated_token_account};
 
 /// For so many mints the token accounts of the listed owners are remembered.
 const MINTS: usize = 64;
@@ -73,14 +73,10 @@ impl InForce {
         if let Some(owners) = known().get(&mint) {
             return Arc::clone(owners);
         }
-        let solana = self.listed.keys().filter(|one| one.solana().is_some());
-        let accounts = solana.flat_map(|owner| {
-            [TokenProgram::Token, TokenProgram::Token2022]
-                .map(|program| associated_token_account(owner, &mint, program))
-                .into_iter()
-                .flatten()
-                .map(|account| (account, *owner))
-        });
+        let accounts = self
+            .listed
+            .keys()
+            .flat_map(|owner| token_accounts(*owner, mint).map(|account| (account, *owner)));
         let owners: Arc<Owners> = Arc::new(accounts.collect());
         let mut known = known();
         if known.len() >= MINTS {

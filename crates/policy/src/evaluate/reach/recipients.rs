@@ -1,8 +1,8 @@
 //! The parties that a transfer reaches. Deny rules, restrictions and block lists all use this one definition.
 
-use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Misspelt};
+use crate::chain::{Address, Misspelt};
+use crate::chains::{family_of_address, token_address};
 use crate::evaluate::request::Request;
-use crate::solana::{NATIVE_MINTS, is_possible_key};
 use crate::transaction::Transfer;
 
 /// One way in which a transfer reaches a party.
@@ -25,40 +25,21 @@ pub(in crate::evaluate) fn recipients<'r>(
     transfer: &Transfer,
 ) -> Vec<Recipient<'r>> {
     let mut all = vec![Recipient::Destination(transfer.to)];
-    let owner = |mint| Recipient::Owner { mint };
-    match (transfer.to, transfer.asset) {
-        // Associated token accounts have no key.
-        (Address::Solana(_), _) if is_possible_key(&transfer.to) => {}
-        (Address::Solana(_), Asset::SplMint(mint)) => all.push(owner(Address::from_bytes(mint))),
-        // Lamports in an account of wrapped SOL are its owner's.
-        (Address::Solana(_), _) => all.extend(NATIVE_MINTS.map(owner)),
-        (Address::Bitcoin(to), _) => all.extend(same_key(to, request.wallet.chain)),
-        (Address::Ethereum(_), _) => all.extend(fields(request)),
+    let family = family_of_address(&transfer.to);
+    if let Some(hook) = family.token_accounts()
+        && hook.may_be_derived(&transfer.to)
+    {
+        let owner = |mint| Recipient::Owner { mint };
+        match token_address(transfer.asset) {
+            Some(mint) => all.push(owner(mint)),
+            // Coins in an account of the wrapped coin belong to its owner.
+            None => all.extend(hook.native_mints().iter().copied().map(owner)),
+        }
     }
+    let same_key = family.same_key_address(&transfer.to, request.wallet.chain);
+    all.extend(same_key.map(Recipient::SameKey));
+    all.extend(fields(request));
     all
-}
-
-/// The contract or mint of a token.
-pub(in crate::evaluate) const fn token_address(asset: Asset) -> Option<Address> {
-    match asset {
-        Asset::Erc20(contract) => Some(Address::Ethereum(contract)),
-        Asset::Native => None,
-        Asset::SplMint(mint) => Some(Address::from_bytes(mint)),
-    }
-}
-
-/// P2PKH and P2WPKH outputs hold the same hash of a public key.
-fn same_key(to: BitcoinAddress, chain: Chain) -> Option<Recipient<'static>> {
-    let Chain::Bitcoin(network) = chain else {
-        return None;
-    };
-    let script = match *to.script() {
-        BitcoinScript::P2pkh(hash) => BitcoinScript::P2wpkh(hash),
-        BitcoinScript::P2wpkh(hash) => BitcoinScript::P2pkh(hash),
-        BitcoinScript::P2sh(_) | BitcoinScript::P2tr(_) | BitcoinScript::P2wsh(_) => return None,
-    };
-    let address = BitcoinAddress::new(network, script);
-    Some(Recipient::SameKey(Address::Bitcoin(address)))
 }
 
 fn fields<'r>(request: &'r Request<'_>) -> impl Iterator<Item = Recipient<'r>> {

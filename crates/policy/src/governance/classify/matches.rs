@@ -4,8 +4,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Address, Kind};
+use crate::chains::family_of_address;
+use crate::chains::hooks::TokenAccounts;
 use crate::document::{Destinations, Match};
-use crate::solana::is_possible_key;
 
 /// Absence is everything.
 fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
@@ -68,32 +69,37 @@ pub(crate) fn contains(wide: &Match, narrow: &Match) -> bool {
 /// A match that is compared with many others.
 pub(super) struct Selection<'m> {
     matches: &'m Match,
+    names_possible_owner: OnceCell<bool>,
     /// Cached, because it takes a curve operation for each address.
-    names_keyless_account: OnceCell<bool>,
+    names_possible_token_account: OnceCell<bool>,
 }
 
 impl<'m> Selection<'m> {
     pub(super) const fn new(matches: &'m Match) -> Self {
-        Self { matches, names_keyless_account: OnceCell::new() }
+        Self {
+            matches,
+            names_possible_owner: OnceCell::new(),
+            names_possible_token_account: OnceCell::new(),
+        }
     }
 
-    fn solana_addresses(&self) -> impl Iterator<Item = &Address> {
+    /// Returns the named destinations whose family has token accounts.
+    fn with_token_accounts(&self) -> impl Iterator<Item = (&Address, &'static dyn TokenAccounts)> {
         let named = match &self.matches.to {
-            Destinations::Addresses(named) => {
-                Some(named.range(Address::Solana([0; 32])..=Address::Solana([u8::MAX; 32])))
-            }
+            Destinations::Addresses(named) => Some(named),
             Destinations::Allowlist | Destinations::Any => None,
         };
-        named.into_iter().flatten()
+        let named = named.into_iter().flatten();
+        named.filter_map(|address| Some((address, family_of_address(address).token_accounts()?)))
     }
 
-    /// Whether the other could name a token account of an address that this one names, so that a transfer to it matches both. Such
-    /// accounts have no key; which mint one is for is not known here.
+    /// Returns whether `other` could name a token account of an owner that `self` names, so that
+    /// one transfer matches both. The mint is unknown here, so any possible token account counts.
     fn may_own(&self, other: &Selection<'_>) -> bool {
-        self.solana_addresses().next().is_some()
-            && *other
-                .names_keyless_account
-                .get_or_init(|| !other.solana_addresses().all(is_possible_key))
+        *self.names_possible_owner.get_or_init(|| self.with_token_accounts().next().is_some())
+            && *other.names_possible_token_account.get_or_init(|| {
+                other.with_token_accounts().any(|(address, hook)| hook.may_be_derived(address))
+            })
     }
 
     /// Whether no transfer can match both.

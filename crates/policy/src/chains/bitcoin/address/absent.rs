@@ -5,7 +5,7 @@ use core::fmt;
 use super::BitcoinAddress;
 
 impl BitcoinAddress {
-    pub(in crate::chains) fn read(_: &str) -> Option<Self> {
+    pub(in crate::chains::bitcoin) fn read(_: &str) -> Option<Self> {
         None
     }
 }

@@ -7,7 +7,7 @@ use bitcoin::{Network as BitcoinNetwork, Script, ScriptBuf, address::NetworkUnch
 use super::{BitcoinAddress, BitcoinScript, Network, Prefix};
 
 impl BitcoinAddress {
-    pub(in crate::chains) fn read(text: &str) -> Option<Self> {
+    pub(in crate::chains::bitcoin) fn read(text: &str) -> Option<Self> {
         let unchecked = bitcoin::Address::<NetworkUnchecked>::from_str(text).ok()?;
         let network = [
             (BitcoinNetwork::Bitcoin, Network::Mainnet),

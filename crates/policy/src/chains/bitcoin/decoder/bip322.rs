@@ -15,7 +15,7 @@ use bitcoin::{
 use super::Refusal;
 use super::owner::{Own, Wallet};
 use super::spend::{Spend, task};
-use crate::message::BITCOIN as TAG;
+use crate::chains::bitcoin::message::TAG;
 use crate::transaction::{AssembleError, Scheme, Task, WalletKeys};
 
 /// What is signed for a message.

@@ -8,7 +8,7 @@ use bitcoin::{
     },
 };
 
-use crate::message::escaped;
+use crate::message::text::escaped;
 
 /// What a script writes on the chain, in words: text where it is some, and all of it as hexadecimal digits. `None` for a script
 /// that does anything else.

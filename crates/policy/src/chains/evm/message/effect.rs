@@ -43,7 +43,7 @@ const PERMIT2_BEGINNINGS: [&str; 2] = [
 pub(super) type Effect = (Vec<Transfer>, Vec<String>);
 
 /// What a signature of the wallet brings about.
-pub(crate) fn of(
+pub(super) fn of(
     data: &TypedData,
     wallet: Address,
     caveats: &mut Caveats,

@@ -9,8 +9,9 @@ use self::types::{DOMAIN, Type, Types};
 pub(super) use self::value::{Struct, Value};
 use crate::amount::Amount;
 use crate::chain::Address;
+use crate::message::text::quoted;
 use crate::message::typed::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
-use crate::message::{Field, Refusal, Typed, quoted};
+use crate::message::{Field, Refusal, Typed};
 
 /// How many bytes of a value stand in one line.
 const BYTES_PER_LINE: usize = 64;
@@ -21,7 +22,7 @@ const PARTS: [&str; 4] = ["types", "primaryType", "domain", "message"];
 
 /// Typed data for one contract on one chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TypedData {
+pub(super) struct TypedData {
     pub(super) contract: [u8; 20],
     /// The name of the primary type.
     pub(super) name: String,
@@ -33,7 +34,7 @@ pub(crate) struct TypedData {
 
 impl TypedData {
     /// Reads the JSON of typed data for a chain; total on any bytes.
-    pub(crate) fn read(raw: &[u8], chain_id: u64) -> Result<Self, Refusal> {
+    pub(super) fn read(raw: &[u8], chain_id: u64) -> Result<Self, Refusal> {
         if raw.len() > MAX_JSON {
             return Err(Refusal::TooMuch);
         }
@@ -78,7 +79,7 @@ impl TypedData {
     }
 
     /// What is hashed and signed.
-    pub(crate) fn preimage(&self) -> Vec<u8> {
+    pub(super) fn preimage(&self) -> Vec<u8> {
         [&[0x19, 1][..], &self.domain.hash(), &self.message.hash()].concat()
     }
 
@@ -98,7 +99,7 @@ impl TypedData {
         shown("field", &self.message)
     }
 
-    pub(crate) fn for_rules(&self) -> Typed {
+    pub(super) fn for_rules(&self) -> Typed {
         let field = |(at, value): (String, &Value)| Field {
             path: without_numbers(&at),
             text: value.to_string(),

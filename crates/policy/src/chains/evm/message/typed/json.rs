@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 use super::Refusal;
 use crate::document::reader::shown;
-use crate::message::escaped;
+use crate::message::text::escaped;
 
 /// The largest number that JavaScript reads exactly.
 const MAX_EXACT: u64 = (1 << 53) - 1;

@@ -1,0 +1,99 @@
+//! Optional capabilities of a [`ChainFamily`](super::family::ChainFamily).
+
+use super::family::{Decoded, WalletRef};
+use super::types::{Address, Selector};
+use crate::transaction::{AssembleError, Refusal, Task};
+
+/// Token accounts whose addresses are derived from an owner and a mint.
+///
+/// A token transfer names such an account, while policies and searches name its owner. The
+/// derivation cannot be reversed, so callers derive the accounts of all candidate owners.
+pub trait TokenAccounts {
+    /// Returns the start of the family's token names, such as `spl:`.
+    fn asset_prefix(&self) -> &'static str;
+
+    /// Returns the number of token programs. A mint belongs to one of them, but its address does
+    /// not show which, so callers try all.
+    fn programs(&self) -> usize;
+
+    /// Derives the account of `owner` for `mint` under the program with this index. Returns `None`
+    /// if an address belongs to another family.
+    fn derive(&self, owner: &Address, mint: &Address, program: usize) -> Option<Address>;
+
+    /// Returns whether an address of this family could be a derived account.
+    fn may_be_derived(&self, address: &Address) -> bool;
+
+    /// Returns the mints that wrap the native coin. Coins sent to one of their accounts belong to
+    /// its owner.
+    fn native_mints(&self) -> &'static [Address];
+}
+
+/// The format of signed messages. No message may also be a valid transaction.
+pub trait MessageFormat {
+    /// Returns the bytes that every encoded text starts with.
+    fn text_prefix(&self) -> &'static [u8];
+
+    /// Returns whether a request holds a message rather than a transaction.
+    fn is_message(&self, raw: &[u8]) -> bool {
+        raw.starts_with(self.text_prefix())
+    }
+
+    /// Encodes a text as the payload of a request.
+    fn encode_text(&self, text: &str) -> Vec<u8>;
+
+    /// Decodes a message. The result has one signing task, no fee and no conflict key.
+    ///
+    /// # Errors
+    /// [`Refusal`], the first reason found.
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal>;
+
+    /// Encodes the signature of a message that has been decoded, as its verifiers expect it.
+    ///
+    /// # Errors
+    /// [`AssembleError`] if the signature has the wrong format.
+    fn encode_signature(
+        &self,
+        wallet: &WalletRef<'_>,
+        raw: &[u8],
+        signature: &[u8],
+    ) -> Result<Vec<u8>, AssembleError>;
+
+    /// Formats an encoded signature as the family's wallets print it.
+    fn print_signature(&self, encoded: &[u8]) -> String;
+}
+
+/// Contract calls, which rules name by contract and selector.
+pub trait ContractCalls {
+    /// Returns whether the decoder turns this call into a typed transfer. A rule that names it as a
+    /// `contract_call` would never match.
+    fn is_decoded(&self, contract: &Address, selector: Selector) -> bool;
+
+    /// Returns whether contracts use this address to mean "none".
+    fn is_null(&self, address: &Address) -> bool;
+}
+
+/// Transactions that are approved without a recent blockhash and get one just before signing.
+pub trait LateBinding {
+    /// Returns whether an unsigned transaction still lacks its blockhash.
+    fn is_open(&self, raw: &[u8]) -> bool;
+
+    /// Returns the unsigned transaction with this blockhash and no other change.
+    ///
+    /// # Errors
+    /// [`Refusal`] if `raw` is not a transaction.
+    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, Refusal>;
+
+    /// Returns the signing task for the result of [`bind`](Self::bind).
+    fn task(&self, bound: Bound<'_>) -> Task;
+
+    /// Returns the blockhash in a signed transaction.
+    fn blockhash_of(&self, signed: &[u8]) -> Option<[u8; 32]>;
+}
+
+/// An approved transaction with its blockhash filled in. Other crates cannot construct one, so they
+/// cannot obtain a [`Task`] for arbitrary bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Bound<'a> {
+    pub(crate) raw: &'a [u8],
+    pub(crate) path: &'a [u32],
+}

@@ -1,0 +1,204 @@
+//! Solana's implementation of [`ChainFamily`].
+
+use super::build::NONCE_ACCOUNT_LAMPORTS;
+use super::derive::{TokenProgram, associated_token_account, is_possible_key};
+use super::known::NATIVE_MINTS;
+use super::message::OffchainMessages;
+use crate::address::AddressError;
+use crate::chains::family::{
+    ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
+};
+use crate::chains::hooks::{Bound, LateBinding, MessageFormat, TokenAccounts};
+use crate::chains::types::{Address, Chain, Coin, Family, Kind};
+use crate::conflict::ConflictKey;
+use crate::transaction::{
+    AssembleError, Caveats, Hash, Refusal, Remarks, Scheme, Task, Transaction, Tweak, Violation,
+};
+
+const TOKEN_PROGRAMS: [TokenProgram; 2] = [TokenProgram::Token, TokenProgram::Token2022];
+
+pub(in crate::chains) struct Solana;
+
+impl ChainFamily for Solana {
+    fn info(&self) -> &'static FamilyInfo {
+        &FamilyInfo {
+            family: Family::Solana,
+            prefix: "solana",
+            name: "Solana",
+            article: "a",
+            payload: "a Solana message or transaction",
+            address_networks: &["solana:mainnet"],
+            schemes: &[Scheme::Ed25519],
+            kinds: &[
+                Kind::Message,
+                Kind::OwnAccount,
+                Kind::SplTransfer,
+                Kind::Stake,
+                Kind::Transfer,
+            ],
+            has_replacements: false,
+            always_has_conflict_key: false,
+            owns_child_keys: false,
+            hash_is_signature: true,
+        }
+    }
+
+    fn parse_network(&self, name: &str) -> Option<Chain> {
+        match name {
+            "devnet" => Some(Chain::SolanaDevnet),
+            "localnet" => Some(Chain::SolanaLocalnet),
+            "mainnet" => Some(Chain::SolanaMainnet),
+            _ => None,
+        }
+    }
+
+    fn coin(&self, _: Chain) -> Coin {
+        Coin { decimals: 9, name: "SOL", base_unit: "lamports" }
+    }
+
+    fn parse_address(&self, text: &str) -> Option<Address> {
+        // 32 bytes take at most 44 characters.
+        if text.len() > 44 {
+            return None;
+        }
+        let mut bytes = [0; 32];
+        matches!(bs58::decode(text).onto(&mut bytes), Ok(32)).then_some(Address::Solana(bytes))
+    }
+
+    fn address_of(
+        &self,
+        _: Chain,
+        scheme: Scheme,
+        public_key: &[u8],
+    ) -> Result<Address, AddressError> {
+        if scheme != Scheme::Ed25519 {
+            return Err(AddressError::Scheme);
+        }
+        public_key.try_into().map(Address::Solana).map_err(|_| AddressError::Key)
+    }
+
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+        let decoded = super::decode(raw, &public_key(wallet)?)?;
+        let nonce = decoded.nonce_account.map(|account| ConflictKey::DurableNonce {
+            chain: wallet.chain,
+            account,
+            value: decoded.blockhash,
+        });
+        let remarks = Remarks {
+            is_open: super::is_open(raw),
+            violation: decoded.overfunded_nonce.map(overfunded_nonce),
+            ..Remarks::default()
+        };
+        let transaction = Transaction {
+            transfers: decoded.transfers,
+            fee_max: decoded.fee_max,
+            rent: decoded.rent,
+            conflicts: nonce.into_iter().collect(),
+            rendering: decoded.rendering,
+            caveats: Caveats {
+                decimals: decoded.decimals,
+                has_memo: decoded.memo.is_some(),
+                ..Caveats::default()
+            },
+            tasks: vec![task(wallet.path, raw)],
+        };
+        Ok(Decoded { transaction, remarks })
+    }
+
+    fn assemble(
+        &self,
+        wallet: &WalletRef<'_>,
+        raw: &[u8],
+        signatures: &[Vec<u8>],
+    ) -> Result<Vec<u8>, AssembleError> {
+        self.decode(wallet, raw)?;
+        let signature = signature_of_64_bytes(single_signature(signatures)?)?;
+        Ok(super::assemble_for(raw, &public_key(wallet)?, signature).map_err(Refusal::from)?)
+    }
+
+    /// Returns the fee payer's signature, or `None` while that is missing.
+    fn transaction_hash(&self, signed: &[u8]) -> Option<String> {
+        // A packet holds fewer than 128 signatures, so their count takes one byte.
+        let first = signed.get(1..)?.first_chunk::<64>()?;
+        (*first != [0; 64]).then(|| bs58::encode(first).into_string())
+    }
+
+    fn token_accounts(&self) -> Option<&dyn TokenAccounts> {
+        Some(self)
+    }
+
+    fn messages(&self) -> Option<&dyn MessageFormat> {
+        Some(&OffchainMessages)
+    }
+
+    fn late_binding(&self) -> Option<&dyn LateBinding> {
+        Some(self)
+    }
+}
+
+impl TokenAccounts for Solana {
+    fn asset_prefix(&self) -> &'static str {
+        "spl:"
+    }
+
+    fn programs(&self) -> usize {
+        TOKEN_PROGRAMS.len()
+    }
+
+    fn derive(&self, owner: &Address, mint: &Address, program: usize) -> Option<Address> {
+        associated_token_account(owner, mint, *TOKEN_PROGRAMS.get(program)?)
+    }
+
+    /// Associated token accounts are off the curve, so that no key can sign for them.
+    fn may_be_derived(&self, address: &Address) -> bool {
+        !is_possible_key(address)
+    }
+
+    fn native_mints(&self) -> &'static [Address] {
+        &NATIVE_MINTS
+    }
+}
+
+impl LateBinding for Solana {
+    fn is_open(&self, raw: &[u8]) -> bool {
+        super::is_open(raw)
+    }
+
+    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, Refusal> {
+        Ok(super::with_blockhash(raw, blockhash)?)
+    }
+
+    fn task(&self, bound: Bound<'_>) -> Task {
+        task(bound.path, bound.raw)
+    }
+
+    fn blockhash_of(&self, signed: &[u8]) -> Option<[u8; 32]> {
+        super::blockhash_of(signed)
+    }
+}
+
+fn public_key(wallet: &WalletRef<'_>) -> Result<[u8; 32], Refusal> {
+    wallet.public_key(Scheme::Ed25519)?.try_into().map_err(|_| Refusal::Key)
+}
+
+/// Returns the task that signs `raw` itself, as both transactions and messages require.
+pub(super) fn task(path: &[u32], raw: &[u8]) -> Task {
+    Task {
+        scheme: Scheme::Ed25519,
+        path: path.to_vec(),
+        hash: Hash::None,
+        message: raw.to_vec(),
+        tweak: Tweak::None,
+    }
+}
+
+fn overfunded_nonce(account: Address) -> Violation {
+    Violation {
+        message: format!(
+            "nonce account {account} gets more than its rent and has a key of its own, which could spend the rest as fees"
+        ),
+        remedy: format!(
+            "fund it with at most {NONCE_ACCOUNT_LAMPORTS} lamports, or create it with a seed: quorate nonce-account create"
+        ),
+    }
+}

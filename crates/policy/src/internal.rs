@@ -1,0 +1,9 @@
+//! Items that other crates of this workspace need. They are not part of the public API and may
+//! change in any release.
+
+pub use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
+pub use crate::chains::hooks::{Bound, ContractCalls, LateBinding, MessageFormat, TokenAccounts};
+pub use crate::chains::types::Coin;
+pub use crate::chains::{
+    families, family_of_address, implementation, token_accounts, token_address,
+};
