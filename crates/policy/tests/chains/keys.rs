@@ -39,6 +39,12 @@ impl Local {
                 let signature = self.secp.sign_ecdsa(&Message::from_digest(digest), &secret);
                 signature.serialize_compact().to_vec()
             }
+            (Scheme::Ecdsa, Hash::Keccak256, Tweak::None) => {
+                let message = Message::from_digest(alloy_primitives::keccak256(&task.message).0);
+                let (id, both) =
+                    self.secp.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
+                [&both[..], &[u8::try_from(id.to_i32()).unwrap()]].concat()
+            }
             (Scheme::Bip340, Hash::None, Tweak::TaprootKeyPath) => {
                 let digest = <[u8; 32]>::try_from(task.message.as_slice()).unwrap();
                 let pair = Keypair::from_secret_key(&self.secp, &secret);

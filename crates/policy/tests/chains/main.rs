@@ -17,6 +17,8 @@ mod bitcoin_rules;
 mod bitcoin_signed;
 mod bitcoin_sizes;
 mod bitcoin_wallets;
+mod boundary;
+mod conformance;
 mod ethereum;
 mod keys;
 mod messages;

@@ -1,0 +1,66 @@
+//! Checks that code outside `src/chains/` does not name a chain family.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorate_policy::internal::families;
+
+/// The files that may name a family, each with its reason.
+const EXCEPTIONS: [(&str, &str); 10] = [
+    ("chain.rs", "re-exports released paths"),
+    ("descriptor.rs", "re-exports released paths"),
+    ("document/restriction.rs", "released: `BlockList::solana`"),
+    ("lib.rs", "re-exports released paths"),
+    ("lint.rs", "released: `waits_on_solana`"),
+    ("message/typed.rs", "re-exports released paths"),
+    ("reading/headlines.rs", "warns about approvals of unnamed ERC-20 tokens"),
+    ("records/restrictions.rs", "released: `Room::solana_addresses`"),
+    ("statement/order.rs", "the signed blockhash statement uses Solana's notation"),
+    ("transaction/verify/secp256k1.rs", "gets libsecp256k1 from the `bitcoin` crate"),
+];
+
+fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        match path.file_stem().unwrap().to_str().unwrap() {
+            "chains" | "tests" => {}
+            _ if path.is_dir() => sources(&path, found),
+            _ => found.push(path),
+        }
+    }
+}
+
+/// Returns a file's code in lower case, without its test module, comments and string literals.
+fn code(source: &str) -> String {
+    let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let source = source.replace("\\\\", "").replace("\\\"", "").replace("'\"'", "");
+    let (mut code, mut rest) = (String::new(), source.as_str());
+    while let Some(next) = rest.chars().next() {
+        rest = if let Some(comment) = rest.strip_prefix("//") {
+            comment.split_once('\n').unwrap().1
+        } else if let Some(string) = rest.strip_prefix('"') {
+            string.split_once('"').unwrap().1
+        } else {
+            code.push(next.to_ascii_lowercase());
+            rest.strip_prefix(next).unwrap()
+        };
+    }
+    code
+}
+
+#[test]
+fn only_listed_files_name_a_family() {
+    let mut names = vec!["evm", "asset::erc20", "asset::splmint"];
+    names.extend(families().map(|family| family.info().prefix));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    sources(&root, &mut files);
+    files.retain(|file| {
+        let code = code(&fs::read_to_string(file).unwrap());
+        names.iter().any(|name| code.contains(name))
+    });
+    let found = files.iter().map(|file| file.strip_prefix(&root).unwrap().to_str().unwrap());
+    let mut found: Vec<_> = found.collect();
+    found.sort_unstable();
+    assert_eq!(found, EXCEPTIONS.map(|(file, _)| file), "use a method or hook of `ChainFamily`");
+}

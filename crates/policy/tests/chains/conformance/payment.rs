@@ -1,0 +1,173 @@
+//! Every family pays end to end: policy, evaluation, signature, assembly and verification.
+
+use ed25519_dalek::SigningKey;
+use quorate_policy::amount::Amount;
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
+use quorate_policy::governance::{Installed, SignedDocument, install};
+use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::ledger::Ledger;
+use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::transaction_hash::transaction_hash;
+
+use super::samples::{Sample, samples};
+
+/// 2026-12-01T00:00:00Z.
+const NOW: u64 = 1_796_083_200_000;
+const HOUR: u64 = 3_600_000;
+
+/// The key of the only person, who governs and initiates.
+fn alice() -> SigningKey {
+    SigningKey::from_bytes(&[1; 32])
+}
+
+/// Returns a policy with the sample's wallet on `chain`, and one rule with this match and limit.
+fn policy(sample: &Sample, chain: &str, to: &str, max: Amount) -> String {
+    let key = hex::encode(alice().verifying_key());
+    let key_id = "11".repeat(32);
+    let path: String = sample.path.iter().map(|step| format!("/{step}")).collect();
+    let (recipient, max_fee) = (sample.to, Amount::MAX);
+    format!(
+        r#"schema = 1
+policy_id = "treasury"
+version = 1
+cluster_id = "c-01"
+not_before = "2026-11-01T00:00:00Z"
+[governance]
+tighten = {{ quorum = [{{ group = "security", min = 1 }}] }}
+loosen = {{ quorum = [{{ group = "security", min = 1 }}], delay = "48h" }}
+freeze = {{ any_of = ["security"] }}
+unfreeze = {{ quorum = [{{ group = "security", min = 1 }}], delay = "4h" }}
+[[person]]
+id = "alice"
+groups = ["security"]
+credential = [{{ id = "laptop", kind = "ed25519", key = "{key}" }}]
+[[wallet]]
+id = "hot"
+key_id = "{key_id}"
+path = "m{path}"
+chain = "{chain}"
+kinds = ["transfer"]
+max_fee = "{max_fee}"
+[[address]]
+label = "supplier"
+chain = "{chain}"
+to = "{recipient}"
+assets = ["native"]
+added = "2026-11-01T00:00:00Z"
+usable_after = "2026-11-02T00:00:00Z"
+[[rule]]
+id = "pay"
+effect = "allow"
+match = {{ wallet = "hot", to = "{to}" }}
+limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "{max}" }}]
+"#
+    )
+}
+
+fn installed(text: String) -> Installed {
+    let governor = Governor {
+        person: PersonId::parse("alice").unwrap(),
+        credential: CredentialId::parse("laptop").unwrap(),
+        key: CredentialKey::Ed25519(alice().verifying_key().to_bytes()),
+    };
+    let cluster = ClusterFile {
+        cluster_id: ClusterId::parse("c-01").unwrap(),
+        threshold: 2,
+        minority_threshold: false,
+        coordinator: CoordinatorEntry {
+            addr: "127.0.0.1:7443".to_owned(),
+            server_name: "coordinator.c-01".to_owned(),
+            pins: vec![[0; 32]],
+        },
+        nodes: Vec::new(),
+        genesis: GenesisEntry { min: 1, governors: vec![governor] },
+    };
+    let consent = Statement::Policy(PolicyConsent {
+        common: Common {
+            cluster: "c-01".to_owned(),
+            person: "alice".to_owned(),
+            credential: "laptop".to_owned(),
+            nonce: [7; 16],
+            issued_ms: NOW - HOUR,
+            expires_ms: NOW,
+        },
+        policy_id: "treasury".to_owned(),
+        version: 1,
+        policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
+    });
+    let signatures = vec![SignedStatement::sign(&consent, &alice()).unwrap()];
+    let signed = SignedDocument { document: text.into_bytes(), signatures };
+    install(None, &cluster, &signed, NOW - HOUR).unwrap()
+}
+
+fn verdict(sample: &Sample, to: &str, max: Amount) -> Verdict {
+    let chain = sample.chain.to_string();
+    let policy = installed(policy(sample, &chain, to, max));
+    let intent = Intent {
+        cluster_id: "c-01".to_owned(),
+        key_id: [0x11; 32],
+        wallet: "hot".to_owned(),
+        chain,
+        raw_tx: sample.raw.clone(),
+        initiator: "alice".to_owned(),
+        idempotency_key: "invoice 7".to_owned(),
+        created_ms: NOW,
+        expires_ms: NOW + HOUR,
+        note: String::new(),
+    };
+    let intent = SignedIntent::sign(intent, &alice()).unwrap();
+    let ledger = Ledger::new();
+    let facts = Facts {
+        now_ms: NOW,
+        first_seen_ms: None,
+        frozen: false,
+        ledger: &ledger.view(intent.digest()),
+        share_of_limit: Fraction::WHOLE,
+    };
+    evaluate(&policy, &sample.signer, &intent, &[], &facts)
+}
+
+fn denial(verdict: Verdict) -> Vec<Code> {
+    match verdict {
+        Verdict::Denied(denied) => denied.reasons.iter().map(|reason| reason.code).collect(),
+        other => panic!("expected a denial, found {other:?}"),
+    }
+}
+
+/// Returns the sample's amount plus its highest fee.
+fn total(sample: &Sample) -> Amount {
+    sample.amount.saturating_add(sample.decode(&sample.raw).fee_max)
+}
+
+#[test]
+fn every_family_pays_end_to_end() {
+    for sample in samples() {
+        let approved = match verdict(sample, "allowlist", total(sample)) {
+            Verdict::Approved(approved) => approved,
+            other => panic!("{}: {other:?}", sample.chain),
+        };
+        let debit = &approved.debits()[0];
+        assert_eq!((debit.destination, debit.amount), (Some(sample.to), sample.amount));
+        let signatures = sample.signer.sign_all(approved.tasks());
+        for (task, signature) in approved.tasks().iter().zip(&signatures) {
+            assert!(task.is_signed_by(&sample.signer, signature), "{}", sample.chain);
+        }
+        let signed = approved.assemble(&sample.signer, &signatures).unwrap();
+        // Encodings differ, but each holds the first half of the signature as it is.
+        assert!(signed.windows(16).any(|part| part == &signatures[0][8..24]), "{}", sample.chain);
+        assert!(transaction_hash(sample.chain, &signed).is_some());
+    }
+}
+
+#[test]
+fn limits_and_destinations_bind_every_family() {
+    for sample in samples() {
+        assert_eq!(denial(verdict(sample, "allowlist", sample.amount)), [Code::Limit]);
+        let other = sample.decode(&sample.raw).transfers[0].from.to_string();
+        assert_eq!(denial(verdict(sample, &other, total(sample))), [Code::NoRule]);
+    }
+}

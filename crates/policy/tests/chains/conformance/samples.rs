@@ -1,0 +1,93 @@
+//! The sample payments of all families, and the keys that sign them.
+
+use std::fs;
+use std::sync::LazyLock;
+
+use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Address, Chain};
+use quorate_policy::internal::families;
+use quorate_policy::transaction::{Scheme, Task, Transaction, WalletKeys, decode};
+
+use crate::keys::Local;
+
+/// An unsigned transaction that pays `amount` of the native coin to `to`.
+pub(super) struct Sample {
+    pub(super) chain: Chain,
+    pub(super) signer: Signer,
+    pub(super) path: Vec<u32>,
+    pub(super) to: Address,
+    pub(super) amount: Amount,
+    pub(super) raw: Vec<u8>,
+}
+
+impl Sample {
+    /// Returns `None` for a sample of a family that is not in this build.
+    fn parse(line: &str) -> Option<Self> {
+        let fields: Vec<_> = line.split(' ').collect();
+        let [chain, scheme, path, to, amount, raw] = fields.try_into().unwrap();
+        families().find(|family| chain.split(':').next() == Some(family.info().prefix))?;
+        Some(Self {
+            chain: Chain::parse(chain).unwrap(),
+            signer: Signer::new(Scheme::parse(scheme).unwrap(), 7),
+            path: path.split('/').skip(1).map(|step| step.parse().unwrap()).collect(),
+            to: Address::parse(to).unwrap(),
+            amount: Amount::parse(amount).unwrap(),
+            raw: hex::decode(raw).unwrap(),
+        })
+    }
+
+    /// Decodes `raw` for the sample's wallet.
+    pub(super) fn decode(&self, raw: &[u8]) -> Transaction {
+        decode(self.chain, raw, &self.signer, &self.path).unwrap()
+    }
+}
+
+pub(super) fn samples() -> &'static [Sample] {
+    static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
+        let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/chains")).unwrap();
+        let files = folders.map(|folder| folder.unwrap().path().join("samples.txt"));
+        let text: String = files.filter_map(|file| fs::read_to_string(file).ok()).collect();
+        text.lines().filter(|line| !line.starts_with('#')).filter_map(Sample::parse).collect()
+    });
+    &SAMPLES
+}
+
+/// A private key of any scheme, made from 32 copies of one byte.
+pub(super) enum Signer {
+    Ed25519(Box<SigningKey>),
+    Secp256k1(Local),
+}
+
+impl Signer {
+    pub(super) fn new(scheme: Scheme, seed: u8) -> Self {
+        match scheme {
+            Scheme::Ed25519 => Self::Ed25519(Box::new(SigningKey::from_bytes(&[seed; 32]))),
+            Scheme::Bip340 | Scheme::Ecdsa => Self::Secp256k1(Local::new(scheme, seed)),
+        }
+    }
+
+    pub(super) fn sign_all(&self, tasks: &[Task]) -> Vec<Vec<u8>> {
+        let sign = |task: &Task| match self {
+            Self::Ed25519(key) => key.sign(&task.message).to_bytes().to_vec(),
+            Self::Secp256k1(key) => key.sign(task),
+        };
+        tasks.iter().map(sign).collect()
+    }
+}
+
+impl WalletKeys for Signer {
+    fn scheme(&self) -> Option<Scheme> {
+        match self {
+            Self::Ed25519(_) => Some(Scheme::Ed25519),
+            Self::Secp256k1(key) => key.scheme(),
+        }
+    }
+
+    fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>> {
+        match self {
+            Self::Ed25519(key) => path.is_empty().then(|| key.verifying_key().as_bytes().to_vec()),
+            Self::Secp256k1(key) => key.public_key_at(path),
+        }
+    }
+}
