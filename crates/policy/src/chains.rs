@@ -5,6 +5,8 @@
 
 pub mod bitcoin;
 pub mod evm;
+#[cfg(feature = "extension-chains")]
+pub(crate) mod extension;
 pub(crate) mod family;
 pub(crate) mod hooks;
 pub(crate) mod refusal;
@@ -16,8 +18,36 @@ pub(crate) mod types;
 use self::family::ChainFamily;
 use self::types::{Address, Asset, Chain, Coin, Family};
 
-static FAMILIES: &[&dyn ChainFamily] =
-    &[&bitcoin::family::Bitcoin, &evm::family::Evm, &solana::family::Solana];
+/// Declares the registry. Each argument is an optional family: its cargo feature, which is also its
+/// chain prefix, and its implementation.
+macro_rules! registry {
+    ($($feature:literal => $family:expr,)*) => {
+        static FAMILIES: &[&dyn ChainFamily] = &[
+            &bitcoin::family::Bitcoin,
+            &evm::family::Evm,
+            &solana::family::Solana,
+            $(#[cfg(feature = $feature)] &$family,)*
+        ];
+        const OPTIONAL_FAMILIES: &[&str] = &[$($feature),*];
+    };
+}
+
+registry! {}
+
+/// Parses a chain name in a policy. If the family exists but is not in this build, the error names
+/// the feature that adds it.
+pub(crate) fn parse_in_policy(text: &str) -> Result<Chain, String> {
+    Chain::parse(text).map_err(|error| {
+        let prefix = text.split_once(':').map_or(text, |(prefix, _)| prefix);
+        let is_built = families().any(|family| family.info().prefix == prefix);
+        if is_built || !OPTIONAL_FAMILIES.contains(&prefix) {
+            return error.to_string();
+        }
+        format!(
+            "this build does not support {prefix} chains; use a build with the cargo feature `quorate-policy/{prefix}`"
+        )
+    })
+}
 
 /// Returns every family of this build.
 pub fn families() -> impl Iterator<Item = &'static dyn ChainFamily> {
@@ -31,6 +61,8 @@ pub fn implementation(family: Family) -> &'static dyn ChainFamily {
         Family::Bitcoin => &bitcoin::family::Bitcoin,
         Family::Ethereum => &evm::family::Evm,
         Family::Solana => &solana::family::Solana,
+        #[cfg(feature = "extension-chains")]
+        Family::Extension(id) => id.implementation(),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Items that other crates of this workspace need. They are not part of the public API and may
 //! change in any release.
 
+#[cfg(feature = "extension-chains")]
+pub use crate::chains::extension::{ExtensionAddress, ExtensionChain, ExtensionId};
 pub use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 pub use crate::chains::hooks::{Bound, ContractCalls, LateBinding, MessageFormat, TokenAccounts};
 pub use crate::chains::types::Coin;

@@ -4,6 +4,7 @@ use crate::{bitcoin, ethereum, message, solana};
 
 /// Why a transaction is not signed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Refusal {
     /// By the decoder of Bitcoin transactions.
     #[error(transparent)]
@@ -20,4 +21,8 @@ pub enum Refusal {
     /// By the decoder of Solana messages.
     #[error(transparent)]
     Solana(#[from] solana::Refusal),
+    /// Refused by the decoder of a family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    #[error("{0}")]
+    Extension(String),
 }

@@ -17,6 +17,7 @@ use super::families;
 /// The chain is part of the wallet. An Ethereum transaction names its chain id, which must be the wallet's. Transactions on
 /// Solana and Bitcoin name no network, so the policy refuses two wallets with one key on two networks of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Chain {
     /// `bitcoin:mainnet`, `bitcoin:regtest`, `bitcoin:signet`, `bitcoin:testnet`
     Bitcoin(Network),
@@ -28,6 +29,9 @@ pub enum Chain {
     SolanaLocalnet,
     /// `solana:mainnet`
     SolanaMainnet,
+    /// A chain of a family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Extension(super::extension::ExtensionChain),
 }
 
 /// A Bitcoin network.
@@ -45,6 +49,7 @@ pub enum Network {
 
 /// Chains whose transactions have one form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Family {
     /// Bitcoin's networks.
     Bitcoin,
@@ -52,6 +57,9 @@ pub enum Family {
     Ethereum,
     /// Solana's clusters.
     Solana,
+    /// A family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Extension(super::extension::ExtensionId),
 }
 
 /// What a transfer moves.
@@ -155,6 +163,8 @@ impl Chain {
             Self::Bitcoin(_) => Family::Bitcoin,
             Self::Ethereum(_) => Family::Ethereum,
             Self::SolanaDevnet | Self::SolanaLocalnet | Self::SolanaMainnet => Family::Solana,
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(chain) => chain.family.family(),
         }
     }
 
@@ -281,6 +291,8 @@ impl fmt::Display for Chain {
             Self::SolanaDevnet => f.write_str("solana:devnet"),
             Self::SolanaLocalnet => f.write_str("solana:localnet"),
             Self::SolanaMainnet => f.write_str("solana:mainnet"),
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(chain) => write!(f, "{chain}"),
         }
     }
 }

@@ -7,6 +7,7 @@ use super::reader::Value;
 use super::{Document, Match};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind};
+use crate::chains::parse_in_policy;
 use crate::id::WalletId;
 use crate::time::{Period, parse_utc};
 use crate::transaction::MAX_PATH;
@@ -64,7 +65,7 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     let id = table.required("id", problems, |v, p| v.parsed(p, WalletId::parse));
     let key_id = table.required("key_id", problems, |v, p| v.parsed(p, parse_hex32));
     let path = table.optional("path", problems, |v, p| v.parsed(p, parse_path));
-    let chain = table.required("chain", problems, |v, p| v.parsed(p, Chain::parse));
+    let chain = table.required("chain", problems, |v, p| v.parsed(p, parse_in_policy));
     let kinds = table.required("kinds", problems, |v, p| {
         let kinds = v.set(p, |item, p| item.parsed(p, Kind::parse))?;
         if kinds.is_empty() { v.fault("a wallet needs at least one kind", p) } else { Some(kinds) }
@@ -113,7 +114,7 @@ pub(super) fn read_address(
 ) -> Option<AddressEntry> {
     let mut table = value.table(problems)?;
     let label = table.required("label", problems, |v, p| v.label(64, p));
-    let chain = table.required("chain", problems, |v, p| v.parsed(p, Chain::parse));
+    let chain = table.required("chain", problems, |v, p| v.parsed(p, parse_in_policy));
     let to = table.required("to", problems, |v, p| v.parsed(p, Address::read));
     let assets = table.required("assets", problems, |v, p| v.one_or_more(p, Asset::read));
     let added = table.required("added", problems, |v, p| v.parsed(p, parse_utc));

@@ -13,6 +13,7 @@ pub(super) const MAX_TEXT: usize = 90;
 /// An address, or on Solana any account. Each has one text, which [`Display`](fmt::Display) writes and [`parse`](Self::parse)
 /// reads back.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Address {
     /// A Bitcoin address.
     Bitcoin(BitcoinAddress),
@@ -20,6 +21,9 @@ pub enum Address {
     Ethereum([u8; 20]),
     /// A Solana account: 32 bytes, shown in base58.
     Solana([u8; 32]),
+    /// An address of a family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Extension(crate::chains::extension::ExtensionAddress),
 }
 
 impl Address {
@@ -62,6 +66,8 @@ impl Address {
             Self::Bitcoin(_) => Family::Bitcoin,
             Self::Ethereum(_) => Family::Ethereum,
             Self::Solana(_) => Family::Solana,
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(address) => address.family.family(),
         }
     }
 }
@@ -72,6 +78,8 @@ impl fmt::Display for Address {
             Self::Bitcoin(address) => write!(f, "{address}"),
             Self::Ethereum(bytes) => write!(f, "0x{}", checksummed(bytes)),
             Self::Solana(bytes) => f.write_str(&bs58::encode(bytes).into_string()),
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(address) => write!(f, "{address}"),
         }
     }
 }

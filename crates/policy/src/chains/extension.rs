@@ -1,0 +1,115 @@
+//! Families that are added through a cargo feature.
+//!
+//! The released enums are exhaustive, so a default build cannot give them new variants. With the
+//! feature `extension-chains` they become non-exhaustive and gain one last variant, `Extension`,
+//! which all further families share.
+
+use core::cmp::Ordering;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+
+use super::family::ChainFamily;
+use super::types::{Address, Chain, Family};
+
+/// The longest address of an extension family, in bytes.
+const MAX_ADDRESS: usize = 64;
+
+/// A family whose chains and addresses are `Extension` variants.
+pub(super) trait Extension: ChainFamily {
+    /// Returns the canonical text of an address with these bytes.
+    fn format_address(&self, bytes: &[u8]) -> String;
+}
+
+/// The identifier of an extension family. It compares by the family's prefix.
+#[derive(Clone, Copy)]
+pub struct ExtensionId(&'static dyn Extension);
+
+/// A chain of an extension family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ExtensionChain {
+    pub(super) family: ExtensionId,
+    network: &'static str,
+}
+
+/// An address of an extension family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ExtensionAddress {
+    pub(super) family: ExtensionId,
+    bytes: [u8; MAX_ADDRESS],
+    len: u8,
+}
+
+impl ExtensionId {
+    pub(super) const fn new(family: &'static dyn Extension) -> Self {
+        Self(family)
+    }
+
+    pub(super) const fn family(self) -> Family {
+        Family::Extension(self)
+    }
+
+    pub(super) const fn chain(self, network: &'static str) -> Chain {
+        Chain::Extension(ExtensionChain { family: self, network })
+    }
+
+    /// Returns `None` for more than [`MAX_ADDRESS`] bytes.
+    pub(super) fn address(self, address: &[u8]) -> Option<Address> {
+        let mut bytes = [0; MAX_ADDRESS];
+        bytes.get_mut(..address.len())?.copy_from_slice(address);
+        let len = u8::try_from(address.len()).ok()?;
+        Some(Address::Extension(ExtensionAddress { family: self, bytes, len }))
+    }
+
+    pub(super) fn implementation(self) -> &'static dyn ChainFamily {
+        self.0
+    }
+
+    fn prefix(self) -> &'static str {
+        self.0.info().prefix
+    }
+}
+
+impl PartialEq for ExtensionId {
+    fn eq(&self, other: &Self) -> bool {
+        self.prefix() == other.prefix()
+    }
+}
+
+impl Eq for ExtensionId {}
+
+impl PartialOrd for ExtensionId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for ExtensionId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.prefix().cmp(other.prefix())
+    }
+}
+
+impl Hash for ExtensionId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.prefix().hash(state);
+    }
+}
+
+impl fmt::Debug for ExtensionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.prefix())
+    }
+}
+
+impl fmt::Display for ExtensionChain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.family.prefix(), self.network)
+    }
+}
+
+impl fmt::Display for ExtensionAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bytes = self.bytes.get(..usize::from(self.len)).unwrap_or_default();
+        f.write_str(&self.family.0.format_address(bytes))
+    }
+}
