@@ -13,6 +13,8 @@ pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]
 mod secp256k1;
 pub mod solana;
+#[cfg(feature = "testchain")]
+mod testchain;
 pub(crate) mod types;
 
 use self::family::ChainFamily;
@@ -32,7 +34,9 @@ macro_rules! registry {
     };
 }
 
-registry! {}
+registry! {
+    "testchain" => testchain::TestChain,
+}
 
 /// Parses a chain name in a policy. If the family exists but is not in this build, the error names
 /// the feature that adds it.

@@ -171,3 +171,11 @@ fn limits_and_destinations_bind_every_family() {
         assert_eq!(denial(verdict(sample, &other, total(sample))), [Code::NoRule]);
     }
 }
+
+#[cfg(not(feature = "testchain"))]
+#[test]
+fn a_policy_that_names_an_absent_family_is_refused_with_its_feature() {
+    let text = policy(&samples()[0], "testchain:local", "any", Amount::MAX);
+    let error = quorate_policy::document::Document::parse(text.as_bytes()).unwrap_err().to_string();
+    assert!(error.contains("the cargo feature `quorate-policy/testchain`"), "{error}");
+}
