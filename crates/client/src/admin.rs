@@ -17,6 +17,15 @@ use crate::{
     keys::PublicKey,
 };
 
+/// The families whose feature of this crate is off, each with that feature. Other families need
+/// nothing from this crate.
+const DISABLED_FAMILIES: &[(Family, &str)] = &[
+    #[cfg(not(feature = "bitcoin"))]
+    (Family::Bitcoin, "bitcoin"),
+    #[cfg(not(feature = "ethereum"))]
+    (Family::Ethereum, "ethereum"),
+];
+
 /// A wallet of the active policy, with the key that the cluster has for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wallet {
@@ -43,11 +52,8 @@ pub struct Wallet {
 impl Wallet {
     /// The feature of this crate that its chain needs, if that is off.
     pub(crate) fn missing_feature(&self) -> Option<&'static str> {
-        match Chain::parse(&self.chain).ok()?.family() {
-            Family::Bitcoin => cfg!(not(feature = "bitcoin")).then_some("bitcoin"),
-            Family::Ethereum => cfg!(not(feature = "ethereum")).then_some("ethereum"),
-            Family::Solana => None,
-        }
+        let family = Chain::parse(&self.chain).ok()?.family();
+        DISABLED_FAMILIES.iter().find(|(it, _)| *it == family).map(|(_, feature)| *feature)
     }
 
     /// The public key, if it is an Ed25519 key.

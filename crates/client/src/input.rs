@@ -24,6 +24,7 @@ use std::fmt;
 
 use quorate_policy::{
     chain::{Chain, Family},
+    internal::{families, implementation},
     message,
 };
 
@@ -147,6 +148,18 @@ enum Found {
     Bare,
 }
 
+type Recogniser = fn(&[u8], &Wallet) -> Option<Found>;
+
+/// The recognisers of formats that chain-specific tools write. A family without one accepts its
+/// unsigned transaction as raw bytes or in hexadecimal.
+const RECOGNISERS: &[(Family, Recogniser)] = &[
+    #[cfg(feature = "bitcoin")]
+    (Family::Bitcoin, |bytes, _| bitcoin::recognise(bytes)),
+    #[cfg(feature = "ethereum")]
+    (Family::Ethereum, |bytes, _| ethereum::recognise(bytes)),
+    (Family::Solana, |bytes, wallet| solana::recognise(bytes, wallet.ed25519().as_ref())),
+];
+
 /// Takes a transaction of a wallet from the bytes of a file.
 ///
 /// Bytes that a node would take are given back as they are. Total on any bytes.
@@ -252,9 +265,8 @@ fn cause(readings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> O
         Some(Found::Bare) => return Some(Refusal::Bare),
         Some(Found::Unsigned(..)) | None => {}
     }
-    let others = [Family::Bitcoin, Family::Ethereum, Family::Solana];
-    let got =
-        others.into_iter().find(|family| *family != wanted && recognised(*family).is_some())?;
+    let mut others = families().map(|family| family.info().family);
+    let got = others.find(|family| *family != wanted && recognised(*family).is_some())?;
     Some(Refusal::OtherChain { got, wallet: wallet.id.clone(), wanted })
 }
 
@@ -262,40 +274,21 @@ fn recognise(family: Family, bytes: &[u8], wallet: &Wallet) -> Option<Found> {
     if message::is_text(family, bytes) {
         return Some(Found::Unsigned(Kind::Message, bytes.to_vec()));
     }
-    match family {
-        #[cfg(feature = "bitcoin")]
-        Family::Bitcoin => bitcoin::recognise(bytes),
-        #[cfg(feature = "ethereum")]
-        Family::Ethereum => ethereum::recognise(bytes),
-        Family::Solana => solana::recognise(bytes, wallet.ed25519().as_ref()),
-        #[cfg(not(feature = "ethereum"))]
-        _ => None,
-    }
+    let (_, recognise) = RECOGNISERS.iter().find(|(it, _)| *it == family)?;
+    recognise(bytes, wallet)
 }
 
-const fn name_of(family: &Family) -> &'static str {
-    match family {
-        Family::Bitcoin => "Bitcoin",
-        Family::Ethereum => "Ethereum",
-        Family::Solana => "Solana",
-    }
+fn name_of(family: &Family) -> &'static str {
+    implementation(*family).info().name
 }
 
-const fn with_article(family: &Family) -> &'static str {
-    match family {
-        Family::Bitcoin => "a Bitcoin",
-        Family::Ethereum => "an Ethereum",
-        Family::Solana => "a Solana",
-    }
+fn with_article(family: &Family) -> String {
+    let info = implementation(*family).info();
+    format!("{} {}", info.article, info.name)
 }
 
-/// What is expected for a wallet.
-const fn form_of(family: &Family) -> &'static str {
-    match family {
-        Family::Bitcoin => "a PSBT",
-        Family::Ethereum => "an Ethereum transaction",
-        Family::Solana => "a Solana message or transaction",
-    }
+fn form_of(family: &Family) -> &'static str {
+    implementation(*family).info().payload
 }
 
 impl fmt::Display for Kind {

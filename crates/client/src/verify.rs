@@ -1,6 +1,6 @@
 //! Between the coordinator's answer and the caller: nothing passes that was not checked here.
 
-use quorate_policy::{chain::Chain, intent::SignedIntent, message, solana};
+use quorate_policy::{chain::Chain, intent::SignedIntent, internal::implementation, message};
 
 use crate::{
     admin::Wallet,
@@ -40,11 +40,15 @@ impl Released {
         }
         let bad = |message: String| Stop::BadSignature { wallet: wallet.id.clone(), message };
         // A message that left its blockhash open was signed with one; everything else in it is what was asked for.
-        let late = solana::blockhash_of(&status.signed_tx)
-            .filter(|_| wallet.chain.starts_with("solana:") && solana::is_open(&intent.raw_tx));
+        let late = Chain::parse(&wallet.chain)
+            .ok()
+            .and_then(|chain| implementation(chain.family()).late_binding())
+            .filter(|hook| hook.is_open(&intent.raw_tx))
+            .and_then(|hook| Some((hook, hook.blockhash_of(&status.signed_tx)?)));
         let raw_tx = match late {
-            Some(blockhash) => solana::with_blockhash(&intent.raw_tx, &blockhash)
-                .map_err(|refusal| bad(refusal.to_string()))?,
+            Some((hook, blockhash)) => {
+                hook.bind(&intent.raw_tx, &blockhash).map_err(|refusal| bad(refusal.to_string()))?
+            }
             None => intent.raw_tx.clone(),
         };
         let signed_tx = wallet.assemble(&raw_tx, &status.signatures).map_err(bad)?;
@@ -108,7 +112,7 @@ mod tests {
     use ed25519_dalek::{Signer as _, SigningKey};
     use quorate_policy::{
         chain::Address,
-        solana::{Version, build},
+        solana::{self, Version, build},
     };
     use quorate_proto::{keys::DerivationPath, v1};
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset, Family, Kind},
+    chain::{Address, Asset, Kind},
+    internal::implementation,
     transaction_hash::transaction_hash,
 };
 use quorate_proto::v1;
@@ -114,9 +115,10 @@ fn approvers(
 fn hash(payment: &Payment, status: &v1::RequestStatus, has_keys: bool) -> Option<String> {
     let chain = payment.chain?;
     // Typed data can be listed as a transfer, but unlike a transaction it uses no nonce.
-    let is_transaction = match chain.family() {
-        Family::Bitcoin | Family::Ethereum => has_keys,
-        Family::Solana => payment.transfers.iter().any(|one| one.kind != Kind::Message),
+    let is_transaction = if implementation(chain.family()).info().always_has_conflict_key {
+        has_keys
+    } else {
+        payment.transfers.iter().any(|one| one.kind != Kind::Message)
     };
     transaction_hash(chain, &status.signed_tx).filter(|_| is_transaction)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Misspelt},
-    solana::{TokenProgram, associated_token_account},
+    internal::{family_of_address, token_accounts, token_address},
 };
 
 use super::condition::{Condition, Rows, Sql};
@@ -134,39 +134,43 @@ fn accounts(
     search: &Search,
     known: &BTreeSet<Asset>,
 ) -> Result<Vec<Address>, StoreError> {
-    let mints = match (owner, search.asset) {
-        (Address::Solana(_), None) => mints(db, known)?,
-        (Address::Solana(_), Some(Asset::SplMint(mint))) => vec![mint],
-        _ => Vec::new(),
+    let mints = match (family_of_address(&owner).token_accounts(), search.asset) {
+        (Some(hook), None) => mints(db, hook.asset_prefix(), known)?,
+        (Some(_), Some(asset)) => token_address(asset).into_iter().collect(),
+        (None, _) => Vec::new(),
     };
     let mut accounts = vec![owner];
-    for mint in mints.into_iter().map(Address::Solana) {
-        for program in [TokenProgram::Token, TokenProgram::Token2022] {
-            let paid = "SELECT 1 FROM payment_transfer WHERE recipient = ? LIMIT 1";
-            if let Some(account) = associated_token_account(&owner, &mint, program)
-                && exists(db, paid, params![account.to_string()])?
-            {
-                accounts.push(account);
-            }
+    for account in mints.into_iter().flat_map(|mint| token_accounts(owner, mint)) {
+        let paid = "SELECT 1 FROM payment_transfer WHERE recipient = ? LIMIT 1";
+        if exists(db, paid, params![account.to_string()])? {
+            accounts.push(account);
         }
     }
     Ok(accounts)
 }
 
-/// The Solana tokens in the index, by one look-up each. All or none: an initiator can invent tokens, and must not hide payments behind them.
-fn mints(db: &dyn Database, known: &BTreeSet<Asset>) -> Result<Vec<[u8; 32]>, StoreError> {
+/// Lists the mints of all indexed tokens whose names start with `prefix`, with one lookup each.
+///
+/// Fails instead of returning a partial list: an initiator can invent tokens, and must not be able
+/// to hide payments behind them.
+fn mints(
+    db: &dyn Database,
+    prefix: &str,
+    known: &BTreeSet<Asset>,
+) -> Result<Vec<Address>, StoreError> {
     let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
-    let (mut mints, mut last) = (Vec::new(), "spl:".to_owned());
-    let mut room = MINTS;
+    let (mut mints, mut last) = (Vec::new(), prefix.to_owned());
+    let mut remaining = MINTS;
     while let Some(mut row) = db.row(next, params![last])? {
         last = row.take(0)?;
-        let Ok(Asset::SplMint(mint)) = Asset::parse(&last) else {
+        let Some(asset) = Asset::parse(&last).ok().filter(|_| last.starts_with(prefix)) else {
             break;
         };
-        if !known.contains(&Asset::SplMint(mint)) {
-            room = room.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MINTS })?;
+        if !known.contains(&asset) {
+            remaining =
+                remaining.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MINTS })?;
         }
-        mints.push(mint);
+        mints.extend(token_address(asset));
     }
     Ok(mints)
 }
