@@ -1,4 +1,4 @@
-//! What operators and governors ask: wallets, the cluster's state, policies, freezes.
+//! Calls for operators and governors: wallets, cluster state, policies and freezes.
 
 use std::fmt;
 
@@ -37,20 +37,21 @@ pub struct Wallet {
     pub key_id: [u8; 32],
     /// `ecdsa`, `bip340` or `ed25519`.
     pub scheme: String,
-    /// Where the wallet's own key is, seen from the key that the nodes hold shares of.
+    /// The wallet's derivation path below the key that the nodes share.
     pub path: DerivationPath,
-    /// The key that the nodes hold shares of; none as long as it is not active.
+    /// The key that the nodes share; `None` until it is active.
     pub key: Option<PublicKey>,
-    /// The public key at the path: 32 bytes for Ed25519, 33 for secp256k1; empty as long as the key is not active.
+    /// The public key at the path: 32 bytes for Ed25519, 33 for secp256k1; empty as long as the key
+    /// is not active.
     pub public_key: Vec<u8>,
-    /// The public key as its chain writes it, computed here; empty without the feature of the chain.
+    /// The address, derived locally; empty if the chain's feature is off.
     pub address: String,
     /// Whether enough nodes are connected to sign with it.
     pub ready: bool,
 }
 
 impl Wallet {
-    /// The feature of this crate that its chain needs, if that is off.
+    /// Returns the feature of this crate that its chain needs, if that is off.
     pub(crate) fn missing_feature(&self) -> Option<&'static str> {
         let family = Chain::parse(&self.chain).ok()?.family();
         DISABLED_FAMILIES.iter().find(|(it, _)| *it == family).map(|(_, feature)| *feature)
@@ -95,18 +96,18 @@ impl Wallet {
         Ok(transaction::decode(chain, raw_tx, self, self.path.indices()).map_err(|e| refuse(&e))?)
     }
 
-    /// A text in the form in which this wallet signs it as a message: what [`Order::raw_tx`](crate::Order::raw_tx) holds. A text moves
-    /// nothing; it proves, for one, that the address is this wallet's.
+    /// Encodes a text as a message for this wallet, for [`Order::raw_tx`](crate::Order::raw_tx). A
+    /// signed text moves nothing; it can prove ownership of the address, for example.
     ///
     /// # Errors
-    /// [`Fix::Malformed`] if its chain is not known here.
+    /// [`Fix::Malformed`] if the wallet's chain is unknown.
     pub fn message(&self, text: &str) -> Result<Vec<u8>, Error> {
         let chain = Chain::parse(&self.chain)
             .map_err(|e| Fix::Malformed { message: format!("wallet {}: {e}", self.id) })?;
         Ok(message::from_text(chain.family(), text))
     }
 
-    /// The signed transaction, if every signature is the one that it needs.
+    /// Verifies every signature and builds the signed transaction.
     pub(crate) fn assemble(
         &self,
         raw_tx: &[u8],
@@ -144,23 +145,24 @@ impl TryFrom<v1::WalletInfo> for Wallet {
             ready: wire.ready,
         };
         if !wire.public_package.is_empty() {
-            wallet.learn(&wire.public_package, &wire.public_key, &wire.address)?;
+            wallet.set_key(&wire.public_package, &wire.public_key, &wire.address)?;
         }
         Ok(wallet)
     }
 }
 
 impl Wallet {
-    /// Takes the wallet's key from its public package, and holds what else was said against it.
-    fn learn(&mut self, package: &[u8], root: &[u8], address: &str) -> Result<(), Error> {
+    /// Derives the wallet's key from its public package, and checks the service's other claims
+    /// against it.
+    fn set_key(&mut self, package: &[u8], root: &[u8], address: &str) -> Result<(), Error> {
         let wrong = |what: &str| Error::wrong_answer(format_args!("wallet {}: {what}", self.id));
         let key = PublicKey::decode(package).map_err(|e| wrong(&e.to_string()))?;
         if key.id() != self.key_id || key.scheme() != self.scheme || key.bytes() != root {
             return Err(wrong("its public key package is of another key"));
         }
         let child = key.child(&self.path).map_err(|e| wrong(&e.to_string()))?;
-        // A policy may name a chain that takes no signatures of the key; then there is no address on either side. One that cannot be
-        // derived in this build is not passed on.
+        // If the policy names a chain that does not use the key's scheme, both sides have an empty
+        // address. An address that this build cannot derive is not passed on.
         let own = match self.missing_feature() {
             Some(_) => None,
             None => Some(child.address(&self.chain).unwrap_or_default()),
@@ -183,7 +185,8 @@ impl Client {
     /// The wallets of the active policy.
     ///
     /// # Errors
-    /// [`Error::Retry`] when the service is not there, [`Error::Stop`] when its answer makes no sense.
+    /// [`Error::Retry`] when the service is not there, [`Error::Stop`] when its answer makes no
+    /// sense.
     pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
         if let Some(saved) = self.saved() {
             return saved.wallets.iter().cloned().map(Wallet::try_from).collect();
@@ -197,8 +200,8 @@ impl Client {
     /// One wallet.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the feature of its chain; otherwise as
-    /// [`wallets`](Self::wallets).
+    /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the
+    /// feature of its chain; otherwise as [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
         if let Some(known) = self.known_wallet(id) {
             return Ok(known);
@@ -215,7 +218,7 @@ impl Client {
         Ok(found)
     }
 
-    /// What the coordinator says about itself and its nodes.
+    /// Returns the coordinator's report on itself and its nodes.
     ///
     /// # Errors
     /// [`Error::Retry`] when the service is not there.
@@ -246,7 +249,7 @@ impl Client {
         self.call(|mut api| async move { api.freeze(order).await }).await
     }
 
-    /// Allows signing again: takes the statements of the quorum that the policy names.
+    /// Resumes signing, given the statements of the policy's unfreeze quorum.
     ///
     /// # Errors
     /// [`Error::Ask`] when the quorum is not complete.
@@ -255,8 +258,9 @@ impl Client {
         self.call(|mut api| async move { api.unfreeze(order).await }).await
     }
 
-    /// Suspends a credential: one person who may freeze is enough. Its approvals stop counting, but a waiting loosening or unfreeze that it
-    /// signed goes on waiting. Returns all suspended credentials.
+    /// Suspends a credential: one person who may freeze is enough. Its approvals stop counting, but
+    /// a waiting loosening or unfreeze that it signed goes on waiting. Returns all suspended
+    /// credentials.
     ///
     /// # Errors
     /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.
@@ -265,7 +269,7 @@ impl Client {
         self.call(|mut api| async move { api.suspend(order).await }).await
     }
 
-    /// All that people have decided, with what nodes testify about it: keep it beside the backups.
+    /// Exports all governance records with the nodes' attestations. Store them with the backups.
     ///
     /// # Errors
     /// [`Error::Retry`] when the service is not there.
@@ -284,15 +288,18 @@ impl Client {
         }
     }
 
-    /// Imports exported records into the coordinator and its nodes, page by page. Returns the policy in force afterwards.
+    /// Imports exported records into the coordinator and its nodes, page by page. Returns the
+    /// policy in force afterwards.
     ///
-    /// Pages go oldest first. After an error the cluster may follow an older policy and lack later freezes, so import again: that is safe.
+    /// Pages go oldest first. After an error the cluster may follow an older policy and lack later
+    /// freezes, so import again: that is safe.
     ///
     /// # Errors
     /// [`Error::Ask`] when no policy follows from them: too few nodes testify to it.
     pub async fn import_records(&self, records: v1::Records) -> Result<v1::PolicyInfo, Error> {
         let pages = quorate_proto::limits::record_pages(&records);
-        // A record may depend on one in a later page, because clocks differ. The second pass accepts it.
+        // A record may depend on one in a later page, because clocks differ. The second pass
+        // accepts it.
         let passes = if pages.len() > 1 { 2 } else { 1 };
         let mut answer = Err(Error::wrong_answer("no records were sent"));
         for page in core::iter::repeat_n(pages, passes).flatten() {
@@ -318,7 +325,7 @@ impl Client {
         self.call_operator(|mut api| async move { api.install_policy(policy).await }).await
     }
 
-    /// Says what installing would do, and installs nothing.
+    /// Reports the effect of installing a policy, without installing it.
     ///
     /// # Errors
     /// As [`install_policy`](Self::install_policy).
@@ -332,7 +339,7 @@ impl Client {
     }
 }
 
-/// The names of records.
+/// Returns the ids of records.
 fn names<B: From<Vec<u8>>>(records: &[v1::Record]) -> Result<Vec<B>, Error> {
     let names = records.iter().map(|record| {
         let record = Record::try_from(record).map_err(|failure| Error::from_failure(&failure))?;

@@ -1,17 +1,17 @@
-//! Transactions as people have them: what wallets, libraries and command-line tools write into files.
+//! Reads transactions from the files that wallets, libraries and command-line tools write.
 //!
-//! [`read`] takes such a file for a wallet, says what it took it for, and gives the bytes that the wallet's chain signs. The chain of the
-//! wallet decides what is expected: where a text could be two things, the one that is a transaction of this chain is taken. Nothing is
-//! trusted here. The nodes decode the bytes again, and approvers see what these say.
+//! [`read`] detects the format of a file and returns the bytes that the wallet's chain signs. If a
+//! text is ambiguous, the interpretation that is a transaction of that chain wins. The result is
+//! not trusted: the nodes decode the bytes again, and approvers see their summary.
 //!
-//! | what | in which forms |
+//! | input | accepted forms |
 //! |---|---|
 //! | Bitcoin | a PSBT |
-//! | Ethereum | the signing payload, or a transaction whose signature fields are there and empty |
-//! | Solana | a message, or a transaction in which the place of the wallet's signature is empty |
-//! | typed data (EIP-712) | the JSON that ethers, MetaMask or web3signer take, alone, in a string or in a call of theirs |
-//! | written as | raw bytes; hexadecimal, with or without `0x`, in either case; base64 in both alphabets, with or without padding |
-//! | text may be | folded, in quotes, with a byte-order mark, in UTF-16, or among other text if it holds one transaction only |
+//! | Ethereum | the signing payload, or a transaction with empty signature fields |
+//! | Solana | a message, or a transaction in which the wallet's signature slot is empty |
+//! | typed data (EIP-712) | the JSON that ethers, MetaMask or web3signer take: alone, in a string, or in one of their calls |
+//! | encoding | raw bytes; hexadecimal, with or without `0x`, in either case; base64 in both alphabets, with or without padding |
+//! | text | may be line-wrapped, quoted, in UTF-16, have a byte-order mark, or be embedded in other text if there is only one transaction |
 
 #[cfg(feature = "bitcoin")]
 mod bitcoin;
@@ -33,35 +33,35 @@ use crate::{
     error::{Error, Fix},
 };
 
-/// A transaction that was taken from a file.
+/// A transaction that was read from a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Input {
-    /// As its chain signs it: what [`Order::raw_tx`](crate::Order::raw_tx) holds.
+    /// The bytes that its chain signs, for [`Order::raw_tx`](crate::Order::raw_tx).
     pub raw_tx: Vec<u8>,
-    /// What the file held.
+    /// The detected format.
     pub kind: Kind,
-    /// How it was written.
+    /// The detected encoding.
     pub encoding: Encoding,
 }
 
-/// What a file held.
+/// The format of a file's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
-    /// An Ethereum transaction whose signature fields are there and empty; they are left out.
+    /// An Ethereum transaction with empty signature fields, which are removed.
     EthereumEmptySignature,
-    /// What is hashed and signed on Ethereum.
+    /// An Ethereum signing payload.
     EthereumPayload,
-    /// A text with what each chain puts in front of those that are signed as messages.
+    /// A text that already has its chain's message prefix.
     Message,
-    /// Bytes that are not known here; the decoder says what is wrong with them.
+    /// Unrecognised bytes, which are passed to the decoder unchanged.
     Other,
     /// A partially signed Bitcoin transaction.
     Psbt,
     /// A Solana transaction that others have signed; their signatures are left out.
     SolanaCosigned,
-    /// A Solana transaction with room for signatures; it is left out.
+    /// A Solana transaction with empty signature slots, which are removed.
     SolanaEmptySignature,
     /// A Solana message.
     SolanaMessage,
@@ -69,7 +69,7 @@ pub enum Kind {
     TypedData,
 }
 
-/// How a file writes bytes.
+/// The encoding of a file's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Encoding {
@@ -79,15 +79,15 @@ pub enum Encoding {
     Hex,
     /// JSON.
     Json,
-    /// As they are.
+    /// Raw bytes.
     Raw,
 }
 
-/// Why a file is not taken.
+/// Error of reading a transaction from a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// A Bitcoin transaction that does not say what it spends.
+    /// A raw Bitcoin transaction, which lacks the amounts of its inputs.
     #[error(
         "this is a bare Bitcoin transaction, which does not say what its inputs are worth; hand over its PSBT (bitcoin-cli converttopsbt, then utxoupdatepsbt)"
     )]
@@ -95,16 +95,16 @@ pub enum Refusal {
     /// Nothing, or nothing but white space.
     #[error("the file is empty")]
     Empty,
-    /// A digit is missing, so something else may be as well.
+    /// An odd number of hexadecimal digits, which suggests truncation.
     #[error("the hexadecimal text has {digits} digits, an odd number: a part of it is missing")]
     OddHex {
-        /// How many.
+        /// The number of digits.
         digits: usize,
     },
     /// A transaction of another chain than the wallet's.
     #[error("this is {} transaction, and wallet {wallet} is one of {}", with_article(.got), name_of(.wanted))]
     OtherChain {
-        /// What the file holds.
+        /// The family of the transaction in the file.
         got: Family,
         /// The wallet.
         wallet: String,
@@ -114,7 +114,7 @@ pub enum Refusal {
     /// More than one transaction.
     #[error("the file holds {count} transactions; hand over one at a time")]
     Several {
-        /// How many.
+        /// The number of transactions.
         count: usize,
     },
     /// A transaction with a signature in the wallet's place.
@@ -126,7 +126,7 @@ pub enum Refusal {
         /// The wallet's chain.
         wanted: Family,
     },
-    /// The policy names a chain that is not known here.
+    /// The wallet's chain is unknown to this build.
     #[error("the chain {chain} of wallet {wallet} is not known here")]
     UnknownChain {
         /// Its name.
@@ -136,7 +136,7 @@ pub enum Refusal {
     },
 }
 
-/// What bytes are on a chain.
+/// The result of a recogniser.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Found {
     /// An unsigned transaction, and the bytes that are signed.
@@ -160,12 +160,12 @@ const RECOGNISERS: &[(Family, Recogniser)] = &[
     (Family::Solana, |bytes, wallet| solana::recognise(bytes, wallet.ed25519().as_ref())),
 ];
 
-/// Takes a transaction of a wallet from the bytes of a file.
+/// Reads a wallet's transaction from the contents of a file.
 ///
-/// Bytes that a node would take are given back as they are. Total on any bytes.
+/// Bytes that a node would accept are returned unchanged. Does not panic on any input.
 ///
 /// # Errors
-/// [`Refusal`] with the cause, if the bytes are known to be something else.
+/// [`Refusal`] with the cause, if the bytes are recognised as something else.
 pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     let chain = Chain::parse(&wallet.chain).ok().filter(|_| wallet.missing_feature().is_none());
     let chain = chain.ok_or_else(|| Refusal::UnknownChain {
@@ -181,20 +181,20 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     if let Some(raw_tx) = text.as_deref().and_then(message::typed::find) {
         return typed_data(raw_tx, wanted, wallet);
     }
-    let mut readings = vec![(Encoding::Raw, file.to_vec())];
-    readings.extend(text.as_deref().map(text::whole).unwrap_or_default());
-    if let Some(input) = unsigned(&readings, wanted, wallet)? {
+    let mut decodings = vec![(Encoding::Raw, file.to_vec())];
+    decodings.extend(text.as_deref().map(text::whole).unwrap_or_default());
+    if let Some(input) = unsigned(&decodings, wanted, wallet)? {
         return Ok(input);
     }
     let words = text.as_deref().map(text::words).unwrap_or_default();
     if let Some(input) = unsigned(&words, wanted, wallet)? {
         return Ok(input);
     }
-    readings.extend(words);
-    if let Some(cause) = cause(&readings, wanted, wallet) {
+    decodings.extend(words);
+    if let Some(cause) = cause(&decodings, wanted, wallet) {
         return Err(cause);
     }
-    // Whatever is left is for the decoder to judge, which may know more than this function.
+    // Leave the rest to the decoder, which may know more formats than this function.
     let Some(text) = text else {
         return Ok(other(Encoding::Raw, file.to_vec()));
     };
@@ -205,8 +205,8 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     }
 }
 
-/// The text of a file as editors and shells write it: UTF-8 or UTF-16, with or without a byte-order mark, which is left out. `None` if it is
-/// no text.
+/// Decodes a text file in UTF-8 or UTF-16 and removes any byte-order mark. Returns `None` if it is
+/// not text.
 #[must_use]
 pub fn text(file: &[u8]) -> Option<String> {
     text::decode(file)
@@ -228,14 +228,14 @@ const fn other(encoding: Encoding, raw_tx: Vec<u8>) -> Input {
     Input { raw_tx, kind: Kind::Other, encoding }
 }
 
-/// The one unsigned transaction of the chain among the readings of a file.
+/// Finds the only unsigned transaction of the chain among the possible decodings of a file.
 fn unsigned(
-    readings: &[(Encoding, Vec<u8>)],
+    decodings: &[(Encoding, Vec<u8>)],
     wanted: Family,
     wallet: &Wallet,
 ) -> Result<Option<Input>, Refusal> {
     let mut found: Vec<Input> = Vec::new();
-    for (encoding, bytes) in readings {
+    for (encoding, bytes) in decodings {
         if let Some(Found::Unsigned(kind, raw_tx)) = recognise(wanted, bytes, wallet)
             && found.iter().all(|other| other.raw_tx != raw_tx)
         {
@@ -253,11 +253,11 @@ fn unsigned(
     Ok(found.pop())
 }
 
-/// What is wrong with a file that holds no unsigned transaction of the chain, where that is known.
-fn cause(readings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> Option<Refusal> {
+/// Diagnoses a file that holds no unsigned transaction of the chain, if possible.
+fn cause(decodings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> Option<Refusal> {
     let recognised = |family: Family| {
         let mut found =
-            readings.iter().filter_map(move |(_, bytes)| recognise(family, bytes, wallet));
+            decodings.iter().filter_map(move |(_, bytes)| recognise(family, bytes, wallet));
         found.next()
     };
     match recognised(wanted) {

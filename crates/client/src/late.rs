@@ -1,7 +1,8 @@
-//! Solana payments that get their blockhash last.
+//! Solana payments that get their blockhash after approval.
 //!
-//! People take longer to approve than a blockhash lives. A message may leave it open (see [`quorate_policy::solana::OPEN`]); when nothing else is
-//! missing, the backend that submitted it puts one in, and the nodes sign at once. A request takes one blockhash, ever.
+//! Approvers take longer than a blockhash is valid, so a message may leave it open (see
+//! [`quorate_policy::solana::OPEN`]). Once all other conditions are met, the submitting backend
+//! supplies one and the nodes sign immediately. A request accepts only one blockhash.
 
 use std::{future::Future, time::Duration};
 
@@ -21,24 +22,25 @@ use crate::{
     verify::Released,
 };
 
-/// How long a signed blockhash may be on its way, in milliseconds: longer than the chain remembers it.
+/// The validity of a blockhash statement in milliseconds; longer than that of the blockhash itself.
 const LIFETIME_MS: u64 = 300_000;
-/// The pause between two questions for a blockhash that was not to be had.
+/// The pause before retrying to fetch a blockhash.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Who puts in the blockhash, and where it comes from.
+/// The initiator who supplies the blockhash, and its source.
 #[derive(Clone, Copy, Debug)]
 pub struct Completion<'a, F> {
     /// The initiator of the request.
     pub initiator: &'a str,
     /// The key with which the request was signed.
     pub key: &'a dyn InitiatorKey,
-    /// Gives a recent blockhash, for example the answer of `getLatestBlockhash`; or says in words why it cannot. It is asked again then.
+    /// Fetches a recent blockhash, for example with `getLatestBlockhash`. After an error it is
+    /// called again.
     pub recent: F,
 }
 
 impl Status {
-    /// Whether nothing is missing but a recent blockhash.
+    /// Returns whether only a recent blockhash is missing.
     #[must_use]
     pub fn wants_blockhash(&self) -> bool {
         let code = Code::BlockhashMissing.as_str();
@@ -50,8 +52,8 @@ impl Client {
     /// Puts a recent blockhash into a request that [wants one](Status::wants_blockhash).
     ///
     /// # Errors
-    /// [`crate::Fix::NotAuthorised`] for another key than the initiator's, [`crate::Fix::Conflict`] if the request has another one already,
-    /// [`Error::Ask`] if other things are missing still.
+    /// [`crate::Fix::NotAuthorised`] for another key than the initiator's, [`crate::Fix::Conflict`]
+    /// if the request has another one already, [`Error::Ask`] if other things are missing still.
     pub async fn put_blockhash(
         &self,
         id: RequestId,
@@ -61,7 +63,7 @@ impl Client {
     ) -> Result<Status, Error> {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(|error| Retry::Unavailable {
-            message: format!("no randomness from this machine: {error}"),
+            message: format!("failed to get randomness from the operating system: {error}"),
         })?;
         let issued_ms = now_ms();
         let statement = Statement::LateBlockhash(LateBlockhash {
@@ -81,7 +83,8 @@ impl Client {
         self.decide(id, &signed).await
     }
 
-    /// As [`wait_with`](Self::wait_with), and puts in a blockhash as soon as nothing else is missing.
+    /// As [`wait_with`](Self::wait_with), and puts in a blockhash as soon as nothing else is
+    /// missing.
     ///
     /// # Errors
     /// As [`wait_with`](Self::wait_with) and [`put_blockhash`](Self::put_blockhash).
@@ -104,7 +107,7 @@ impl Client {
                 match (completion.recent)().await {
                     Ok(blockhash) => break blockhash,
                     Err(message) if Instant::now() >= deadline => {
-                        let message = format!("no recent blockhash was to be had: {message}");
+                        let message = format!("failed to fetch a recent blockhash: {message}");
                         return Err(Retry::Unavailable { message }.into());
                     }
                     Err(_) => sleep(PAUSE).await,

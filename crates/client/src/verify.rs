@@ -1,4 +1,4 @@
-//! Between the coordinator's answer and the caller: nothing passes that was not checked here.
+//! Verifies the coordinator's answer before it reaches the caller.
 
 use quorate_policy::{chain::Chain, intent::SignedIntent, internal::implementation, message};
 
@@ -8,7 +8,7 @@ use crate::{
     status::{RequestId, State, Status},
 };
 
-/// A signature that verified on this side, and the transaction it completes.
+/// A locally verified signature and its signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Released {
     status: Status,
@@ -19,12 +19,13 @@ pub struct Released {
 impl Released {
     /// Checks a released request in every part.
     ///
-    /// The intent in the answer must have the id that was asked for; its transaction must decode with the wallet's key
-    /// as the signer; the signature must verify strictly over exactly that transaction; and the signed transaction must
-    /// be exactly those two put together.
+    /// The intent in the answer must have the id that was asked for; its transaction must decode
+    /// with the wallet's key as the signer; the signature must verify strictly over exactly that
+    /// transaction; and the signed transaction must be exactly those two put together.
     ///
     /// # Errors
-    /// [`Stop::WrongAnswer`] when the answer is about something else, [`Stop::BadSignature`] when it does not verify.
+    /// [`Stop::WrongAnswer`] when the answer is about something else, [`Stop::BadSignature`] when
+    /// it does not verify.
     pub fn check(id: RequestId, status: Status, wallet: &Wallet) -> Result<Self, Error> {
         let signed = own_intent(id, &status)?;
         let intent = signed.intent();
@@ -39,7 +40,8 @@ impl Released {
             )));
         }
         let bad = |message: String| Stop::BadSignature { wallet: wallet.id.clone(), message };
-        // A message that left its blockhash open was signed with one; everything else in it is what was asked for.
+        // A message with an open blockhash was signed with one filled in. All its other bytes must
+        // match the request.
         let late = Chain::parse(&wallet.chain)
             .ok()
             .and_then(|chain| implementation(chain.family()).late_binding())
@@ -58,8 +60,8 @@ impl Released {
         Ok(Self { signatures: status.signatures.clone(), status, signed_tx })
     }
 
-    /// The signatures that the transaction takes, in its order: one each on Solana and Ethereum, one per input on Bitcoin.
-    /// 64 bytes; 65 for ECDSA, the last of which is the recovery id.
+    /// The signatures in order: one on Solana and Ethereum, one per input on Bitcoin. Each has 64
+    /// bytes, or 65 for ECDSA with the recovery id last.
     #[must_use]
     pub fn signatures(&self) -> &[Vec<u8>] {
         &self.signatures
@@ -71,14 +73,15 @@ impl Released {
         self.signatures.first().map_or(&[], |first| &first[..])
     }
 
-    /// The transaction, ready to be sent to its chain; of a message, the signature as the contracts and programs of its chain take it.
+    /// The signed transaction, ready to broadcast. For a message, the signature in the format that
+    /// its chain's contracts and programs verify.
     #[must_use]
     pub fn signed_tx(&self) -> &[u8] {
         &self.signed_tx
     }
 
-    /// The signature of a message as wallets print it: hexadecimal on Ethereum, base64 behind `smp` on Bitcoin (BIP 322), base58 on
-    /// Solana. `None` for a transaction.
+    /// The signature of a message as wallets print it: hexadecimal on Ethereum, base64 behind `smp`
+    /// on Bitcoin (BIP 322), base58 on Solana. `None` for a transaction.
     #[must_use]
     pub fn message_signature(&self) -> Option<String> {
         let signed = SignedIntent::decode(&self.status.signed_intent).ok()?;
@@ -87,14 +90,14 @@ impl Released {
         is_message.then(|| message::printed(family, &self.signed_tx))
     }
 
-    /// The rest of what the coordinator said.
+    /// The rest of the coordinator's answer.
     #[must_use]
     pub const fn status(&self) -> &Status {
         &self.status
     }
 }
 
-/// The intent inside an answer, if it is the one that was asked for.
+/// Returns the intent in an answer, after checking that it is the requested one.
 pub(crate) fn own_intent(id: RequestId, status: &Status) -> Result<SignedIntent, Error> {
     if status.id != id {
         return Err(Error::wrong_answer(format_args!("asked for request {id}, got {}", status.id)));

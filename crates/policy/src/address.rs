@@ -10,26 +10,26 @@
 use crate::chain::{Address, Chain};
 use crate::transaction::Scheme;
 
-/// Why a key has no address on a chain.
+/// Error of deriving an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// The chain's name is none that is known here.
+    /// The chain is unknown, or its feature is off.
     #[error(
         "no such chain; use ethereum:<chain id>, bitcoin:mainnet|testnet|signet|regtest or solana:mainnet|devnet|localnet"
     )]
     Chain,
-    /// The bytes are no key of the scheme.
-    #[error("the public key is not one of this scheme")]
+    /// The bytes are not a key of the scheme.
+    #[error("the public key is not valid for this scheme")]
     Key,
-    /// The chain takes no signatures of this scheme.
+    /// The chain does not use this scheme.
     #[error(
         "this chain takes no signatures of this scheme; ethereum takes ecdsa, bitcoin ecdsa or bip340, solana ed25519"
     )]
     Scheme,
 }
 
-/// The text of the address of a key on a chain, both by their names. The key is SEC1 compressed (33 bytes) for `ecdsa` and
-/// `bip340`, 32 bytes for `ed25519`.
+/// Returns the address of a key as text, given the names of chain and scheme. The key is SEC1
+/// compressed (33 bytes) for `ecdsa` and `bip340`, and 32 bytes for `ed25519`.
 ///
 /// # Errors
 /// [`AddressError`].
@@ -39,10 +39,11 @@ pub fn of(chain: &str, scheme: &str, public_key: &[u8]) -> Result<String, Addres
     at(chain, scheme, public_key).map(|address| address.to_string())
 }
 
-/// The address of a key on a chain.
+/// Returns the address of a key on a chain.
 ///
 /// # Errors
-/// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature of the chain.
+/// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature
+/// of the chain.
 pub fn at(chain: Chain, scheme: Scheme, public_key: &[u8]) -> Result<Address, AddressError> {
     chain.implementation().address_of(chain, scheme, public_key)
 }

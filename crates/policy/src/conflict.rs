@@ -1,24 +1,28 @@
-//! What a transaction uses up on its chain, so that of two that use the same at most one can ever be confirmed.
+//! Conflict keys: the nonces and outputs that a transaction consumes. Of two transactions with a
+//! common key, at most one can be confirmed.
 //!
-//! Requests that all use the same thing are *versions* of one transaction: a payment, the same with a higher fee, its cancellation. The
-//! chain takes one of them and never two, so they may be signed side by side, and count once against limits over a window.
+//! Requests that share a key are *versions* of one transaction: a payment, its fee bump, its
+//! cancellation. The chain confirms only one, so all may be signed, and they count once against
+//! windowed limits.
 //!
-//! A version is named after the first thing that the first of them uses, and all others must use that too. Sharing something is not
-//! enough: of three transactions of which each shares an output with the next one, the first and the last can both be confirmed. Whoever
-//! shares something else is refused for as long as the other may still be signed.
+//! A group of versions is identified by the first key of its first request, which all others must
+//! also consume. Pairwise overlap is not enough: if A overlaps B and B overlaps C, both A and C can
+//! be confirmed. A request that shares only other keys is refused for as long as the earlier one
+//! may still be signed.
 
 use core::fmt;
 
 use crate::chain::{Address, Chain};
 use crate::digest::{Hasher, Tag};
 
-/// How long after its end a request still keeps others from what it uses, in milliseconds: clocks differ.
+/// The time after its expiry for which a request still holds its keys, in milliseconds, to allow
+/// for clock skew.
 pub const MARGIN_MS: u64 = 60_000;
 
-/// Something on a chain that can be used once.
+/// An on-chain resource that can be consumed once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConflictKey {
-    /// The present value of a Solana nonce account.
+    /// The current value of a Solana nonce account.
     DurableNonce {
         /// The chain.
         chain: Chain,
@@ -27,7 +31,7 @@ pub enum ConflictKey {
         /// The value.
         value: [u8; 32],
     },
-    /// The next transaction of an account.
+    /// The sequence number of an account's transaction.
     Nonce {
         /// The chain.
         chain: Chain,
@@ -40,15 +44,15 @@ pub enum ConflictKey {
     Outpoint {
         /// The chain.
         chain: Chain,
-        /// The transaction that made it, as explorers write it.
+        /// The id of the transaction that created it, as explorers write it.
         txid: String,
-        /// Its number there.
+        /// Its index in that transaction.
         vout: u32,
     },
 }
 
 impl ConflictKey {
-    /// Its name in a ledger, 32 bytes.
+    /// Returns the digest that identifies the key in a ledger.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let hasher = Hasher::new(Tag::CONFLICT_KEY);
@@ -89,12 +93,14 @@ impl fmt::Display for ConflictKey {
     }
 }
 
-/// The name that a request shares with all others of which the chain takes at most one. `held` says of something that is used, by its
-/// name, to which version another request belongs that uses it and may still be signed. `None` for a request that uses up nothing.
+/// Returns the identifier of the group of versions that a request belongs to, or `None` if it has
+/// no exclusive key. `held` maps a key's digest to the group of another request that uses the key
+/// and may still be signed.
 ///
-/// A durable nonce of Solana makes no versions. A message holds its value where others hold a recent blockhash, and Solana looks for a
-/// blockhash first: with one in that place every such message is confirmed, however many name the same nonce account. Nobody can tell the
-/// two apart without the chain, so each request counts for itself.
+/// Solana's durable nonces form no groups. A message holds the nonce value in its blockhash field,
+/// and Solana tries that field as a recent blockhash first. If it is one, every such message is
+/// confirmed, however many name the same nonce account. The two cases cannot be distinguished
+/// offline, so each request counts separately.
 #[must_use]
 pub fn version(
     uses: &[ConflictKey],
@@ -125,14 +131,15 @@ pub fn account_nonce(uses: &[ConflictKey]) -> Option<[u8; 32]> {
     uses.iter().find(|key| matches!(key, ConflictKey::Nonce { .. })).map(ConflictKey::digest)
 }
 
-/// Whether the chain confirms at most one of two transactions that use these things. Not by a durable nonce of Solana, see [`version`].
+/// Returns whether at most one of two transactions can be confirmed. Durable nonces do not count;
+/// see [`version`].
 #[must_use]
 pub fn exclude(one: &[ConflictKey], other: &[ConflictKey]) -> bool {
     let mut sure = one.iter().filter(|key| !matches!(key, ConflictKey::DurableNonce { .. }));
     sure.any(|key| other.contains(key))
 }
 
-/// Whether a request that could be signed until `expires_ms` still keeps what it uses.
+/// Returns whether a request that expires at `expires_ms` still holds its keys.
 #[must_use]
 pub const fn is_held(expires_ms: u64, now_ms: u64) -> bool {
     now_ms < expires_ms.saturating_add(MARGIN_MS)
@@ -143,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_part_of_a_key_reaches_its_name() {
+    fn the_digest_covers_every_field() {
         let nonce = |chain: u64, account: u8, nonce: u64| ConflictKey::Nonce {
             chain: Chain::Ethereum(chain),
             account: Address::Ethereum([account; 20]),
@@ -182,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_joined_only_by_what_uses_its_name_too() {
+    fn a_request_joins_a_group_only_if_it_uses_the_groups_key() {
         let outpoint = |txid: &str| ConflictKey::Outpoint {
             chain: Chain::parse("bitcoin:mainnet").unwrap(),
             txid: txid.to_owned(),
@@ -211,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_is_kept_until_a_little_after_the_end() {
+    fn keys_are_held_for_a_margin_after_expiry() {
         assert!(is_held(1_000, 999) && is_held(1_000, 1_000 + MARGIN_MS - 1));
         assert!(!is_held(1_000, 1_000 + MARGIN_MS));
         assert!(is_held(u64::MAX, u64::MAX - 1));

@@ -1,19 +1,22 @@
-//! The decision: may this request be signed now, under this policy, with these approvals?
+//! Policy evaluation: decides whether a request may be signed now, given a policy and approvals.
 //!
-//! [`evaluate`] is a pure function and the only maker of [`Approved`]. A signer node, the coordinator and the command line
-//! call the same function with their own facts; nobody takes another's word for any part of it. In turn it
+//! [`evaluate`] is a pure function and the only constructor of [`Approved`]. Signer nodes, the
+//! coordinator and the CLI each call it with their own facts and trust no other party's result. It
 //!
-//! 1. holds the request against the policy: cluster, wallet, key, chain, times, the initiator's signature;
-//! 2. decodes the raw transaction itself and holds it against the wallet: kinds, fee;
-//! 3. finds the rules that match each transfer: a deny rule ends it, no allow rule ends it, an address on a block list ends it;
-//! 4. adds up what leaves and holds it against every limit of every matching rule;
-//! 5. takes the answer of the risk gate, or waits for it; verifies each approval and counts distinct people, the initiator left out; one no ends it;
+//! 1. checks the request against the policy: cluster, wallet, key, chain, times and the initiator's
+//!    signature;
+//! 2. decodes the raw transaction and checks its kinds and fee against the wallet;
+//! 3. matches each transfer against the rules, and denies on a deny rule, a missing allow rule or a
+//!    block-listed address;
+//! 4. checks the outflow against every limit of every matching rule;
+//! 5. applies or awaits the risk gate's answer, then verifies the approvals and counts distinct
+//!    approvers other than the initiator; one rejection denies;
 //! 6. applies the longest delay and the shortest expiry.
 //!
-//! Where a request replaces an earlier one and differs from it in its fee, the earlier one's approvals and its first sight count for it up
-//! to the fee that the wallet names. Where a Solana message leaves its blockhash open, that is the last thing that is missing.
+//! A fee bump inherits the approvals and first-seen time of the request that it replaces, up to the
+//! wallet's `max_replacement_fee`. A Solana message with an open blockhash is asked for it last.
 //!
-//! A refusal lists every reason found, with the smallest change that would pass.
+//! A denial lists every reason found, with the smallest change that would pass.
 
 mod blocked;
 mod earlier;
@@ -43,22 +46,23 @@ use crate::statement::{SignedStatement, Statement};
 use crate::time::{Period, format_utc};
 use crate::transaction::{self, AssembleError, Task, Transaction, WalletKeys};
 
-use self::gate::Gated;
-use self::late::Bytes;
+use self::gate::GateOutcome;
+use self::late::Payload;
 pub use self::late::late_blockhash;
 pub use self::reason::{Code, Reason};
 use self::request::Request;
 use self::rules::Matched;
 
-/// How far another party's clock may be ahead of this one, in milliseconds: five minutes.
+/// The most that another party's clock may be ahead of this one, in milliseconds: five minutes.
 pub const MAX_SKEW_MS: u64 = 5 * 60 * 1000;
 
-/// A fraction of at most one: how much of each window's limit this party may let go.
+/// The fraction of each windowed limit that this party may spend; at most one.
 ///
-/// A node that does not see every spend takes `threshold / parties`: a request needs `threshold` nodes, so that all of them
-/// together never exceed the whole limit, whichever subsets sign, as long as every node follows its policy. Where
-/// `threshold - 1` nodes do not, one honest node is enough for a request, and the honest ones together let at most
-/// `parties - threshold + 1` times this part through. The coordinator sees everything and takes the whole.
+/// A node that does not see all spending uses `threshold / parties`. A request needs `threshold`
+/// nodes, so the total stays within the limit whichever subsets sign, as long as all nodes follow
+/// the policy. If `threshold - 1` nodes do not, one honest node suffices for a request, and the
+/// honest nodes together allow at most `parties - threshold + 1` times this fraction. The
+/// coordinator sees everything and uses the whole limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fraction {
     numerator: u64,
@@ -66,7 +70,7 @@ pub struct Fraction {
 }
 
 impl Fraction {
-    /// All of it.
+    /// The whole limit.
     pub const WHOLE: Self = Self { numerator: 1, denominator: 1 };
 
     /// `numerator / denominator`; `None` above one or with a denominator of zero.
@@ -79,25 +83,26 @@ impl Fraction {
         }
     }
 
-    /// That part of a limit, rounded down.
+    /// Returns this fraction of a limit, rounded down.
     #[must_use]
     pub fn of(self, limit: Amount) -> Amount {
         limit.scaled_floor(self.numerator, self.denominator).unwrap_or(Amount::ZERO)
     }
 }
 
-/// What the deciding party knows by itself.
+/// The evaluating party's own knowledge.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
     /// Its own clock, Unix milliseconds.
     pub now_ms: u64,
-    /// When it first saw this request, Unix milliseconds; `None` if this is the first time.
+    /// The time at which it first saw this request, in Unix milliseconds; `None` the first time.
     pub first_seen_ms: Option<u64>,
-    /// Whether signing is stopped, see [`FreezeState::is_frozen`](crate::governance::FreezeState::is_frozen).
+    /// Whether signing is stopped, see
+    /// [`FreezeState::is_frozen`](crate::governance::FreezeState::is_frozen).
     pub frozen: bool,
-    /// What was spent before, the request under decision left out.
+    /// Earlier spending, without the request being evaluated.
     pub ledger: &'a dyn LedgerView,
-    /// Its part of each window's limit.
+    /// Its fraction of each windowed limit.
     pub share_of_limit: Fraction,
 }
 
@@ -112,18 +117,18 @@ impl core::fmt::Debug for Facts<'_> {
     }
 }
 
-/// What the policy says.
+/// The result of an evaluation.
 #[derive(Debug)]
 pub enum Verdict {
     /// It may be signed now.
     Approved(Box<Approved>),
-    /// It may not be signed as things are; more approvals would not help.
+    /// It may not be signed; more approvals would not help.
     Denied(Denied),
     /// It may be signed once more people approve or time has passed.
     Needs(Needs),
 }
 
-/// A request that may be signed now. Only [`evaluate`] makes one, and there is no copying it.
+/// A request that may be signed now. Only [`evaluate`] constructs one, and it cannot be cloned.
 #[derive(Debug)]
 pub struct Approved {
     signed: SignedIntent,
@@ -135,28 +140,28 @@ pub struct Approved {
     policy: PolicyHash,
     expires_ms: u64,
     metered: Vec<Metered>,
-    /// The transaction, where it is not the one of the intent.
+    /// The transaction with its late blockhash, if it differs from the intent's.
     completed: Option<Vec<u8>>,
     replaced: Option<[u8; 32]>,
 }
 
-/// Why not.
+/// The reasons for a denial.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Denied {
     /// Every reason that was found; never empty.
     pub reasons: Vec<Reason>,
 }
 
-/// What is missing.
+/// The conditions that a request still has to meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Needs {
-    /// Every reason that was found, and every approval that was handed in and does not count.
+    /// Every reason found, and every submitted approval that does not count.
     pub reasons: Vec<Reason>,
-    /// The groups that have not approved in number yet.
+    /// The groups that still lack approvals.
     pub groups: Vec<Missing>,
-    /// Not before this instant, Unix milliseconds: the end of the longest delay.
+    /// The end of the longest delay, in Unix milliseconds.
     pub not_before_ms: u64,
-    /// Nor from this instant on, Unix milliseconds.
+    /// The expiry, in Unix milliseconds.
     pub expires_ms: u64,
 }
 
@@ -165,34 +170,34 @@ pub struct Needs {
 pub struct Missing {
     /// The group.
     pub group: GroupId,
-    /// The rule that asks for most of it.
+    /// The rule that requires the most approvals from it.
     pub rule: RuleId,
-    /// How many must approve.
+    /// The number of approvals required.
     pub min: u32,
-    /// How many have.
+    /// The number of approvals given.
     pub have: u32,
-    /// Who still could.
+    /// The members who could still approve.
     pub candidates: Vec<PrincipalId>,
 }
 
-/// What was found on the way to a decision.
+/// The findings of an evaluation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outline {
     /// The decoded transaction.
     pub transaction: Transaction,
-    /// What leaves: each transfer, and the highest possible fee with the rent.
+    /// The outflow: each transfer, and the highest possible fee plus rent.
     pub debits: Vec<Debit>,
     /// The allow rules that apply.
     pub rules: Vec<RuleId>,
-    /// Everybody whose valid approval was handed in, members of the groups asked and others alike.
+    /// Everyone who submitted a valid approval, whether or not a rule requires their group.
     pub approvers: BTreeSet<PrincipalId>,
     /// The lines that approvers see and sign, without the headlines.
     pub lines: Vec<String>,
 }
 
 impl Denied {
-    /// Whether the same request could pass later without anybody changing anything: a limit that frees up, a cool-off that
-    /// ends, a freeze that is lifted.
+    /// Returns whether the unchanged request could pass later, because a limit frees up, a cool-off
+    /// ends or a freeze is lifted.
     #[must_use]
     pub fn may_pass_later(&self) -> bool {
         self.reasons.iter().all(|reason| reason.code.may_pass_later())
@@ -218,31 +223,32 @@ impl Approved {
         &self.digest
     }
 
-    /// The digest of the raw transaction, 32 bytes, by which the ledger notices two requests for the same one.
+    /// The digest of the raw transaction, by which the ledger detects two requests for the same
+    /// one.
     #[must_use]
     pub const fn raw_digest(&self) -> &[u8; 32] {
         &self.raw_digest
     }
 
-    /// What leaves; to be recorded before any part of a signature does.
+    /// The outflow. It must be recorded before any signature share is released.
     #[must_use]
     pub fn debits(&self) -> &[Debit] {
         &self.outline.debits
     }
 
-    /// What it asks of windowed limits: of those that add up the same, the strictest.
+    /// Its demands on windowed limits, with the strictest limit for each counter.
     #[must_use]
     pub fn metered(&self) -> &[Metered] {
         &self.metered
     }
 
-    /// What the transaction uses up on its chain; to be recorded with the debits.
+    /// The transaction's conflict keys. They must be recorded with the debits.
     #[must_use]
     pub fn conflicts(&self) -> &[ConflictKey] {
         &self.outline.transaction.conflicts
     }
 
-    /// What is signed, one signature each and in this order: computed from the raw transaction that was decoded, nothing else.
+    /// The signing tasks in order, computed only from the decoded raw transaction.
     #[must_use]
     pub fn tasks(&self) -> &[Task] {
         &self.outline.transaction.tasks
@@ -260,7 +266,7 @@ impl Approved {
         &self.path
     }
 
-    /// The transaction with its signatures, in the order of the tasks, ready to be sent to its chain.
+    /// Builds the signed transaction from signatures in task order.
     ///
     /// # Errors
     /// [`AssembleError`].
@@ -274,7 +280,8 @@ impl Approved {
         transaction::assemble(self.chain, raw, keys, &self.path, signatures)
     }
 
-    /// The earlier request whose approvals were counted for this one: who is to reach the same verdict needs them too.
+    /// The earlier request whose approvals were counted for this one. Other parties need them to
+    /// reach the same verdict.
     #[must_use]
     pub const fn replaced(&self) -> Option<&[u8; 32]> {
         self.replaced.as_ref()
@@ -292,14 +299,14 @@ impl Approved {
         &self.policy
     }
 
-    /// Nothing may be signed from this instant on, Unix milliseconds.
+    /// The time from which nothing may be signed, in Unix milliseconds.
     #[must_use]
     pub const fn expires_ms(&self) -> u64 {
         self.expires_ms
     }
 }
 
-/// A decision without the right to sign: what [`explain`] answers.
+/// The result of [`explain`]: a verdict that does not authorise signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Explanation {
     /// It could not be signed; see the reasons.
@@ -308,17 +315,17 @@ pub enum Explanation {
     Needs(Needs),
     /// It would be signed.
     WouldSign {
-        /// What was found.
+        /// The findings.
         outline: Box<Outline>,
-        /// Until when, Unix milliseconds.
+        /// The expiry, in Unix milliseconds.
         expires_ms: u64,
     },
 }
 
-/// Decides.
+/// Evaluates a request.
 ///
-/// `keys` is the deciding party's own record of the key that the wallet's `key_id` stands for. The signatures under
-/// `approvals` need not have been looked at before; those that do not count are named in the answer and change nothing.
+/// `keys` is the evaluating party's own record of the wallet's key. `approvals` may be unverified;
+/// those that do not count are listed in the verdict and have no other effect.
 #[must_use]
 pub fn evaluate(
     installed: &Installed,
@@ -365,7 +372,8 @@ pub fn evaluate(
     }
 }
 
-/// Says what [`evaluate`] would, for a document that need not be installed or signed. No signature can come of it.
+/// Returns the verdict that [`evaluate`] would, for a document that need not be installed or
+/// signed. It cannot authorise a signature.
 #[must_use]
 pub fn explain(
     document: &Document,
@@ -421,12 +429,12 @@ fn decide(
     }
     let bytes = late::complete(document, &mut request, signed, approvals, facts, &mut denials);
     let raw_digest = match &bytes {
-        Bytes::With(message) => intent::raw_digest(&intent.chain, message),
-        Bytes::AsAsked | Bytes::Open => intent.raw_digest(),
+        Payload::Completed(message) => intent::raw_digest(&intent.chain, message),
+        Payload::Unchanged | Payload::Open => intent.raw_digest(),
     };
-    // Of two messages that are still open nobody can say whether they become the same.
+    // Two messages without a blockhash may or may not end up equal, so they are not compared.
     let uses = &request.transaction.conflicts;
-    let same = (bytes != Bytes::Open).then(|| facts.ledger.duplicate(&raw_digest, uses));
+    let same = (bytes != Payload::Open).then(|| facts.ledger.duplicate(&raw_digest, uses));
     if let Some(other) = same.flatten() {
         let other = hex::encode(other);
         denials.push(
@@ -444,7 +452,7 @@ fn decide(
     let mut matched = Matched::find(document, &request, reached_ms);
     matched.check(&request, &mut denials);
     blocked::check(document, &request, &mut denials);
-    // Only now: whatever is added from here on asks for more, and allows nothing.
+    // Bounds are added after the check, so that they add conditions but allow nothing.
     for bound in document.bounds() {
         matched.add(bound, &request);
     }
@@ -452,27 +460,28 @@ fn decide(
     let gated =
         gate::check(document, (intent, &request), approvals, facts, &mut matched, &mut denials);
 
-    // A payment on which nobody has voted does not pay for looking up names.
+    // Skip the name lookups for headlines if nobody has voted.
     let is_vote = |it: &SignedStatement| matches!(it.statement(), Statement::Approval(_));
     let lines = if approvals.iter().any(is_vote) {
         Lines::new(document, intent, &request.transaction)
     } else {
         Lines::without_headlines(intent, &request.transaction)
     };
-    let (ground, no_ground) = match earlier::find(document, &request, signed, keys, facts) {
-        Ok(ground) => (ground, None),
+    let (predecessor, not_inherited) = match earlier::find(document, &request, signed, keys, facts)
+    {
+        Ok(predecessor) => (predecessor, None),
         Err(why) => (None, Some(why)),
     };
-    // What could not be signed itself any more gives its approvals to nobody.
-    let ground = ground.filter(|ground| {
-        let lasts = |period: Period| ground.first_seen_ms.saturating_add(period.as_ms());
+    // An expired request passes on no approvals.
+    let predecessor = predecessor.filter(|predecessor| {
+        let lasts = |period: Period| predecessor.first_seen_ms.saturating_add(period.as_ms());
         matched.expires().is_none_or(|period| facts.now_ms < lasts(period))
     });
     let votes = votes::Votes::count(
         document,
         hash,
         &matched,
-        &votes::Asked { intent, lines: &lines, ground: ground.as_ref() },
+        &votes::Subject { intent, lines: &lines, predecessor: predecessor.as_ref() },
         approvals,
         facts.now_ms,
     );
@@ -480,7 +489,8 @@ fn decide(
     let groups = votes.missing(document, &matched, intent, &mut denials);
 
     let seen_ms = facts.first_seen_ms.unwrap_or(facts.now_ms);
-    let seen_ms = ground.as_ref().map_or(seen_ms, |ground| ground.first_seen_ms.min(seen_ms));
+    let seen_ms =
+        predecessor.as_ref().map_or(seen_ms, |predecessor| predecessor.first_seen_ms.min(seen_ms));
     let not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
     let rule_expiry =
         matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
@@ -489,13 +499,13 @@ fn decide(
         denials.push(
             Reason::new(
                 Code::Expired,
-                format!("the time to sign it ended at {}", format_utc(expires_ms)),
+                format!("the request expired at {}", format_utc(expires_ms)),
             )
             .remedy("check whether this or another request has signed the payment"),
         );
     } else if not_before_ms >= expires_ms {
         let message = format!(
-            "its delay ends at {}, and the time to sign it at {}",
+            "its delay ends at {}, but it expires at {}",
             format_utc(not_before_ms),
             format_utc(expires_ms)
         );
@@ -518,21 +528,21 @@ fn decide(
         reasons.push(matched.delay_reason(not_before_ms));
     }
     let not_before_ms = match gated {
-        Gated::Until(until_ms, reason) => {
+        GateOutcome::Until(until_ms, reason) => {
             reasons.push(reason);
             not_before_ms.max(until_ms)
         }
-        Gated::Asks(reason) if !groups.is_empty() => {
+        GateOutcome::Asks(reason) if !groups.is_empty() => {
             reasons.push(reason);
             not_before_ms
         }
-        Gated::Asks(_) | Gated::No => not_before_ms,
+        GateOutcome::Asks(_) | GateOutcome::No => not_before_ms,
     };
-    if reasons.is_empty() && bytes == Bytes::Open {
+    if reasons.is_empty() && bytes == Payload::Open {
         reasons.push(late::missing());
     }
     if !reasons.is_empty() {
-        reasons.extend(no_ground.filter(|_| !groups.is_empty()));
+        reasons.extend(not_inherited.filter(|_| !groups.is_empty()));
         reasons.extend(votes.ignored);
         return Decision::Needs(Needs { reasons, groups, not_before_ms, expires_ms });
     }
@@ -552,9 +562,9 @@ fn decide(
         metered,
         raw_digest,
         completed: match bytes {
-            Bytes::With(message) => Some(message),
-            Bytes::AsAsked | Bytes::Open => None,
+            Payload::Completed(message) => Some(message),
+            Payload::Unchanged | Payload::Open => None,
         },
-        replaced: ground.map(|ground| ground.signed.digest()),
+        replaced: predecessor.map(|predecessor| predecessor.signed.digest()),
     }
 }

@@ -1,13 +1,13 @@
-//! What was spent: the debits of a request, the scopes they count in, and the windows limits look back over.
+//! Past spending: the debits of a request, their scopes, and the windows of limits.
 //!
 //! # Windows
-//! A window of length `w` slides in [`BUCKETS`] = 60 steps of `ceil(w / 60)` milliseconds, aligned to the Unix epoch, so
-//! that a restart computes the same. The step in which the window begins counts whole: a limit looks back over at least
-//! `w` and less than `w` plus one step, never over less than it says.
+//! A window of length `w` slides in [`BUCKETS`] = 60 steps of `ceil(w / 60)` milliseconds. Steps
+//! are aligned to the Unix epoch, so a restart computes the same ones. The step in which the window
+//! begins counts in full, so a limit covers at least `w` and less than `w` plus one step.
 //!
 //! # Debits
-//! What counts is the gross outflow: every transfer, and the highest possible fee as native coin. Once a signer may have
-//! let its part of a signature out, the amount is spent whatever happens later.
+//! The gross outflow counts: every transfer, and the highest possible fee in the native coin. Once
+//! a signer may have released its signature share, the amount is spent whatever happens later.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ pub const fn bucket_ms(window: Period) -> u64 {
     }
 }
 
-/// The first instant that a window ending now looks back to, Unix milliseconds: at most `now_ms - window`.
+/// Returns the start of the window that ends now, in Unix milliseconds; at most `now_ms - window`.
 #[must_use]
 pub fn window_start(now_ms: u64, window: Period) -> u64 {
     let step = bucket_ms(window);
@@ -41,8 +41,8 @@ pub fn window_start(now_ms: u64, window: Period) -> u64 {
     begin.saturating_sub(begin.checked_rem(step).unwrap_or(0))
 }
 
-/// When enough has slid out of the window for the request to fit, if nothing else comes in: the end of the first step after
-/// whose going `fits` holds. It only grows truer as the window's beginning moves on, so halving finds the step.
+/// Returns the time at which enough has left the window for a request to fit, if nothing else is
+/// spent. `fits` takes a window start and must be monotone, because the step is found by bisection.
 #[must_use]
 pub fn unlocks(start: u64, window: Period, fits: impl Fn(u64) -> bool) -> Option<u64> {
     let begin = |step: u64| start.saturating_add(bucket_ms(window).saturating_mul(step));
@@ -61,7 +61,7 @@ pub fn unlocks(start: u64, window: Period, fits: impl Fn(u64) -> bool) -> Option
     Some(begin(high).saturating_add(window.as_ms()))
 }
 
-/// What a sum or a count is about. Its text is one to one and fit for a row key.
+/// The scope of a sum or count. Its text is unique and suitable as a row key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ScopeKey {
     /// An asset, from every wallet of the chain.
@@ -77,14 +77,14 @@ pub enum ScopeKey {
         chain: Chain,
         /// The destination.
         to: Address,
-        /// One asset, or whichever (then only a count makes sense).
+        /// One asset, or `None` for all, which is meaningful only for counts.
         asset: Option<Asset>,
     },
     /// One wallet.
     Wallet {
         /// The wallet.
         wallet: WalletId,
-        /// One asset, or whichever (then only a count makes sense).
+        /// One asset, or `None` for all, which is meaningful only for counts.
         asset: Option<Asset>,
     },
 }
@@ -103,23 +103,23 @@ impl fmt::Display for ScopeKey {
     }
 }
 
-/// One movement out of a wallet.
+/// One outflow of a wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Debit {
     /// The wallet it leaves.
     pub wallet: WalletId,
     /// The wallet's chain.
     pub chain: Chain,
-    /// Where it goes; absent for the fee, which goes to no destination.
+    /// The recipient; `None` for the fee.
     pub destination: Option<Address>,
     /// The asset.
     pub asset: Asset,
-    /// How much, in base units.
+    /// The amount in base units.
     pub amount: Amount,
 }
 
 impl Debit {
-    /// Every scope in which a limit may ask for this debit, sums and counts alike.
+    /// Returns every scope in which this debit counts, for sums and counts alike.
     #[must_use]
     pub fn scopes(&self) -> Vec<ScopeKey> {
         let mut scopes = vec![
@@ -134,33 +134,35 @@ impl Debit {
         scopes
     }
 
-    /// Whether the debit counts in a scope.
+    /// Returns whether the debit counts in a scope.
     #[must_use]
     pub fn is_in(&self, scope: &ScopeKey) -> bool {
         self.scopes().contains(scope)
     }
 }
 
-/// A request that the one under decision may replace, see [`version`](crate::conflict::version), with its approvals.
+/// A request that the current one may replace, with its approvals; see
+/// [`version`](crate::conflict::version).
 #[derive(Clone, Debug)]
 pub struct Earlier {
-    /// What was asked for.
+    /// The earlier request.
     pub signed: SignedIntent,
-    /// What people signed about it. Whoever hands them in with those of the request itself may leave this empty.
+    /// The statements about it. May be empty if the caller passes them with those of the current
+    /// request.
     pub approvals: Vec<SignedStatement>,
-    /// When it was first seen, Unix milliseconds.
+    /// The time at which it was first seen, in Unix milliseconds.
     pub first_seen_ms: u64,
 }
 
-/// What a decision needs to know of earlier requests.
+/// The view of earlier requests that an evaluation needs.
 ///
-/// Every answer is about requests *other* than the one under decision: its own debits, where it was reserved before, are
-/// left out, so that trying the same request again neither counts it twice nor escapes a limit.
+/// All results exclude the request being evaluated. If it has reserved its debits before, a retry
+/// neither counts them twice nor escapes a limit.
 pub trait LedgerView {
     /// The sum of all debits in the scope with a time of `since_ms` or later.
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount;
 
-    /// How many distinct requests have a debit in the scope with a time of `since_ms` or later.
+    /// The number of distinct requests with a debit in the scope at `since_ms` or later.
     fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64;
 
     /// The digest of another request that was recorded for the same raw transaction, see
@@ -170,37 +172,38 @@ pub trait LedgerView {
     /// Returns another request for the same raw transaction from the same sender. `uses` identifies
     /// the sender, see [`conflict::account_nonce`].
     ///
-    /// The default ignores the sender, so it refuses too much and never too little.
+    /// The default ignores the sender, so it may refuse too much but never too little.
     fn duplicate(&self, raw_digest: &[u8; 32], _uses: &[ConflictKey]) -> Option<[u8; 32]> {
         self.conflict(raw_digest)
     }
 
-    /// The digest of another request that was recorded as using what this is the name of, see
-    /// [`ConflictKey::digest`](crate::conflict::ConflictKey::digest), and may still be signed at `now_ms`, see
+    /// Returns another request that holds the conflict key with this
+    /// [digest](crate::conflict::ConflictKey::digest) and may still be signed at `now_ms`; see
     /// [`is_held`].
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]>;
 
-    /// The version to which the request belongs that [`holder`](Self::holder) names, see [`version`](crate::conflict::version). `None`
-    /// if it is not known: then no other request is taken for another version of it.
+    /// Returns the [group of versions](crate::conflict::version) of the request that
+    /// [`holder`](Self::holder) returns. With `None`, no other request counts as a version of it.
     fn held_version(&self, _key: &[u8; 32], _now_ms: u64) -> Option<[u8; 32]> {
         None
     }
 
-    /// An earlier request that uses something of what the request uses up on its chain. Whether its approvals hold for this one is for the
-    /// decision.
+    /// Returns an earlier request that shares a conflict key with `uses`. The evaluation decides
+    /// whether its approvals carry over.
     fn earlier(&self, _uses: &[ConflictKey], _now_ms: u64) -> Option<Earlier> {
         None
     }
 
-    /// The time that has come for sure at `now_ms`, for a party whose clock may have been set ahead: an entry of the allow-list is usable
-    /// once this has reached its time.
+    /// Returns the time that has certainly been reached at `now_ms`, for a party whose clock may
+    /// have been set ahead. Allow-list cool-offs are compared with it.
     fn reached(&self, now_ms: u64) -> u64 {
         now_ms
     }
 
-    /// Whether what the request asks fits into a windowed limit, by somebody who keeps it together with others; `uses` is what the
-    /// request uses up on its chain. `None`, which is what everybody else says, has [`sum`](Self::sum) and [`count`](Self::count) held
-    /// against [`Facts::share_of_limit`](crate::evaluate::Facts::share_of_limit).
+    /// Checks a demand against a windowed limit, for a party that holds a quota share of it. `uses`
+    /// are the request's conflict keys. With `None`, the default, [`sum`](Self::sum) and
+    /// [`count`](Self::count) are checked against
+    /// [`Facts::share_of_limit`](crate::evaluate::Facts::share_of_limit).
     fn weigh(&self, _asked: &Metered, _uses: &[ConflictKey]) -> Option<Weighed> {
         None
     }
@@ -209,22 +212,23 @@ pub trait LedgerView {
 /// One recorded request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// When it was reserved, Unix milliseconds.
+    /// The time of its reservation, in Unix milliseconds.
     pub at_ms: u64,
     /// The digest of its raw transaction, 32 bytes.
     pub raw_digest: [u8; 32],
-    /// What leaves.
+    /// Its outflow.
     pub debits: Vec<Debit>,
 }
 
-/// A request that uses something, how long it can be signed, and of which version it is.
+/// The holder of a conflict key: the request, its expiry, and its group of versions.
 type Held = ([u8; 32], u64, Option<[u8; 32]>);
 
-/// A ledger in memory: for `policy eval`, for replays of an audit log, and as the model that stored ledgers are held to.
+/// An in-memory ledger, for `policy eval`, audit log replays, and as the model that stored ledgers
+/// are tested against.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     entries: BTreeMap<[u8; 32], Entry>,
-    /// Who uses what.
+    /// The holders by conflict key.
     held: BTreeMap<[u8; 32], Held>,
     /// The account nonce of each request that has one.
     nonces: BTreeMap<[u8; 32], [u8; 32]>,
@@ -237,7 +241,7 @@ impl Ledger {
         Self { entries: BTreeMap::new(), held: BTreeMap::new(), nonces: BTreeMap::new() }
     }
 
-    /// Records what a request uses up; it can be signed until `expires_ms`.
+    /// Records the conflict keys of a request that can be signed until `expires_ms`.
     pub fn hold(&mut self, digest: [u8; 32], conflicts: &[ConflictKey], expires_ms: u64) {
         self.nonces.extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
         let version = conflict::version(conflicts, |name| self.held.get(name)?.2);
@@ -337,7 +341,8 @@ mod tests {
         let step = bucket_ms(day);
         assert_eq!(step, 24 * 60 * 1000);
         let now = 1_796_083_200_000 + 17 * 60_000;
-        // One second inside the window, one second outside it but in the step that the window begins in, and just before.
+        // One second inside the window, one second outside it but in the step that the window
+        // begins in, and just before.
         let begin = now - day.as_ms();
         let start = window_start(now, day);
         assert_eq!(start, begin - begin % step);
@@ -373,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn scopes_have_texts_of_their_own() {
+    fn scopes_have_distinct_texts() {
         let texts: BTreeSet<String> = debit(0).scopes().iter().map(ToString::to_string).collect();
         assert_eq!(texts.len(), debit(0).scopes().len());
         assert!(texts.contains("wallet/hot/native"), "{texts:?}");

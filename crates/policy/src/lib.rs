@@ -1,46 +1,47 @@
-//! Pure decisions about what may be signed: a policy document, a raw transaction and the approvals of people go in,
-//! a verdict with reasons comes out.
+//! The policy engine: evaluates a raw transaction and its approvals against a policy document, and
+//! returns a verdict with reasons.
 //!
-//! Nothing here reads a clock, a file, a socket or a random source. Time is an argument in Unix milliseconds, so every
-//! signer node, the coordinator and the command line reach the same verdict from the same facts.
+//! The crate uses no clock, file, socket or random source. Time is an argument in Unix
+//! milliseconds, so signer nodes, the coordinator and the CLI reach the same verdict from the same
+//! facts.
 //!
-//! | module | what it holds |
+//! | module | contents |
 //! |---|---|
 //! | [`address`] | the address of a public key on each chain |
-//! | [`amount`] | base-unit amounts, integers only |
-//! | [`approval`] | a person's vote on one intent |
-//! | [`bitcoin`] | the decoder of Bitcoin transactions |
-//! | [`bookings`] | what one node has booked of the limits that it keeps with others |
+//! | [`amount`] | integer amounts in base units |
+//! | [`approval`] | an approver's vote on one intent |
+//! | [`bitcoin`] | the Bitcoin decoder |
+//! | [`bookings`] | a node's quota reservations for shared limits |
 //! | [`chain`] | chains, addresses, assets, transfer kinds |
-//! | [`cluster`] | the file that names nodes, coordinator and first governors |
-//! | [`codec`] | strict bounded binary encoding |
-//! | [`conflict`] | what a transaction uses up on its chain |
+//! | [`cluster`] | the cluster file: nodes, coordinator and first governors |
+//! | [`codec`] | strict, bounded binary encoding |
+//! | [`conflict`] | conflict keys: the nonces and outputs that a transaction consumes |
 //! | [`credential`] | the public keys of people and machines |
-//! | [`descriptor`] | a Bitcoin wallet as other software watches it |
-//! | [`digest`] | the one place that hashes |
-//! | [`division`] | how a request is divided among the nodes that keep the limits |
-//! | [`document`] | the policy as a text, read strictly |
-//! | [`ethereum`] | the decoder of Ethereum transactions |
-//! | [`evaluate`] | the decision |
-//! | [`gate`] | what a risk gate is asked, and what it answers |
-//! | [`governance`] | changes of the policy, freeze and unfreeze |
-//! | [`id`] | short names of people, machines, wallets, rules, groups |
-//! | [`intent`] | what an initiator asks for |
-//! | [`keepers`] | which nodes have kept the windowed limits, and when |
-//! | [`ledger`] | what was spent, by scope and window |
+//! | [`descriptor`] | output descriptors of Bitcoin wallets |
+//! | [`digest`] | tagged hashes |
+//! | [`division`] | the split of a request among quota holders |
+//! | [`document`] | the strict parser of policy documents |
+//! | [`ethereum`] | the decoder for Ethereum and other EVM chains |
+//! | [`evaluate`] | policy evaluation |
+//! | [`gate`] | risk gate queries and answers |
+//! | [`governance`] | policy changes, freeze and unfreeze |
+//! | [`id`] | identifiers of people, machines, wallets, rules and groups |
+//! | [`intent`] | an initiator's signing request |
+//! | [`keepers`] | the history of quota holders |
+//! | [`ledger`] | spending by scope and window |
 //! | [`lint`] | warnings about a valid document |
-//! | [`message`] | messages that are signed and are no transactions |
-//! | [`meter`] | what one windowed limit adds up |
-//! | [`part`] | exact fractions of amounts |
-//! | [`passkey`] | WebAuthn credentials and the verifier of their answers |
-//! | [`reading`] | a request in the names of the policy, and what each node signs that it reads |
-//! | [`records`] | what people have decided, as every party keeps and hands it on |
-//! | [`solana`] | the decoder of Solana messages, and a builder |
+//! | [`message`] | signed messages and typed data |
+//! | [`meter`] | limit counters |
+//! | [`part`] | quota shares: exact fractions of amounts |
+//! | [`passkey`] | WebAuthn credentials and assertions |
+//! | [`reading`] | transaction summaries that nodes sign (clear signing) |
+//! | [`records`] | the replicated set of governance records |
+//! | [`solana`] | the Solana decoder and a message builder |
 //! | [`sshsig`] | signatures made with `ssh-keygen` |
-//! | [`statement`] | the text form of everything a person signs |
-//! | [`text`] | which characters a note for people may have |
-//! | [`token`] | who makes an HTTP call |
-//! | [`transaction`] | what every decoder makes of raw bytes, and what is to be signed |
+//! | [`statement`] | the text format of everything that a person signs |
+//! | [`text`] | the characters allowed in notes |
+//! | [`token`] | authentication of HTTP calls |
+//! | [`transaction`] | decoded transactions and their signing tasks |
 //! | [`transaction_hash`] | the hash of a signed transaction on its chain |
 //! | [`time`] | durations and UTC instants as text |
 
@@ -49,7 +50,7 @@
     not(feature = "bitcoin"),
     expect(
         dead_code,
-        reason = "helpers of decoders that are left out; the full build finds what nobody uses"
+        reason = "helpers of disabled decoders; the full build still detects dead code"
     )
 )]
 

@@ -1,4 +1,4 @@
-//! Remarks about a document that is valid and may still not mean what its author meant.
+//! Warnings about a valid document that may not mean what its author intended.
 
 mod credentials;
 mod limits;
@@ -15,17 +15,17 @@ use crate::document::{
 use crate::governance::rule_contains;
 use crate::id::{GroupId, PrincipalId, RuleId};
 
-/// How much a remark weighs.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Good to know; nothing has to be changed.
     Note,
-    /// Likely not meant.
+    /// Probably unintended.
     Warning,
 }
 
 impl Level {
-    /// The word for it.
+    /// Returns the level's name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -35,22 +35,23 @@ impl Level {
     }
 }
 
-/// What a remark is about.
+/// The category of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lint {
-    /// The allow-list has entries and no rule speaks of it.
+    /// The allow-list has entries but no rule uses it.
     AllowlistUnused,
     /// An asset that an allow rule moves and none of its limits counts.
     AssetWithoutLimit,
-    /// Calls or typed data of unknown effect are let through: what they move besides the coin is counted nowhere.
+    /// Calls or typed data with an unknown effect are allowed, and no limit counts the tokens that
+    /// they move.
     CallNotCounted,
-    /// A delay during which nobody is asked.
+    /// A rule has a delay but requires no approval.
     DelayWithoutApprovals,
     /// A group that no rule and no governance clause names.
     GroupUnused,
-    /// Every node of the cluster file keeps the limits, because the document names none.
+    /// The document names no quota holders, so every node in the cluster file is one.
     KeepersUnnamed,
-    /// What the nodes' share of a limit comes to.
+    /// The effective size of a limit that nodes share.
     NodeShare,
     /// An allow rule without limits.
     NoLimit,
@@ -58,22 +59,22 @@ pub enum Lint {
     OnePersonLoosens,
     /// One person fulfils two requirements of one rule.
     OnePersonTwoGroups,
-    /// A rule that matches nothing, or nothing that a deny rule does not stop.
+    /// A rule matches nothing, or only transfers that a deny rule stops.
     RuleNeverMatches,
-    /// A limit on single transactions above what a window lets through.
+    /// A per-transaction limit is above a windowed limit.
     TxLimitAboveWindow,
-    /// Money goes anywhere and nobody approves.
+    /// A rule allows any destination without approval.
     Unattended,
-    /// A group that cannot approve in the number asked.
+    /// A group cannot reach the required number of approvals.
     UnreachableGroup,
-    /// Payments on Solana that wait, which an ordinary blockhash does not outlive.
+    /// Solana payments may wait for longer than a blockhash is valid.
     WaitsOnSolana,
     /// A wallet that no allow rule lets move anything.
     WalletUnused,
 }
 
 impl Lint {
-    /// How much it weighs.
+    /// Returns the severity.
     #[must_use]
     pub const fn level(self) -> Level {
         match self {
@@ -83,16 +84,16 @@ impl Lint {
     }
 }
 
-/// One remark.
+/// One finding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// What it is about.
+    /// The category.
     pub lint: Lint,
     /// The rule, if it is about one.
     pub rule: Option<RuleId>,
-    /// What is the case, in one sentence.
+    /// The finding, in one sentence.
     pub message: String,
-    /// What follows from it, a short sentence each; none for most.
+    /// Its consequences, a short sentence each; usually empty.
     pub details: Vec<String>,
 }
 
@@ -126,21 +127,22 @@ fn write_remark(f: &mut fmt::Formatter<'_>, headline: &str, details: &[String]) 
     Ok(())
 }
 
-/// How many nodes sign, of how many.
+/// The size and threshold of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nodes {
-    /// How many must sign.
+    /// The number of nodes that must sign.
     pub threshold: u16,
-    /// How many there are.
+    /// The number of nodes.
     pub parties: u16,
 }
 
-/// Every warning about a document; with `nodes`, also what the nodes' share of each limit comes to.
+/// Returns every warning about a document. With `nodes`, also explains how the nodes share each
+/// limit.
 #[must_use]
 pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for rule in document.rules() {
-        let mut say = |lint, message: String| {
+        let mut report = |lint, message: String| {
             warnings.push(Warning {
                 lint,
                 rule: Some(rule.id.clone()),
@@ -149,10 +151,10 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
             });
         };
         if let Some(why) = never_matches(document, rule) {
-            say(Lint::RuleNeverMatches, why);
+            report(Lint::RuleNeverMatches, why);
         }
         if rule.effect == Effect::Allow {
-            limits::check(document, rule, &mut say);
+            limits::check(document, rule, &mut report);
             // Typed data of a named other kind is counted in full.
             let kinds = rule.matches.kinds.as_ref();
             let uncounted = match (&rule.matches.contracts, &rule.matches.types) {
@@ -160,7 +162,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
                     None
                 }
                 (_, Some(_)) => Some(
-                    "what typed data brings about is known only of Safe transactions, permits and transfers: of any other its limits count the number alone",
+                    "the effect of typed data is known only for Safe transactions, permits and transfers: for any other, limits count only the number of requests",
                 ),
                 (Some(_), None) => Some(
                     "the effect of the calls it names is not known here: only the coin that goes with them is counted, not the tokens that they move",
@@ -168,9 +170,9 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
                 (None, None) => None,
             };
             if let Some(message) = uncounted {
-                say(Lint::CallNotCounted, message.to_owned());
+                report(Lint::CallNotCounted, message.to_owned());
             }
-            lint_approvals(document, rule, &mut say);
+            lint_approvals(document, rule, &mut report);
             if let Some(nodes) = nodes {
                 warnings.extend(limits::shares(document, rule, nodes));
             }
@@ -183,8 +185,8 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
     warnings
 }
 
-/// What whoever pays under a document has to know, though nothing is wrong with it: payments that wait for people or time are signed long
-/// after an ordinary blockhash of Solana has died.
+/// Returns a note if Solana payments can wait for approvals or a delay, because an ordinary
+/// blockhash expires long before they are signed.
 #[must_use]
 pub fn waits_on_solana(document: &Document) -> Option<Warning> {
     let waits = |rule: &&Rule| {
@@ -213,7 +215,7 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
     })
 }
 
-/// Without a list of keepers the figures of limits change with the cluster file.
+/// Notes that without named quota holders, the quota shares change with the cluster file.
 fn keepers_unnamed(document: &Document) -> Option<Warning> {
     let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
     let windowed = limits.any(|limit| limit.scope != Scope::Tx);
@@ -236,8 +238,8 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     let kinds: BTreeSet<Kind> = wallets.iter().flat_map(|wallet| &wallet.kinds).copied().collect();
     let possible = |kind: &Kind| {
         let asset_fits = |asset: &Asset| kind.moves(asset);
-        // A rule with functions is about calls of unknown effect alone, and one with types about typed data; an allow rule without is
-        // about everything else, and about texts only if it says so.
+        // A rule with selectors matches only unknown calls, and one with types only typed data. An
+        // allow rule with neither matches everything else, but texts only if it names their kind.
         let Match { contracts, types, kinds, .. } = &rule.matches;
         let call_fits = match (contracts, types, rule.effect) {
             (_, Some(_), _) => !matches!(kind, Kind::ContractCall | Kind::Message),
@@ -297,19 +299,22 @@ fn entries_for<'d>(
     entries.filter(move |entry| chains.contains(&entry.chain))
 }
 
-/// Whether whatever a rule lets through stays in the wallet's hands.
-fn keeps_all(rule: &Rule) -> bool {
+/// Returns whether everything that a rule allows stays under the wallet's control.
+fn stays_in_wallet(rule: &Rule) -> bool {
     let kinds = rule.matches.kinds.as_ref();
     let keeps = |kind: &Kind| matches!(kind, Kind::Message | Kind::OwnAccount);
     kinds.is_some_and(|kinds| kinds.iter().all(keeps))
 }
 
-fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, String)) {
-    if rule.require.is_empty() && rule.matches.to == Destinations::Any && !keeps_all(rule) {
-        say(Lint::Unattended, "it lets transfers go to any address without an approval".to_owned());
+fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    if rule.require.is_empty() && rule.matches.to == Destinations::Any && !stays_in_wallet(rule) {
+        report(
+            Lint::Unattended,
+            "it lets transfers go to any address without an approval".to_owned(),
+        );
     }
     if rule.require.is_empty() && rule.delay.as_ms() > 0 {
-        say(
+        report(
             Lint::DelayWithoutApprovals,
             format!("its delay of {} passes without anybody being asked", rule.delay),
         );
@@ -322,13 +327,13 @@ fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, S
         if size < one.min {
             let message =
                 format!("{} of group {} must approve and it has {size}", one.min, one.group);
-            say(Lint::UnreachableGroup, message);
+            report(Lint::UnreachableGroup, message);
         } else if size == one.min && members.iter().any(may_ask) {
             let message = format!(
                 "all {size} of group {} must approve, so no request that one of them starts can be signed",
                 one.group
             );
-            say(Lint::UnreachableGroup, message);
+            report(Lint::UnreachableGroup, message);
         }
     }
     for (index, one) in rule.require.iter().enumerate() {
@@ -345,14 +350,14 @@ fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, S
                     one.group,
                     other.group
                 );
-                say(Lint::OnePersonTwoGroups, message);
+                report(Lint::OnePersonTwoGroups, message);
             }
         }
     }
 }
 
 fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
-    let mut say = |lint, message: String| {
+    let mut report = |lint, message: String| {
         warnings.push(Warning { lint, rule: None, message, details: Vec::new() });
     };
     for wallet in document.wallets().values() {
@@ -360,12 +365,12 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         if !allows
             .any(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(&wallet.id)))
         {
-            say(Lint::WalletUnused, format!("no rule lets wallet {} move anything", wallet.id));
+            report(Lint::WalletUnused, format!("no rule lets wallet {} move anything", wallet.id));
         }
     }
     let list_used = document.rules().iter().any(|rule| rule.matches.to == Destinations::Allowlist);
     if !document.addresses().is_empty() && !list_used {
-        say(
+        report(
             Lint::AllowlistUnused,
             "the allow-list has entries and no rule says to = \"allowlist\"".to_owned(),
         );
@@ -385,14 +390,14 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
     let groups: BTreeSet<&GroupId> =
         people.chain(document.machines().values().flat_map(|machine| &machine.groups)).collect();
     for group in groups.difference(&named) {
-        say(Lint::GroupUnused, format!("nothing names group {group}"));
+        report(Lint::GroupUnused, format!("nothing names group {group}"));
     }
     let alone = document.people().values().find(|person| {
         authority.loosen.quorum.iter().all(|one| one.min == 1 && person.groups.contains(&one.group))
     });
     if let Some(person) = alone {
         let delay = authority.loosen.delay;
-        say(
+        report(
             Lint::OnePersonLoosens,
             format!("{} alone can loosen this document, after a delay of {delay}", person.id),
         );

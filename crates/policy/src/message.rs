@@ -1,7 +1,7 @@
-//! Messages: what is signed and is no transaction.
+//! Signed messages: payloads that are not transactions.
 //!
-//! A request holds the message itself, in a form that no transaction of the chain has. Every party hashes it anew; nobody hands a
-//! digest to a signer.
+//! A request holds the message itself, in a format that no transaction of its chain has. Every
+//! party computes the hash; no signer accepts a digest.
 //!
 //! | chain | the request holds | the signature is over |
 //! |---|---|---|
@@ -10,11 +10,12 @@
 //! | Ethereum | typed data as JSON (EIP-712) | `0x19 0x01`, the hash of the domain, the hash of the message |
 //! | Solana | `0xff "solana offchain"`, version 0, format, length, the text | these bytes |
 //!
-//! A text is a [`Kind::Message`] and moves nothing. Typed data is what it brings about where that is known (a Safe transaction, a
-//! permit, a transfer that somebody else sends), and a [`Kind::TypedData`] otherwise.
+//! A text is a [`Kind::Message`] and moves nothing. Well-known typed data (a Safe transaction, a
+//! permit, a transfer authorisation) decodes to its effect, and other typed data to a
+//! [`Kind::TypedData`].
 //!
-//! A message uses nothing up. A second signature over the same bytes is worth no more than the first, so any number of requests may ask
-//! for one.
+//! A message has no conflict key. A second signature over the same bytes grants nothing new, so any
+//! number of requests may ask for one.
 
 #[cfg_attr(not(feature = "ethereum"), expect(unreachable_pub, reason = "`typed` exports them"))]
 mod bounds;
@@ -33,12 +34,13 @@ use crate::transaction::{self, Caveats, Remarks, Task, Transaction, Transfer};
 
 pub use self::refusal::Refusal;
 
-/// The most bytes that the lines of a message take in an approval. The rest of its text has room beside them.
+/// The most bytes that the lines of a message may take in an approval, leaving space for its other
+/// fields.
 const MAX_SHOWN: usize = MAX_BODY.saturating_sub(2_048);
-/// What stands around a line in an approval.
-const AROUND: usize = "line: \n".len();
+/// The overhead of one line in an approval.
+const LINE_OVERHEAD: usize = "line: \n".len();
 
-/// What a rule can say about typed data.
+/// The parts of typed data that rules can match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Typed {
     /// The contract that verifies the signature.
@@ -48,15 +50,16 @@ pub(crate) struct Typed {
     pub(crate) fields: Vec<Field>,
 }
 
-/// One value of typed data, at the end of its path.
+/// One leaf value of typed data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Field {
-    /// Names with dots between; what is in a list has the path of the list.
+    /// The field names, joined by dots. List elements have the path of their list.
     pub(crate) path: String,
     pub(crate) text: String,
-    /// The value of a number that is not below zero.
+    /// The value, if it is a non-negative number.
     pub(crate) amount: Option<Amount>,
-    /// An address or other bytes, whose digits mean the same in either case.
+    /// Whether it is an address or other bytes, whose hexadecimal digits compare
+    /// case-insensitively.
     pub(crate) is_bytes: bool,
 }
 
@@ -79,8 +82,8 @@ pub fn from_text(family: Family, text: &str) -> Vec<u8> {
     implementation(family).messages().map_or_else(Vec::new, |format| format.encode_text(text))
 }
 
-/// Formats the signature of a message as wallets print it: hexadecimal on Ethereum, `smp` and base64
-/// on Bitcoin (BIP 322), base58 on Solana.
+/// Formats the signature of a message as wallets print it: hexadecimal on Ethereum, `smp` and
+/// base64 on Bitcoin (BIP 322), base58 on Solana.
 #[must_use]
 pub fn printed(family: Family, signed: &[u8]) -> String {
     let format = implementation(family).messages();
@@ -145,7 +148,7 @@ pub(crate) fn decoded(
     rendering: Vec<String>,
     task: Task,
 ) -> Result<Decoded, Refusal> {
-    let each = rendering.iter().map(|line| line.len().saturating_add(AROUND));
+    let each = rendering.iter().map(|line| line.len().saturating_add(LINE_OVERHEAD));
     let shown = each.fold(0, usize::saturating_add);
     if shown > MAX_SHOWN {
         return Err(Refusal::TooLong { shown, max: MAX_SHOWN });

@@ -1,7 +1,7 @@
-//! What every chain's decoder makes of raw bytes: movements, a fee, words for people, and what has to be signed.
+//! Decoded transactions of any chain: transfers, fee, summary lines and signing tasks.
 //!
-//! Nobody hands a digest to a signer. [`decode`] computes from the raw bytes what each signature is over, in the same pass
-//! that computes what moves (attack A100), and [`assemble`] puts the signatures where the chain wants them.
+//! No signer accepts a digest. [`decode`] computes the signing tasks from the raw bytes, in the
+//! same pass as the transfers (attack A100). [`assemble`] then builds the signed transaction.
 
 mod memory;
 mod terms;
@@ -19,10 +19,11 @@ pub use self::memory::{Memory, Remembering};
 pub(crate) use self::terms::Terms;
 pub use crate::chains::refusal::Refusal;
 
-/// The most steps of a wallet's path and of what a transaction adds to it, together.
+/// The maximum length of a derivation path, including the steps that a transaction adds to the
+/// wallet's.
 pub const MAX_PATH: usize = 16;
 
-/// What a key signs.
+/// A signature scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scheme {
     /// BIP 340 signatures on secp256k1.
@@ -33,7 +34,7 @@ pub enum Scheme {
     Ed25519,
 }
 
-/// How the message of a task becomes what ECDSA signs.
+/// The hash that turns a task's message into the digest that ECDSA signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Hash {
     /// SHA-256 twice.
@@ -44,52 +45,54 @@ pub enum Hash {
     None,
 }
 
-/// What is added to the key before it signs.
+/// The tweak that is added to the key before it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Tweak {
-    /// Nothing.
+    /// No tweak.
     None,
     /// The tweak of BIP 341 for an output without scripts.
     TaprootKeyPath,
 }
 
-/// One signature that a transaction needs. Only [`decode`] makes one.
+/// One signature that a transaction needs. Only [`decode`] constructs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Task {
-    /// What the key signs.
+    /// The signature scheme.
     pub scheme: Scheme,
-    /// Which child of the stored key signs, from the stored key down.
+    /// The derivation path of the signing key below the stored key.
     pub path: Vec<u32>,
-    /// How the message is hashed.
+    /// The hash of the message.
     pub hash: Hash,
-    /// What is signed: for ECDSA the preimage, for BIP 340 the 32 bytes of BIP 341's digest, for Ed25519 the message.
+    /// The preimage for ECDSA, the 32-byte BIP 341 digest for BIP 340, or the message for Ed25519.
     pub message: Vec<u8>,
-    /// What is added to the key.
+    /// The tweak of the key.
     pub tweak: Tweak,
 }
 
-/// One movement out of a wallet.
+/// One transfer out of a wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transfer {
-    /// What sort of movement.
+    /// The kind of transfer.
     pub kind: Kind,
-    /// What moves.
+    /// The coin or token.
     pub asset: Asset,
     /// The account that is debited: the wallet, or a token account under the wallet's authority.
     pub from: Address,
-    /// Who is credited: an address, a token account, the spender of an approval, or the contract of a call.
+    /// The recipient: an address, a token account, the spender of an allowance, or the called
+    /// contract.
     pub to: Address,
-    /// How much, in base units.
+    /// The amount in base units.
     pub amount: Amount,
     /// The index of the instruction (Solana) or of the output (Bitcoin), from 0; 0 on Ethereum.
     pub instruction: usize,
-    /// The first four bytes of the data, for a [`Kind::ContractCall`] and for nothing else.
+    /// The function selector of a [`Kind::ContractCall`]; `None` for other kinds.
     pub selector: Option<Selector>,
 }
 
 impl Transfer {
-    /// Whether it moves nothing out of the wallet: a consolidation, an empty payment to oneself, a text. At most the fee is spent.
+    /// Returns whether nothing but the fee leaves the wallet: a consolidation, a zero payment to
+    /// itself, or a text.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(self.kind, Kind::Message | Kind::Transfer)
             && self.to == self.from
@@ -97,24 +100,25 @@ impl Transfer {
     }
 }
 
-/// What a decision needs to know beside the movements.
+/// Facts that evaluation needs besides the transfers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Remarks {
-    /// It writes data on the chain, by which a recipient may send the value on to somebody whom no rule has seen.
+    /// Whether it writes on-chain data, which could make a recipient forward the value to a party
+    /// that no rule has checked.
     pub(crate) has_data: bool,
-    /// Transfers, by their index, that may go back to the wallet although nothing says so.
+    /// The indices of transfers that may be change without a key hint.
     pub(crate) maybe_change: BTreeSet<usize>,
-    /// Names whom it pays how much and what else it does, its fee and what pays for it left out: equal for versions of which one has a
-    /// higher fee. `None` if it pays nobody but the wallet.
+    /// A hash of its recipients, amounts and other effects, without the fee and its funding, so
+    /// that a fee bump has the same hash. `None` if it pays only the wallet.
     pub(crate) purpose: Option<[u8; 32]>,
-    /// The other terms that a version with a higher fee must keep.
+    /// The other terms that a fee bump must keep.
     pub(crate) terms: Terms,
-    /// Its recent blockhash is put in when everything else holds.
+    /// Whether its recent blockhash is supplied after all other conditions are met.
     pub(crate) is_open: bool,
-    /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that payments
-    /// signed before the check existed still decode.
+    /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that
+    /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,
-    /// It is typed data, which rules can name.
+    /// The contents that rules can match, if it is typed data.
     pub(crate) typed: Option<message::Typed>,
 }
 
@@ -125,58 +129,62 @@ pub(crate) struct Violation {
     pub(crate) remedy: String,
 }
 
-/// What the movements do not say, and without which their headlines would mislead.
+/// Details without which the headline of a transfer would mislead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Caveats {
     /// Approvals, by [`Transfer::instruction`], that add to an allowance instead of replacing it.
     pub(crate) raises: BTreeSet<usize>,
-    /// Its approvals are each good for one transfer, and leave standing allowances as they are.
+    /// Whether its allowances are each valid for one transfer and leave standing allowances
+    /// unchanged.
     pub(crate) is_one_time: bool,
-    /// The decimals that it states for tokens, which the chain holds against their mints.
+    /// The decimals that it states for tokens, which the chain verifies against their mints.
     pub(crate) decimals: BTreeSet<(Asset, u8)>,
-    /// It has a memo or a data output, by which a recipient may decide whom to credit.
+    /// Whether it has a memo or a data output, by which a recipient may decide whom to credit.
     pub(crate) has_memo: bool,
 }
 
-/// Everything a decision needs to know about a transaction. Only [`decode`] makes one.
+/// A decoded transaction. Only [`decode`] constructs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {
-    /// The movements, in the order of the transaction; at least one. Where a Bitcoin transaction pays nobody but the wallet, this is
-    /// a transfer of nothing to the wallet's own address.
+    /// The transfers in transaction order; at least one. A Bitcoin transaction that pays only the
+    /// wallet has one zero transfer to the wallet's own address.
     pub transfers: Vec<Transfer>,
-    /// The most the chain can take as fee, in base units of its coin.
+    /// The highest possible fee, in base units of the native coin.
     pub fee_max: Amount,
-    /// What stays behind in accounts that the chain makes for those who are paid, at most: spent like the fee, but no part of it.
+    /// The most rent that is deposited in new accounts of recipients. It counts as spent but is not
+    /// part of the fee.
     pub rent: Amount,
-    /// What it uses up on its chain; another transaction that uses any of it can never be confirmed beside it.
+    /// The nonces and outputs that it consumes; see [`crate::conflict`].
     pub conflicts: Vec<ConflictKey>,
-    /// The transaction in plain words, printable ASCII, one line each.
+    /// The transaction summary, in lines of printable ASCII.
     pub rendering: Vec<String>,
-    /// The signatures it needs, in its order; at least one.
+    /// The signatures that it needs, in order; at least one.
     pub tasks: Vec<Task>,
     pub(crate) caveats: Caveats,
 }
 
-/// The public side of the key that a wallet's `key_id` stands for: the deciding party's own record of it.
+/// The public keys behind a wallet's `key_id`, from the evaluating party's own records.
 pub trait WalletKeys {
-    /// What the key signs; `None` for a key whose purpose is not transactions, which no wallet may use.
+    /// Returns the key's scheme, or `None` for a key that is not for transactions, which no wallet
+    /// may use.
     fn scheme(&self) -> Option<Scheme>;
 
-    /// The public key at a path below the stored key: 32 bytes for Ed25519, 33 bytes SEC1 for secp256k1 (for BIP 340 before
-    /// any tweak). `None` where there is none.
+    /// Returns the public key at a path below the stored key, if there is one: 32 bytes for
+    /// Ed25519, or 33 bytes SEC1 for secp256k1 (for BIP 340, before any tweak).
     fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>>;
 
-    /// Where transactions that were decoded for the key are remembered, and its name there; see [`Remembering`].
+    /// Returns the cache of decoded transactions and this key's identity in it; see
+    /// [`Remembering`].
     fn memory(&self) -> Option<(&Memory, &[u8])> {
         None
     }
 }
 
-/// A key without children: for tools that have nothing but a public key.
+/// A key without children, for tools that have only a public key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RootKey {
-    /// What it signs.
+    /// The signature scheme.
     pub scheme: Scheme,
     /// The public key.
     pub public_key: Vec<u8>,
@@ -192,26 +200,26 @@ impl WalletKeys for RootKey {
     }
 }
 
-/// Why signatures and a transaction do not go together.
+/// Error of building a signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AssembleError {
-    /// Another number of signatures than the transaction needs.
+    /// The number of signatures is wrong.
     #[error("the transaction needs {needed} signatures and {got} were given")]
     Count {
-        /// How many it needs.
+        /// The number needed.
         needed: usize,
-        /// How many there are.
+        /// The number given.
         got: usize,
     },
-    /// The transaction is not one that would have been signed.
+    /// The decoder refuses the transaction.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// A signature is not of the form that the chain takes.
-    #[error("signature {index} is not one that the chain takes: {why}")]
+    /// A signature has the wrong format.
+    #[error("signature {index} has the wrong format: {why}")]
     Signature {
-        /// Which, from 0.
+        /// Its index, from 0.
         index: usize,
-        /// What is wrong with it.
+        /// The problem.
         why: &'static str,
     },
 }
@@ -236,7 +244,7 @@ impl Scheme {
     }
 }
 
-/// Decodes what the wallet at `path` of a key on a chain is asked to sign.
+/// Decodes a transaction or message for the wallet at `path` of a key.
 ///
 /// | chain | raw bytes |
 /// |---|---|
@@ -245,7 +253,7 @@ impl Scheme {
 /// | Bitcoin | a PSBT, version 0 or 2, without signatures |
 /// | all | a message, see [`message`] |
 ///
-/// Total on any bytes.
+/// Does not panic on any input.
 ///
 /// # Errors
 /// [`Refusal`], the first reason found.
@@ -258,14 +266,14 @@ pub fn decode(
     decode_with_remarks(chain, raw, keys, path).map(|(transaction, _)| transaction)
 }
 
-/// The same with what only a decision asks for.
+/// Like [`decode`], and also returns the facts that only evaluation needs.
 pub(crate) fn decode_with_remarks(
     chain: Chain,
     raw: &[u8],
     keys: &dyn WalletKeys,
     path: &[u32],
 ) -> Result<(Transaction, Remarks), Refusal> {
-    memory::remembered(chain, raw, keys, path, || {
+    memory::cached(chain, raw, keys, path, || {
         let (family, wallet) = (chain.implementation(), WalletRef { chain, keys, path });
         let Decoded { transaction, remarks } = match message::format_of(family, raw) {
             Some(format) => format.decode(&wallet, raw)?,
@@ -275,9 +283,11 @@ pub(crate) fn decode_with_remarks(
     })
 }
 
-/// The transaction that goes to the chain, ready to be sent; on Solana with free places where others sign too. Of a message, the
-/// signature as its verifiers take it. `signatures` are in the order of the tasks: 64 bytes each, and
-/// 65 with the recovery id as the last for Ethereum. Whether they verify is for who made them.
+/// Builds the signed transaction, ready to broadcast. On Solana the slots of other signers stay
+/// empty. For a message, returns the signature in the format of its verifiers.
+///
+/// `signatures` are in task order: 64 bytes each, or 65 with a final recovery id for Ethereum. They
+/// are not verified here.
 ///
 /// # Errors
 /// [`AssembleError`].
@@ -296,7 +306,8 @@ pub fn assemble(
     format.encode_signature(&wallet, raw, single_signature(signatures)?)
 }
 
-/// An integer with its decimal point moved `places` to the left, without superfluous zeros: exact, no floating point.
+/// Formats an integer with its decimal point moved `places` to the left, exactly and without
+/// trailing zeros.
 pub(crate) fn decimal(amount: Amount, places: u8) -> String {
     let digits = format!(
         "{amount:0>width$}",
@@ -312,7 +323,7 @@ pub(crate) fn decimal(amount: Amount, places: u8) -> String {
     }
 }
 
-/// A path as people write it: `m/0/5`, hardened steps as `84h`.
+/// Formats a path such as `m/0/5`, with hardened steps as `84h`.
 pub(crate) fn path_text(path: &[u32]) -> String {
     const HARDENED: u32 = 1 << 31;
     path.iter().fold("m".to_owned(), |mut text, step| {

@@ -4,9 +4,9 @@ use crate::chain::Chain;
 
 /// Returns the hash of a signed transaction in the notation of its chain.
 ///
-/// On Solana the hash is the fee payer's signature, so it is as sensitive as the signed transaction.
-/// Returns `None` if that signature is still missing, or if the bytes do not decode. Do not pass a
-/// signed [message](crate::message): it has no transaction hash.
+/// On Solana the hash is the fee payer's signature, so it is as sensitive as the signed
+/// transaction. Returns `None` if that signature is still missing, or if the bytes do not decode.
+/// Do not pass a signed [message](crate::message): it has no transaction hash.
 #[must_use]
 pub fn transaction_hash(chain: Chain, signed_tx: &[u8]) -> Option<String> {
     chain.implementation().transaction_hash(signed_tx)

@@ -33,7 +33,7 @@ fn wallet(corpus: &Value) -> [u8; 32] {
     bytes(&corpus["wallet"]).try_into().unwrap()
 }
 
-/// Our reading, in the corpus' words.
+/// Our decoding, in the format of the corpus.
 fn reading(transaction: &Transaction) -> Value {
     let transfers: Vec<Value> = transaction
         .transfers
@@ -67,7 +67,7 @@ fn name(refusal: &Refusal) -> String {
 }
 
 #[test]
-fn a100_what_the_library_compiles_is_read_equally() {
+fn a100_library_messages_decode_equally() {
     let corpus = corpus();
     let wallet = wallet(&corpus);
     let cases = corpus["good"].as_array().unwrap();
@@ -103,15 +103,15 @@ fn a103_everything_else_is_refused_by_its_name() {
         assert_eq!(name(&refusal), case["why"].as_str().unwrap(), "{}: {refusal}", case["name"]);
         names.insert(name(&refusal));
     }
-    // Every refusal there is has its case, here or among the programs, but for the one that no bytes can reach while encoding is the
-    // inverse of decoding.
+    // Every refusal there is has its case, here or among the programs, but for the one that no
+    // bytes can reach while encoding is the inverse of decoding.
     names.extend(programs::refusals());
     assert_eq!(names.len(), 28, "{names:?}");
 }
 
 #[test]
 fn a100_changed_bytes_are_never_read_differently() {
-    /// Where the library reads on, these rules of ours may still refuse.
+    /// Messages that the library accepts may still be refused by these stricter rules.
     const STRICTER: [&str; 5] =
         ["Access", "InstructionAccounts", "InstructionData", "Repeated", "UnusedAccount"];
     let corpus = corpus();
@@ -218,8 +218,8 @@ fn a100_no_cut_and_no_addition_decodes() {
     }
 }
 
-/// Every flipped bit, and every byte set to a value that means something in lengths and counts: what still decodes is
-/// another message, and says so.
+/// Every flipped bit, and every byte set to a value that means something in lengths and counts:
+/// what still decodes is another message, and says so.
 #[test]
 fn a100_no_changed_byte_decodes_to_the_same_meaning() {
     for version in [Version::Legacy, Version::V0] {
@@ -259,7 +259,8 @@ fn a104_an_approver_can_always_be_shown_everything() {
     approval_of(&message, &decode(&message, wallet.solana().unwrap()).unwrap());
 }
 
-/// Checks that the approval of a message survives its parser with everything around it as long as it may be.
+/// Checks that the approval of a message survives its parser with everything around it as long as
+/// it may be.
 fn approval_of(message: &[u8], transaction: &Transaction) {
     let longest = "z".repeat(64);
     let intent = Intent {
@@ -318,7 +319,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_built_is_read_back(
+    fn built_messages_round_trip(
         amounts in proptest::collection::vec((any::<[u8; 32]>(), any::<u64>()), 1..12),
         price in 0..10_000_000_u64,
         v0 in any::<bool>(),

@@ -1,21 +1,22 @@
-//! What Bitcoin's tools write.
+//! Recognises the output of Bitcoin tools.
 
 use bitcoin::{Transaction, consensus};
 
 use super::{Found, Kind};
 
-/// What every PSBT begins with (BIP 174).
+/// The first bytes of every PSBT (BIP 174).
 const MAGIC: &[u8] = b"psbt\xff";
 
-/// Whether these bytes are one of Bitcoin's transactions.
+/// Classifies bytes as a PSBT or a raw transaction.
 pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
     if bytes.starts_with(MAGIC) {
-        // Every node gets what decides of it, and not what is most of a large one. What does not decode is refused by the decoder.
+        // The PSBT goes to every node, so drop what they ignore. If that fails, the decoder reports
+        // why.
         let raw = quorate_policy::bitcoin::slim(bytes).unwrap_or_else(|_| bytes.to_vec());
         return Some(Found::Unsigned(Kind::Psbt, raw));
     }
     let bare: Transaction = consensus::deserialize(bytes).ok()?;
-    // Any few zeros are a transaction that spends nothing.
+    // A few zero bytes also parse, as an empty transaction.
     if bare.input.is_empty() || bare.output.is_empty() {
         return None;
     }

@@ -1,6 +1,7 @@
-//! What Ethereum's tools write.
+//! Recognises the output of Ethereum tools.
 //!
-//! The fields themselves are the decoder's business. Here they are counted, because three more of them are the signature.
+//! Fields are only counted here, since three extra ones are the signature. The decoder checks their
+//! contents.
 
 use alloy_rlp::Header;
 
@@ -8,10 +9,10 @@ use super::{Found, Kind};
 
 /// The fields of the signature: its parity (or `v`), `r` and `s`.
 const SIGNATURE: usize = 3;
-/// How many fields a transaction without a type has in front of them.
+/// The number of fields before the signature in a legacy transaction.
 const LEGACY: usize = 6;
 
-/// Whether these bytes are one of Ethereum's transactions.
+/// Classifies bytes as a signing payload, or as a transaction with or without a signature.
 pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
     let (kind, list) = match bytes {
         [0xc0..=0xff, ..] => (None, bytes),
@@ -39,7 +40,7 @@ pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
         return Some(Found::Signed);
     }
     let raw_tx = match kind {
-        // EIP-155: the chain id stands in the place of `v`, and two zeros behind it are signed as well.
+        // EIP-155: the signing payload has the chain id in place of `v`, followed by two zeros.
         None => list_of(&[fields, &[first, &[0x80], &[0x80]]].concat()),
         Some(kind) => [vec![kind], list_of(fields)].concat(),
     };
@@ -49,14 +50,14 @@ pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
     Some(Found::Unsigned(Kind::EthereumEmptySignature, raw_tx))
 }
 
-/// The items of a list that is all of the bytes, each with its header.
+/// Splits an RLP list that spans all of `bytes` into its encoded items.
 fn items(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     let header = Header::decode(&mut bytes).ok()?;
     if !header.list || header.payload_length != bytes.len() {
         return None;
     }
     let mut items = Vec::new();
-    // More than any transaction has, and enough to know that it is none.
+    // Stop after more items than any transaction has.
     while !bytes.is_empty() && items.len() <= 11_usize.saturating_add(SIGNATURE) {
         let mut rest = bytes;
         let header = Header::decode(&mut rest).ok()?;
@@ -68,7 +69,7 @@ fn items(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     Some(items)
 }
 
-/// Whether an item is a number of value zero, in whatever length.
+/// Returns whether an item is a zero of any length.
 fn is_zero(mut item: &[u8]) -> bool {
     Header::decode(&mut item).is_ok_and(|header| !header.list) && item.iter().all(|byte| *byte == 0)
 }

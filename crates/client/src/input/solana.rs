@@ -1,16 +1,18 @@
-//! What Solana's tools write.
+//! Recognises the output of Solana tools.
 //!
-//! A transaction is a list of signatures and the message that they are over. Only the message is signed.
+//! A transaction is a list of signatures and the message that they are over. Only the message is
+//! signed.
 
 use super::{Found, Kind};
 
 const SIGNATURE: usize = 64;
 const KEY: usize = 32;
 const BLOCKHASH: usize = 32;
-/// The bit of the first byte that says that a version follows in the other seven.
+/// The bit of the first byte that marks the other seven as a version number.
 const VERSION_BIT: u8 = 0x80;
 
-/// Whether these bytes are one of Solana's transactions. `wallet` is the key whose place has to be free.
+/// Classifies bytes as a message or a transaction. `wallet` is the key whose signature slot must be
+/// empty.
 pub(super) fn recognise(bytes: &[u8], wallet: Option<&[u8; 32]>) -> Option<Found> {
     if signers(bytes).is_some() {
         return Some(Found::Unsigned(Kind::SolanaMessage, bytes.to_vec()));
@@ -34,7 +36,7 @@ pub(super) fn recognise(bytes: &[u8], wallet: Option<&[u8; 32]>) -> Option<Found
     Some(Found::Unsigned(kind, rest.to_vec()))
 }
 
-/// The keys that have to sign a message, if the bytes are one.
+/// Returns the required signers of a message, or `None` if the bytes are not a message.
 fn signers(mut message: &[u8]) -> Option<&[[u8; KEY]]> {
     let bytes = &mut message;
     let [first] = *take(bytes, 1)? else {
@@ -74,7 +76,7 @@ fn list(bytes: &mut &[u8]) -> Option<()> {
     take(bytes, count).map(|_| ())
 }
 
-/// Seven bits a byte, least significant first, at most three bytes.
+/// Reads a compact length: seven bits per byte, least significant first, at most three bytes.
 fn length(bytes: &mut &[u8]) -> Option<usize> {
     let mut value = 0_usize;
     for shift in [0_u32, 7, 14] {

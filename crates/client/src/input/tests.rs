@@ -1,4 +1,4 @@
-//! Files that the chains' own libraries wrote, and that people saved in other ways.
+//! Files written by each chain's own libraries, in all the encodings that people save them in.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ fn wallet_of(file: &str, files: &BTreeMap<&str, Vec<u8>>) -> Wallet {
     }
 }
 
-/// What is to be signed of each file, and what it is taken for.
+/// Each file gives the expected format and signing bytes.
 const UNSIGNED: [(&str, &str, Kind); 14] = [
     ("btc-psbt", "btc-psbt", Kind::Psbt),
     ("eth-1559-payload", "eth-1559-payload", Kind::EthereumPayload),
@@ -58,7 +58,7 @@ const UNSIGNED: [(&str, &str, Kind); 14] = [
 ];
 
 #[test]
-fn what_libraries_write_is_taken_for_what_it_is() {
+fn library_output_is_recognised() {
     let files = files();
     for (file, signed, kind) in UNSIGNED {
         let input = read(&files[file], &wallet_of(file, &files)).expect(file);
@@ -174,7 +174,7 @@ fn the_same_transaction_is_read_however_it_is_written() {
 }
 
 #[test]
-fn what_cannot_be_taken_is_refused_with_its_cause() {
+fn unusable_files_are_refused_with_their_cause() {
     let files = files();
     let text = |file: &str| format!("0x{}\n", hex::encode(&files[file])).into_bytes();
     for file in
@@ -234,7 +234,7 @@ fn a_transaction_of_another_chain_is_named() {
 }
 
 #[test]
-fn whatever_else_there_is_reaches_the_decoder_as_it_is() {
+fn unrecognised_bytes_reach_the_decoder_unchanged() {
     let files = files();
     for file in files.values() {
         for wallet in ["btc", "eth", "sol"].map(|chain| wallet_of(chain, &files)) {

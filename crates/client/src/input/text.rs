@@ -1,4 +1,4 @@
-//! Text as editors, shells and other programs write it, and the bytes that it stands for.
+//! Decodes text files and the hexadecimal or base64 in them.
 
 use base64::{
     Engine as _,
@@ -8,7 +8,7 @@ use base64::{
 
 use super::Encoding;
 
-/// Padding may be there or not. Bits that no byte needs must be zero: otherwise the end is missing.
+/// Padding is optional. Trailing bits must be zero, because other values indicate truncation.
 const CONFIG: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const ENGINES: [GeneralPurpose; 2] =
@@ -23,14 +23,14 @@ pub(super) fn decode(file: &[u8]) -> Option<String> {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok()?,
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        // Without a mark, every other byte of a text in plain letters is zero.
+        // Without a byte-order mark, UTF-16 of ASCII text has a zero in every other byte.
         [1..=0xff, 0, ..] if every_other_is_zero(file, 1) => utf16(file, u16::from_le_bytes)?,
         [0, 1..=0xff, ..] if every_other_is_zero(file, 0) => utf16(file, u16::from_be_bytes)?,
         _ => String::from_utf8(file.to_vec()).ok()?,
     })
 }
 
-/// Whether characters are in it that no text has.
+/// Returns whether it has control characters that do not occur in text.
 pub(super) fn is_binary(text: &str) -> bool {
     // Some commands print colours.
     text.contains(|c: char| c.is_control() && !c.is_whitespace() && c != '\u{1b}')
@@ -45,7 +45,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     if !rest.is_empty() {
         return None;
     }
-    // Room for all of it: growing would leave copies behind, and secrets are read here too.
+    // Allocate once: secrets are read here too, and growing would leave copies in memory.
     let mut text = String::with_capacity(pairs.len().saturating_mul(3));
     for c in char::decode_utf16(pairs.iter().copied().map(unit)) {
         text.push(c.ok()?);
@@ -53,7 +53,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     Some(text)
 }
 
-/// What nobody sees, and what marks no digit.
+/// Returns whether a character is white space or invisible.
 fn is_filler(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
 }
@@ -66,14 +66,15 @@ pub(super) fn is_blank(text: &str) -> bool {
     text.chars().all(|c| is_filler(c) || is_quote(c))
 }
 
-/// The text without what folding and quoting have put into it.
+/// Removes line wrapping and quotes.
 fn unfolded(text: &str) -> String {
     let text = text.replace("\\r", "").replace("\\n", "");
     let kept = text.chars().filter(|c| !is_filler(*c) && !is_quote(*c));
     kept.collect()
 }
 
-/// The bytes of hexadecimal text; the number of digits, if it is odd; `None` for other text.
+/// Decodes hexadecimal text. The error is the number of digits if that is odd; other text gives
+/// `None`.
 pub(super) fn hex(text: &str) -> Option<Result<Vec<u8>, usize>> {
     hex_of(&unfolded(text))
 }
@@ -86,8 +87,8 @@ fn hex_of(text: &str) -> Option<Result<Vec<u8>, usize>> {
     Some(hex::decode(digits).map_err(|_| digits.len()))
 }
 
-/// Everything that one word of text may stand for.
-fn readings(word: &str) -> Vec<(Encoding, Vec<u8>)> {
+/// Returns every possible decoding of one word.
+fn decodings(word: &str) -> Vec<(Encoding, Vec<u8>)> {
     let hex = hex_of(word).and_then(Result::ok);
     let base64 = ENGINES.iter().find_map(|engine| engine.decode(word).ok());
     let hex = hex.map(|bytes| (Encoding::Hex, bytes));
@@ -95,13 +96,17 @@ fn readings(word: &str) -> Vec<(Encoding, Vec<u8>)> {
     hex.into_iter().chain(base64).collect()
 }
 
-/// What the whole text may stand for.
+/// Returns the possible decodings of the whole text.
 pub(super) fn whole(text: &str) -> Vec<(Encoding, Vec<u8>)> {
-    readings(&unfolded(text))
+    decodings(&unfolded(text))
 }
 
-/// What the long words in a text may stand for: the value in an object of JSON, or what a command printed behind a label.
+/// Returns the possible decodings of its long words, such as a JSON value or a labelled line of
+/// command output.
 pub(super) fn words(text: &str) -> Vec<(Encoding, Vec<u8>)> {
     let is_inside = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '-' | '_' | '=');
-    text.split(|c| !is_inside(c)).filter(|word| word.len() >= MIN_WORD).flat_map(readings).collect()
+    text.split(|c| !is_inside(c))
+        .filter(|word| word.len() >= MIN_WORD)
+        .flat_map(decodings)
+        .collect()
 }

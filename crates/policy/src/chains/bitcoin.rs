@@ -1,23 +1,25 @@
-//! Bitcoin transactions: an unsigned PSBT in, typed transfers or a refusal out.
+//! Bitcoin: decodes an unsigned PSBT into transfers, or refuses it.
 //!
-//! Every input must be the wallet's own: P2WPKH for ECDSA keys, P2TR spent by key alone for BIP 340 keys, at the wallet's path
-//! or at most two plain steps below it. The key is derived here and must give the output that is spent.
+//! Every input must belong to the wallet: P2WPKH for ECDSA keys, key-path P2TR for BIP 340 keys, at
+//! the wallet's path or at most two non-hardened steps below it. The decoder derives the key itself
+//! and checks it against the spent output.
 //!
-//! Choices against what has gone wrong elsewhere (attack A101):
-//! * A P2WPKH input needs its whole previous transaction: the digest of one input does not commit to the amounts of the
-//!   others (CVE-2020-14199). A P2TR digest commits to all of them.
-//! * Only `SIGHASH_ALL`, and `SIGHASH_DEFAULT` for taproot.
-//! * An output is change if the key derived here gives it, whatever the PSBT says. Where the PSBT names a key of the wallet alone and
-//!   the output pays another one, it is refused.
-//! * An output that no address names (bare scripts, unknown witness versions) is refused. `OP_RETURN` may carry data and no coins,
-//!   and needs a rule that lets coins go anywhere: to many a recipient the data says where to send them on.
-//! * Change goes back where wallet software looks for it: to an address that is spent from, to the wallet's own path, or below it
-//!   to a number, or to 0 or 1 and a number, none above [`MAX_CHANGE_NUMBER`].
-//! * The fee is at most [`MAX_RATE`] satoshi per virtual byte.
-//! * The fee is the difference of sums that were both checked, so it is exact.
+//! Rules against known PSBT attacks (attack A101):
+//! * A P2WPKH input needs its full previous transaction, because its sighash does not commit to the
+//!   amounts of the other inputs (CVE-2020-14199). A P2TR sighash commits to all of them.
+//! * Only `SIGHASH_ALL` is signed, and `SIGHASH_DEFAULT` for taproot.
+//! * An output is change only if a derived key matches it, whatever the PSBT claims. An output is
+//!   refused if the PSBT lists only a wallet key for it but it pays another key.
+//! * An output without an address (bare script, unknown witness version) is refused. `OP_RETURN`
+//!   may carry data but no value. It needs a rule that allows any destination, because many
+//!   recipients read the data as an instruction to forward the coins.
+//! * Change must go where wallet software looks for it: to the address of an input, to the wallet's
+//!   own path, or below it to `i`, `0/i` or `1/i`, with `i` at most [`MAX_CHANGE_NUMBER`].
+//! * The fee rate is at most [`MAX_RATE`] satoshi per virtual byte.
+//! * The fee is exact, because the sums of inputs and outputs are both verified.
 //!
-//! A transaction that pays nobody but the wallet (a consolidation, a child that pays for its parent) spends its fee. To rules it
-//! is a transfer of nothing to the wallet's own address.
+//! A transaction that pays only the wallet (a consolidation, or child-pays-for-parent) spends only
+//! its fee. Rules see it as a zero transfer to the wallet's own address.
 
 pub(crate) mod address;
 #[cfg_attr(not(feature = "bitcoin"), path = "bitcoin/absent.rs")]

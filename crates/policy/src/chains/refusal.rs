@@ -2,23 +2,24 @@
 
 use crate::{bitcoin, ethereum, message, solana};
 
-/// Why a transaction is not signed.
+/// The reason for refusing a transaction or message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Refusal {
-    /// By the decoder of Bitcoin transactions.
+    /// Refused by the Bitcoin decoder.
     #[error(transparent)]
     Bitcoin(#[from] bitcoin::Refusal),
-    /// By the decoder of Ethereum transactions.
+    /// Refused by the Ethereum decoder.
     #[error(transparent)]
     Ethereum(#[from] ethereum::Refusal),
-    /// The wallet's key is of a scheme that the chain does not take, or there is no key at the wallet's path.
-    #[error("the wallet's key is not one of this chain, or has no child at the wallet's path")]
+    /// The chain does not use the scheme of the wallet's key, or there is no key at the wallet's
+    /// path.
+    #[error("the wallet's key does not fit this chain, or has no child at the wallet's path")]
     Key,
-    /// By the decoder of messages.
+    /// Refused by a message decoder.
     #[error(transparent)]
     Message(#[from] message::Refusal),
-    /// By the decoder of Solana messages.
+    /// Refused by the Solana decoder.
     #[error(transparent)]
     Solana(#[from] solana::Refusal),
     /// Refused by the decoder of a family that is added through a cargo feature.

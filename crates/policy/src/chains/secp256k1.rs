@@ -1,4 +1,4 @@
-//! Keys on secp256k1, as libsecp256k1 reads them.
+//! Public keys on secp256k1, parsed by libsecp256k1.
 
 use bitcoin::{
     CompressedPublicKey,
@@ -28,7 +28,7 @@ pub(crate) fn output(scheme: Scheme, public_key: &[u8]) -> Result<BitcoinScript,
     }
 }
 
-/// A SEC1 compressed point.
+/// Parses a compressed SEC1 point.
 pub(crate) fn point(public_key: &[u8]) -> Result<PublicKey, AddressError> {
     if public_key.len() != 33 {
         return Err(AddressError::Key);

@@ -1,35 +1,39 @@
-//! Solana transactions: raw message bytes in, typed transfers or a refusal out.
+//! Solana: decodes a serialised message into transfers, or refuses it.
 //!
-//! The decoder understands legacy and version 0 messages that the wallet signs, and these instructions:
+//! The decoder accepts legacy and version 0 messages that the wallet signs, with these
+//! instructions:
 //!
 //! | program | instructions |
 //! |---|---|
-//! | System | `Transfer`; `AdvanceNonceAccount` as the first; nonce and stake accounts made for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount` |
+//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce and stake accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount` |
 //! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee` |
 //! | Associated Token Account | `Create`, `CreateIdempotent` |
-//! | Stake | `Initialize` of what the message makes, `DelegateStake`, `Deactivate`, `Withdraw` |
+//! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw` |
 //! | Memo (versions 1 and 2), ComputeBudget | text; `SetComputeUnitLimit`, `SetComputeUnitPrice` |
 //!
-//! Everything else is refused with a reason that names the instruction and the program: a node signs only what it can explain.
+//! Everything else is refused with a reason that names the instruction and the program.
 //!
-//! Choices that are stricter than the chain:
-//! * SPL Token `Transfer` is refused. It does not name the mint, so that no limit on an asset could be applied to it;
-//!   `TransferChecked` does the same and the chain checks the mint it names.
-//! * A Token-2022 transfer has exactly the four accounts of a plain one. A mint with a transfer hook needs more, so that no unknown
-//!   program is ever called. A fee of the mint's comes out of the amount.
-//! * Nonce and stake accounts have the wallet as their only authority, and nothing is locked. A nonce account with a key of its own
-//!   decodes with any amount, so that old payments stay readable; [`evaluate`](crate::evaluate::evaluate) allows only its rent.
-//! * Address lookup tables are refused: their contents are not in the signed bytes (attack A103).
-//! * No account may be named that no instruction uses, none may be writable without need, no instruction may carry more
-//!   accounts than it needs, and the message must fit one packet: no byte is without a meaning that was checked.
+//! The decoder is stricter than the chain:
+//! * SPL Token `Transfer` is refused. It does not name the mint, so no asset limit could apply to
+//!   it. Use `TransferChecked`, whose mint the chain verifies.
+//! * A Token-2022 transfer has exactly the four accounts of a plain one. This excludes transfer
+//!   hooks, which need more, so no unknown program is ever called. A transfer fee of the mint comes
+//!   out of the amount.
+//! * Nonce and stake accounts have the wallet as their only authority, and no lockup. A nonce
+//!   account with its own key decodes with any balance, so that old payments stay readable, but
+//!   [`evaluate`](crate::evaluate::evaluate) allows only its rent.
+//! * Address lookup tables are refused, because their contents are not in the signed bytes (attack
+//!   A103).
+//! * Unused accounts, needlessly writable accounts and surplus instruction accounts are refused,
+//!   and the message must fit one packet. So every byte has a checked meaning.
 //!
-//! Others may sign beside the wallet: whoever pays the fee in its place, and new accounts that have a key. [`assemble_for`] leaves
-//! their places free.
+//! A separate fee payer and new accounts with their own key may also sign. [`assemble_for`] leaves
+//! their signature slots empty.
 //!
-//! A message may leave its recent blockhash open, see [`OPEN`].
+//! A message may leave its recent blockhash open; see [`OPEN`].
 //!
-//! The destination of an SPL transfer is a *token account*, not its owner. A policy may name either, see
-//! [`associated_token_account`].
+//! The destination of an SPL transfer is a *token account*, not its owner. A policy may name
+//! either; see [`associated_token_account`].
 
 pub mod build;
 mod derive;
@@ -62,57 +66,58 @@ pub use self::refusal::Refusal;
 pub const MAX_MESSAGE: usize = 1167;
 /// The most transfers in one transaction, so that an approver can read them.
 pub const MAX_TRANSFERS: usize = 32;
-/// What the chain takes for each signature, in lamports.
+/// The base fee for each signature, in lamports.
 pub const LAMPORTS_PER_SIGNATURE: u64 = 5_000;
 /// The most compute units one transaction may have.
 pub const MAX_COMPUTE_UNITS: u32 = 1_400_000;
 /// The most compute units one instruction gets where the transaction sets no limit.
 pub const DEFAULT_COMPUTE_UNITS: u32 = 200_000;
 
-/// How many bytes one signature takes beside the message.
+/// The length of a signature in bytes.
 const SIGNATURE: usize = 64;
 
-/// What has to stay in an account of so many bytes, in lamports. Clusters may ask for less.
+/// Returns the rent-exempt balance of an account of this size, in lamports. Clusters may require
+/// less.
 const fn rent(space: u64) -> u64 {
-    /// What the chain adds to the size of each account.
+    /// The bytes that the chain adds to the size of each account.
     const OVERHEAD: u64 = 128;
     const LAMPORTS_PER_BYTE: u64 = 6_960;
     space.saturating_add(OVERHEAD).saturating_mul(LAMPORTS_PER_BYTE)
 }
 
-/// Which encoding a message has.
+/// The encoding of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
     /// Without a version byte.
     Legacy,
-    /// With the byte 0x80 in front and an (empty) list of lookup tables behind.
+    /// With the prefix 0x80 and an empty list of lookup tables at the end.
     V0,
 }
 
-/// Everything a decision needs to know about a message. Only [`decode`] makes one.
+/// A decoded message. Only [`decode`] constructs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {
     /// The encoding.
     pub version: Version,
-    /// The movements, in the order of the message; at least one.
+    /// The transfers in instruction order; at least one.
     pub transfers: Vec<Transfer>,
-    /// The most the chain can take from the wallet as fee, in lamports: 5000 for each signature and the priority fee rounded up, with
-    /// 200 000 compute units for every instruction (1 400 000 in all at most) where the message sets no limit. Nothing where
-    /// somebody else pays.
+    /// The highest fee that the wallet can be charged, in lamports; zero if another account pays.
+    /// It is 5000 for each signature plus the priority fee, rounded up. Without an explicit limit,
+    /// each instruction counts 200 000 compute units, up to 1 400 000 in total.
     pub fee_max: Amount,
-    /// The most that the wallet leaves in new token accounts of those whom it pays, in lamports.
+    /// The most rent that the wallet deposits in new token accounts of its recipients, in lamports.
     pub rent: Amount,
     /// The memo, if there is one.
     pub memo: Option<String>,
-    /// Who pays the fee: the wallet, or somebody whose signature is still missing.
+    /// The fee payer: the wallet, or an account whose signature is still missing.
     pub fee_payer: Address,
-    /// The recent blockhash, 32 bytes: the chain forgets the transaction 150 blocks later, and little more than half a minute of that
-    /// is left when a backend has it. With a nonce account, the value of its nonce. [`OPEN`] where it is put in later.
+    /// The recent blockhash, the value of the durable nonce, or [`OPEN`]. A blockhash expires after
+    /// 150 blocks, which leaves a backend little more than half a minute.
     pub blockhash: [u8; 32],
-    /// The account whose nonce the transaction uses up: it can be sent until that nonce changes.
+    /// The durable nonce account. The transaction stays valid until its nonce changes.
     pub nonce_account: Option<Address>,
-    /// The transaction in plain words, printable ASCII, one line each.
+    /// The transaction summary, in lines of printable ASCII.
     pub rendering: Vec<String>,
     /// The decimals that its transfers state for their tokens.
     pub(crate) decimals: BTreeSet<(Asset, u8)>,
@@ -120,10 +125,10 @@ pub struct Transaction {
     pub(crate) overfunded_nonce: Option<Address>,
 }
 
-/// Decodes a serialised message that the wallet with this public key is asked to sign.
+/// Decodes a serialised message for the wallet with this public key.
 ///
-/// Total on any bytes. What decodes encodes to exactly the same bytes, and the signature is over these bytes: there is no
-/// second parser (attack A100).
+/// Does not panic on any input. An accepted message re-encodes to exactly the same bytes, and those
+/// bytes are signed, so no second parser is involved (attack A100).
 ///
 /// # Errors
 /// [`Refusal`], the first reason found.
@@ -166,8 +171,8 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
     })
 }
 
-/// The transaction that goes to the chain: one signature in front of the message. For messages that the wallet alone signs; see
-/// [`assemble_for`] for all others.
+/// Builds the signed transaction of a message that only the wallet signs. Use [`assemble_for`] for
+/// all others.
 #[must_use]
 pub fn assemble(raw: &[u8], signature: &[u8; 64]) -> Vec<u8> {
     let mut out = vec![1];
@@ -176,11 +181,11 @@ pub fn assemble(raw: &[u8], signature: &[u8; 64]) -> Vec<u8> {
     out
 }
 
-/// The transaction with the wallet's signature in its place. Where others sign too, their places are filled with zeros, as
-/// Solana's own libraries do it.
+/// Builds the transaction with the wallet's signature in its slot. The slots of other signers are
+/// filled with zeros, as in Solana's own libraries.
 ///
 /// # Errors
-/// [`Refusal`] for bytes that are no message which the wallet signs.
+/// [`Refusal`] if the bytes are not a message that the wallet signs.
 pub fn assemble_for(
     raw: &[u8],
     wallet: &[u8; 32],
@@ -197,7 +202,7 @@ pub fn assemble_for(
     Ok(out)
 }
 
-/// Whether the message fits one packet beside so many signatures.
+/// Checks that the message and this many signatures fit one packet.
 fn check_length(raw: &[u8], signatures: usize) -> Result<(), Refusal> {
     let others = signatures.saturating_sub(1).saturating_mul(SIGNATURE);
     let (len, max) = (raw.len(), MAX_MESSAGE.saturating_sub(others));
@@ -209,7 +214,7 @@ mod tests {
     use super::rent;
 
     #[test]
-    fn rent_is_what_the_published_crate_says() {
+    fn rent_matches_the_solana_crate() {
         let published = solana_rent::Rent::default();
         for space in [0, 80, 165, 200, 256] {
             let bytes = usize::try_from(space).unwrap();

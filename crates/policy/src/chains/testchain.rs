@@ -1,4 +1,5 @@
-//! A minimal family that tests the extension mechanism and serves as a template. No network runs it.
+//! A minimal family that tests the extension mechanism and serves as a template. No network runs
+//! it.
 //!
 //! An address is `test_` and an Ed25519 public key in hexadecimal. A transaction is `TEST`, sender,
 //! recipient, and then amount, fee and nonce as big-endian `u64`. The signature follows it.

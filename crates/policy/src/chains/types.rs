@@ -1,4 +1,4 @@
-//! Chains, addresses, assets and transfer kinds by their names in a policy.
+//! The released types that identify chains, addresses, assets and transfer kinds.
 
 mod address;
 mod coin;
@@ -12,16 +12,17 @@ pub use self::coin::Coin;
 pub use self::spelling::Misspelt;
 use super::families;
 
-/// A chain that wallets live on.
+/// A blockchain network.
 ///
-/// The chain is part of the wallet. An Ethereum transaction names its chain id, which must be the wallet's. Transactions on
-/// Solana and Bitcoin name no network, so the policy refuses two wallets with one key on two networks of these.
+/// Each wallet is on one chain. An Ethereum transaction contains its chain id, which must be the
+/// wallet's. Solana and Bitcoin transactions do not name their network, so a policy may not use one
+/// key on two of their networks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Chain {
     /// `bitcoin:mainnet`, `bitcoin:regtest`, `bitcoin:signet`, `bitcoin:testnet`
     Bitcoin(Network),
-    /// `ethereum:<chain id>`: every chain with Ethereum's transactions, by its EIP-155 chain id.
+    /// `ethereum:<chain id>`: any EVM chain, by its EIP-155 chain id.
     Ethereum(u64),
     /// `solana:devnet`
     SolanaDevnet,
@@ -37,23 +38,23 @@ pub enum Chain {
 /// A Bitcoin network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Network {
-    /// The one with value.
+    /// The production network.
     Mainnet,
-    /// Each user's own, for tests.
+    /// A private network for tests.
     Regtest,
-    /// Blocks are signed.
+    /// A test network with signed blocks.
     Signet,
-    /// Public and reset now and then.
+    /// The public test network.
     Testnet,
 }
 
-/// Chains whose transactions have one form.
+/// A group of chains that share a transaction format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Family {
     /// Bitcoin's networks.
     Bitcoin,
-    /// Ethereum and whatever copies its transactions.
+    /// Ethereum and other EVM chains.
     Ethereum,
     /// Solana's clusters.
     Solana,
@@ -62,7 +63,7 @@ pub enum Family {
     Extension(super::extension::ExtensionId),
 }
 
-/// What a transfer moves.
+/// The coin or token that a transfer moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Asset {
     /// An ERC-20 token by the 20 bytes of its contract: `erc20:<address>`.
@@ -73,38 +74,40 @@ pub enum Asset {
     SplMint([u8; 32]),
 }
 
-/// What sort of movement a transfer is, as wallets and rules name it.
+/// The kind of a transfer, as wallets and rules name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// A call whose effect the decoder does not know; a rule must name contract and selector: `contract_call`.
+    /// A call whose effect the decoder does not know; a rule must name contract and selector:
+    /// `contract_call`.
     ContractCall,
-    /// Leave for somebody else to move an ERC-20 token; counts as spending all of it: `erc20_approve`.
+    /// An ERC-20 allowance, which counts as spending its whole amount: `erc20_approve`.
     Erc20Approve,
-    /// Movement of an ERC-20 token: `erc20_transfer`.
+    /// A transfer of an ERC-20 token: `erc20_transfer`.
     Erc20Transfer,
     /// A text that is signed and moves nothing; a rule must name the kind: `message`.
     Message,
-    /// Coins put into, or taken back from, a Solana account that the wallet alone controls, and what is done with such an account:
+    /// Funding, managing or withdrawing from a Solana account that only the wallet controls:
     /// `own_account`.
     OwnAccount,
-    /// Movement of an SPL token: `spl_transfer`.
+    /// A transfer of an SPL token: `spl_transfer`.
     SplTransfer,
     /// Coins delegated to a Solana validator, which stay the wallet's: `stake`.
     Stake,
-    /// Movement of the native coin: `transfer`. Whoever names it means `stake` and `own_account` too.
+    /// A transfer of the native coin: `transfer`. In a policy it also covers `stake` and
+    /// `own_account`.
     Transfer,
-    /// Typed data whose effect is not known here; a rule must name contract and type: `typed_data`.
+    /// Typed data with an unknown effect; a rule must name contract and type: `typed_data`.
     TypedData,
 }
 
-/// The first four bytes of the data of a call, by which a contract tells its functions apart; shown as `0x` and 8 digits.
+/// A function selector: the first four bytes of calldata, shown as `0x` and 8 digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Selector(pub [u8; 4]);
 
-/// Why a text is not a chain, address, asset or kind.
+/// Error of parsing a chain, address, asset, selector or kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChainError {
-    /// The text is no address of a chain.
+    /// The text is not an address.
     #[error(
         "address must be base58 of 32 bytes (Solana), 0x and 40 digits in the case of EIP-55 (Ethereum), or a Bitcoin address in lower case"
     )]
@@ -119,7 +122,7 @@ pub enum ChainError {
         "chain must be one of \"solana:mainnet|devnet|localnet\", \"ethereum:<chain id>\", \"bitcoin:mainnet|testnet|signet|regtest\""
     )]
     BadChain,
-    /// The text is no selector.
+    /// The text is not a selector.
     #[error("selector must be 0x and 8 lower-case hexadecimal digits")]
     BadSelector,
     /// The text names no kind.
@@ -146,7 +149,8 @@ impl Network {
 }
 
 impl Chain {
-    /// Reads a name such as `solana:mainnet`, `ethereum:1` or `bitcoin:regtest`; each chain has one.
+    /// Parses a name such as `solana:mainnet`, `ethereum:1` or `bitcoin:regtest`. Each chain has
+    /// exactly one.
     ///
     /// # Errors
     /// [`ChainError::BadChain`] for any other text.
@@ -156,7 +160,7 @@ impl Chain {
         family.and_then(|family| family.parse_network(name)).ok_or(ChainError::BadChain)
     }
 
-    /// Which form its transactions have.
+    /// Returns the chain's family.
     #[must_use]
     pub const fn family(self) -> Family {
         match self {
@@ -168,7 +172,7 @@ impl Chain {
         }
     }
 
-    /// Whether a transaction for this chain could also be put on the other one.
+    /// Returns whether a transaction for this chain is also valid on the other one.
     #[must_use]
     pub fn shares_transactions_with(self, other: Self) -> bool {
         self.family() == other.family() && self.implementation().shares_transactions(self, other)
@@ -228,7 +232,7 @@ impl Kind {
         named
     }
 
-    /// Whether such a movement can be of the asset.
+    /// Returns whether a transfer of this kind can move the asset.
     #[must_use]
     pub const fn moves(self, asset: &Asset) -> bool {
         match self {
@@ -375,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_ethereum_chain_id_keeps_networks_apart() {
+    fn only_evm_chains_have_replay_protection() {
         let parse = |text| Chain::parse(text).unwrap();
         let shares = |a, b| parse(a).shares_transactions_with(parse(b));
         assert!(shares("bitcoin:mainnet", "bitcoin:regtest"));

@@ -1,4 +1,4 @@
-//! What people call tokens, and where their decimal point stands.
+//! Display names and decimals of tokens.
 
 use super::problem::Problems;
 use super::reader::Value;
@@ -7,20 +7,21 @@ use crate::chains::{parse_in_policy, token_address};
 
 /// The longest name, in characters: too short for an address of any chain.
 const MAX_NAME: usize = 16;
-/// The most decimals at which one whole token is still an amount: 10^77 is the last power of ten below 2^256.
+/// The most decimals for which one whole token fits an amount: 10^77 is the last power of ten below
+/// 2^256.
 const MAX_DECIMALS: u8 = 77;
 
-/// How the amounts of one asset are written for people. No rule depends on it.
+/// The display format of one asset. No rule depends on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AssetEntry {
     /// The chain it is on.
     pub chain: Chain,
-    /// A token, or the coin of a chain that copies Ethereum.
+    /// A token, or the coin of an EVM chain other than Ethereum.
     pub asset: Asset,
-    /// What stands behind its amounts, such as `USDC`.
+    /// The symbol after its amounts, such as `USDC`.
     pub name: String,
-    /// How many digits of an amount in base units stand behind the decimal point.
+    /// The number of decimals.
     pub decimals: u8,
 }
 
@@ -41,7 +42,7 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     }
 }
 
-/// The policy cannot say of a coin what its chain says otherwise.
+/// Rejects an entry that contradicts the chain's native coin, or names a token of another chain.
 fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     let (chain, coin) = (entry.chain, entry.chain.coin());
     match token_address(entry.asset) {
@@ -61,7 +62,8 @@ fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     }
 }
 
-/// One word that cannot be read as more digits of the amount before it. One digit may lead, as in `1INCH`.
+/// Parses a symbol that cannot be misread as further digits of the amount before it. One digit may
+/// lead, as in `1INCH`.
 fn parse_name(text: &str) -> Result<String, String> {
     let word = text.strip_prefix(|c: char| c.is_ascii_digit());
     let word = word.unwrap_or(text);

@@ -1,5 +1,5 @@
-//! What a document must hold across its parts: nothing named twice, nothing named that is not there, no quorum that the
-//! people of the document cannot form where that would lock the document for ever.
+//! Consistency checks across a document: no duplicate names, no undefined names, and no governance
+//! quorum that cannot be met, which would lock the document permanently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use super::wallet::{AddressEntry, Wallet};
 use crate::credential::CredentialKey;
 use crate::id::{GroupId, PrincipalId, WalletId};
 
-/// A part of the document with the place it was read from.
+/// A part of the document with its position in the source.
 #[derive(Debug)]
 pub(super) struct Placed<T> {
     pub(super) value: T,
@@ -36,7 +36,7 @@ pub(super) struct Parts {
     pub(super) defence: Defence,
 }
 
-/// Notes a fault wherever a key comes a second time.
+/// Reports a problem if `key` was seen before.
 fn unique<K: Ord>(
     problems: &mut Problems<'_>,
     seen: &mut BTreeMap<K, String>,
@@ -135,7 +135,8 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-/// Whether one transaction could be signed for both wallets of one key. On Bitcoin a wallet has all the keys below its path.
+/// Returns whether one transaction could be valid for two wallets of the same key. Some families
+/// give a wallet all keys below its path.
 fn overlap(one: &Wallet, other: &Wallet) -> bool {
     let paths = if one.chain.implementation().info().owns_child_keys {
         one.path.starts_with(&other.path) || other.path.starts_with(&one.path)
@@ -229,7 +230,7 @@ pub(super) fn named_groups(parts: &Parts) -> BTreeSet<&GroupId> {
     people.chain(machines).collect()
 }
 
-/// A group is of people or of machines, unless each of its machines may count as a human.
+/// A group holds either people or machines, unless each of its machines may count as a human.
 fn check_groups(parts: &Parts, problems: &mut Problems<'_>) {
     let human: BTreeSet<&GroupId> =
         parts.people.iter().flat_map(|person| &person.value.groups).collect();

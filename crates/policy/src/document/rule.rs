@@ -1,4 +1,4 @@
-//! Rules: what they match and what they ask.
+//! Rules: the transfers that they match and the conditions that they impose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,64 +11,65 @@ use crate::chains::family_of_address;
 use crate::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::time::Period;
 
-/// One rule. Every rule that matches a transfer applies; none ends the reading of the others.
+/// One rule. Every rule that matches a transfer applies; their order does not matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The name.
     pub id: RuleId,
-    /// Whether it lets through or stops.
+    /// Whether it allows or denies.
     pub effect: Effect,
-    /// Which transfers it is about.
+    /// The transfers that it matches.
     pub matches: Match,
-    /// How much may go; empty for a deny rule.
+    /// The spending limits; empty for a deny rule.
     pub limits: Vec<Limit>,
-    /// Who must approve; empty for a deny rule.
+    /// The required approvals; empty for a deny rule.
     pub require: Vec<Requirement>,
-    /// How long after a signer first saw the request it may sign.
+    /// The time that a signer must wait after first seeing the request.
     pub delay: Period,
-    /// How long after a signer first saw the request it may no longer sign.
+    /// The time after first seeing the request from which a signer no longer signs.
     pub expires: Option<Period>,
 }
 
-/// What a matching rule does.
+/// The effect of a matching rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Lets through what satisfies its limits, approvals and delay.
+    /// Allows transfers that satisfy its limits, approvals and delay.
     Allow,
-    /// Stops, whatever other rules say.
+    /// Denies, regardless of other rules.
     Deny,
 }
 
-/// Which transfers a rule is about. An absent key matches everything.
+/// The transfers that a rule matches. An absent key matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Match {
     /// The wallets.
     pub wallets: Option<BTreeSet<WalletId>>,
     /// The kinds of transfer, with those that `transfer` covers.
     pub kinds: Option<BTreeSet<Kind>>,
-    /// The destinations. That of a Solana token transfer is a token account; naming an owner's address, also in a deny rule, names
-    /// the one token account for each mint that follows from it.
+    /// The destinations. A Solana token transfer goes to a token account; naming an owner also
+    /// names its associated token account for each mint, in deny rules too.
     pub to: Destinations,
     /// The people and machines that started the request.
     pub initiators: Option<BTreeSet<PrincipalId>>,
-    /// The contracts that are called. Together with [`selectors`](Self::selectors) this is what lets a call through whose effect
-    /// nobody here knows; other transfers match only where it is absent.
+    /// The called contracts. Together with [`selectors`](Self::selectors), this allows calls with
+    /// an unknown effect. Other transfers match only if it is absent.
     pub contracts: Option<BTreeSet<Address>>,
-    /// The first four bytes of the data of such calls.
+    /// The function selectors of such calls.
     pub selectors: Option<BTreeSet<Selector>>,
-    /// The primary types of typed data that the [`contracts`](Self::contracts) verify. A rule that names some is about such messages
-    /// and nothing else.
+    /// The primary types of typed data that the [`contracts`](Self::contracts) verify. A rule with
+    /// types matches only such messages.
     pub types: Option<BTreeSet<String>>,
-    /// What may stand in the fields of such a message, by their paths.
+    /// The allowed values of such a message's fields, by path.
     pub fields: BTreeMap<String, Allowed>,
     /// The assets.
     pub assets: Option<BTreeSet<Asset>>,
-    /// Only transactions that move more than this of the one asset that `assets` names. The whole transaction is summed,
-    /// the highest possible fee included, so splitting it into many transfers changes nothing.
+    /// Only transactions that move more than this of the one asset that `assets` names. The whole
+    /// transaction is summed, the highest possible fee included, so splitting it into many
+    /// transfers changes nothing.
     pub amount_over: Option<Amount>,
 }
 
-/// Which destinations a rule is about.
+/// The destinations that a rule matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Destinations {
     /// These addresses.
@@ -80,14 +81,14 @@ pub enum Destinations {
     Any,
 }
 
-/// How much may go, counted over everything that leaves, whichever rule let it through.
+/// A spending limit. It counts all outflow in its scope, whichever rule allowed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// What is added up.
+    /// The outflow that is summed.
     pub scope: Scope,
-    /// Over how long; absent exactly for [`Scope::Tx`].
+    /// The length of the window; absent exactly for [`Scope::Tx`].
     pub window: Option<Period>,
-    /// Of which asset; always present where `max` is.
+    /// The asset; always present if `max` is.
     pub asset: Option<Asset>,
     /// The highest total in base units.
     pub max: Option<Amount>,
@@ -95,7 +96,7 @@ pub struct Limit {
     pub count: Option<u32>,
 }
 
-/// What a limit adds up.
+/// The outflow that a limit sums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// Everything of the asset, from every wallet on the chain.
@@ -108,12 +109,12 @@ pub enum Scope {
     Wallet,
 }
 
-/// So many distinct members of a group must approve. The initiator never counts.
+/// The number of distinct members of a group who must approve. The initiator never counts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Requirement {
     /// The group.
     pub group: GroupId,
-    /// How many; at least one.
+    /// The number of approvals; at least one.
     pub min: u32,
 }
 
@@ -208,7 +209,8 @@ pub(super) fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     let amount_over = table.optional("amount_over", problems, |v, p| v.parsed(p, Amount::parse));
     table.finish(problems);
     let types = types?;
-    // Whoever names typed data by its type and no other kind means it whatever it brings about.
+    // A rule that names a type and no kind but `typed_data` matches that type whatever it decodes
+    // to.
     let only_typed = |kinds: &BTreeSet<Kind>| kinds.iter().eq([&Kind::TypedData]);
     let named = kinds?.filter(|kinds| types.is_none() || !only_typed(kinds));
     let matches = Match {
@@ -273,7 +275,7 @@ fn read_destinations(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Opti
         .map(Destinations::Addresses)
 }
 
-/// A contract's address.
+/// Parses a contract address.
 fn parse_contract(text: &str) -> Result<Address, String> {
     let has_contracts = |address| family_of_address(&address).contracts().is_some();
     match Address::read(text) {
@@ -287,7 +289,7 @@ fn parse_contract(text: &str) -> Result<Address, String> {
     }
 }
 
-/// The first four bytes of the data of a call whose effect nobody here knows, at any of these contracts.
+/// Parses a selector, rejecting those that the decoder knows for any of these contracts.
 fn parse_selector(
     text: &str,
     contracts: Option<&BTreeSet<Address>>,

@@ -19,25 +19,27 @@ pub struct Wallet {
     pub id: WalletId,
     /// The key that signs for it, 32 bytes.
     pub key_id: [u8; 32],
-    /// Which child of that key: `path = "m/0/5"`, and the key itself where it is left out. No other wallet may have the same key
-    /// and path where one transaction could be put on both chains.
+    /// The derivation path below that key, such as `m/0/5`; empty for the key itself. Two wallets
+    /// may not share key and path if one transaction could be valid on both their chains.
     pub path: Vec<u32>,
-    /// The chain it lives on.
+    /// The wallet's chain.
     pub chain: Chain,
-    /// The movements it may make, with those that `transfer` covers; anything else is refused before a rule is read.
+    /// The allowed transfer kinds, including those that `transfer` covers. Others are denied before
+    /// any rule applies.
     pub kinds: BTreeSet<Kind>,
     /// The highest fee of one transaction, in base units of the native coin.
     pub max_fee: Amount,
-    /// Up to which fee approvals of a payment hold for one that replaces it and pays the same; left out: they never do.
+    /// The highest fee at which a fee bump inherits the approvals of the payment that it replaces.
+    /// If absent, it never does.
     pub max_replacement_fee: Option<Amount>,
-    /// How often the shares of its key are to be replaced without anybody's order; left out: never.
+    /// The interval of automatic share refreshes for its key. If absent, there are none.
     pub refresh_every: Option<Period>,
 }
 
 /// One entry of the allow-list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressEntry {
-    /// What people call it; printable ASCII, at most 64 characters.
+    /// The display name; printable ASCII, at most 64 characters.
     pub label: String,
     /// The chain the address is on.
     pub chain: Chain,
@@ -45,14 +47,14 @@ pub struct AddressEntry {
     pub to: Address,
     /// The assets that may be sent there.
     pub assets: BTreeSet<Asset>,
-    /// When it was added, Unix milliseconds; for people to read.
+    /// The time at which it was added, in Unix milliseconds; informational.
     pub added_ms: u64,
-    /// When its cool-off ends, Unix milliseconds; before that the entry matches nothing.
+    /// The end of its cool-off, in Unix milliseconds. Until then the entry matches nothing.
     pub usable_after_ms: u64,
 }
 
 impl Document {
-    /// The wallets that a rule with this match is about.
+    /// Returns the wallets that a match covers.
     pub(crate) fn wallets_matching(&self, matches: &Match) -> impl Iterator<Item = &Wallet> {
         let named = matches.wallets.iter().flatten();
         let all = matches.wallets.is_none().then(|| self.wallets.values());
@@ -137,7 +139,7 @@ pub(super) fn read_address(
     Some(entry)
 }
 
-/// Reads a path such as `m/0/5`: at most [`MAX_PATH`] plain numbers below 2^31, each in its shortest form.
+/// Parses a path such as `m/0/5`: at most [`MAX_PATH`] canonical decimal numbers below 2^31.
 fn parse_path(text: &str) -> Result<Vec<u32>, &'static str> {
     const HARDENED: u32 = 1 << 31;
     let wrong = "a path is m, or m/ and numbers below 2^31 with slashes between; hardened steps need the secret key";

@@ -1,4 +1,4 @@
-//! The addresses of a request, held against the block lists.
+//! Checks the addresses of a request against the block lists.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,17 @@ use crate::chains::token_address;
 use crate::document::Document;
 use crate::document::restriction::Blocked;
 
-/// How many listed addresses of one request are named.
+/// The most block-listed addresses that are reported for one request.
 const MAX_NAMED: usize = 16;
 
-/// Notes a denial for each listed address that a request names.
+/// Adds a denial for each block-listed address in a request.
 pub(super) fn check(document: &Document, request: &Request<'_>, denials: &mut Vec<Reason>) {
     let lists = document.restrictions();
     if lists.blocks_nothing() {
         return;
     }
-    // Token accounts are derived for each mint, and an initiator must not be able to have that done for mints that no rule allows.
+    // Deriving token accounts for a mint is expensive, so an initiator must not be able to trigger
+    // it for mints that no rule allows.
     let is_allowed = denials.iter().all(|reason| reason.code != Code::NoRule);
     let mut found: BTreeMap<Address, (String, Blocked<'_>)> = BTreeMap::new();
     let mut note = |role: &dyn Fn() -> String, blocked| {

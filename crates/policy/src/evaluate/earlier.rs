@@ -1,7 +1,8 @@
-//! Approvals of an earlier version of a request, where they hold for the request itself.
+//! Carries approvals over from an earlier version of a request.
 //!
-//! A payment that got stuck is asked for again with a higher fee. Whom it pays how much was approved before, and the chain takes only one of
-//! the two. So the approvals hold on if nothing else differs, up to the fee that the wallet names in the policy.
+//! A stuck payment is resubmitted with a higher fee. Its recipients and amounts are already
+//! approved, and the chain confirms only one of the two. So the approvals stay valid if nothing
+//! else differs, up to the wallet's `max_replacement_fee`.
 
 use std::collections::BTreeSet;
 
@@ -16,24 +17,25 @@ use crate::reading::Lines;
 use crate::statement::SignedStatement;
 use crate::transaction::WalletKeys;
 
-/// An earlier version whose approvals hold.
+/// An earlier version whose approvals count for the current request.
 #[derive(Debug)]
-pub(super) struct Ground {
+pub(super) struct Predecessor {
     pub(super) signed: SignedIntent,
     pub(super) approvals: Vec<SignedStatement>,
-    /// What its approvers saw, as this side renders it.
+    /// The lines that its approvers saw, as rendered locally.
     pub(super) lines: Lines,
     pub(super) first_seen_ms: u64,
 }
 
-/// The earlier version that the ledger knows of, if approvals of it hold for this request; otherwise why not.
+/// Returns the earlier version in the ledger whose approvals count for this request. The error
+/// explains why those of a replaced request do not.
 pub(super) fn find(
     document: &Document,
     request: &Request<'_>,
     signed: &SignedIntent,
     keys: &dyn WalletKeys,
     facts: &Facts<'_>,
-) -> Result<Option<Ground>, Reason> {
+) -> Result<Option<Predecessor>, Reason> {
     let uses = &request.transaction.conflicts;
     let Some(earlier) = facts.ledger.earlier(uses, facts.now_ms) else {
         return Ok(None);
@@ -47,7 +49,7 @@ pub(super) fn find(
     if !same_order || earlier.signed.digest() == signed.digest() {
         return Ok(None);
     }
-    // Whatever could not be asked for today gives nothing on.
+    // A request that would be invalid today passes on no approvals.
     let Ok(asked) = Request::check(document, keys, &earlier.signed, facts.now_ms) else {
         return Ok(None);
     };
@@ -80,20 +82,21 @@ pub(super) fn find(
     };
     match why {
         Some(message) => Err(Reason::new(Code::ApprovalIgnored, message)),
-        None => Ok(Some(ground(document, earlier, &asked))),
+        None => Ok(Some(predecessor(document, earlier, &asked))),
     }
 }
 
-/// Whether whoever uses these things uses all that the earlier request does. Sharing one of them is not enough: of an approved payment of two
-/// outputs, two others could each spend one, and both be confirmed.
+/// Returns whether `uses` includes all conflict keys of the earlier request. One shared key is not
+/// enough: if an approved payment spends two outputs, two other payments could spend one each and
+/// both be confirmed.
 fn covers(uses: &[ConflictKey], earlier: &[ConflictKey]) -> bool {
     let is_sure = |key: &ConflictKey| !matches!(key, ConflictKey::DurableNonce { .. });
     let uses: BTreeSet<&ConflictKey> = uses.iter().collect();
     !earlier.is_empty() && earlier.iter().all(|key| is_sure(key) && uses.contains(key))
 }
 
-fn ground(document: &Document, earlier: Earlier, asked: &Request<'_>) -> Ground {
-    Ground {
+fn predecessor(document: &Document, earlier: Earlier, asked: &Request<'_>) -> Predecessor {
+    Predecessor {
         lines: Lines::new(document, earlier.signed.intent(), &asked.transaction),
         signed: earlier.signed,
         approvals: earlier.approvals,

@@ -1,4 +1,4 @@
-//! What the risk gate's answer, or its silence, does to a request.
+//! Applies the risk gate's answer, or its absence, to a request.
 
 use super::Facts;
 use super::reason::{Code, Reason};
@@ -11,18 +11,18 @@ use crate::intent::Intent;
 use crate::statement::SignedStatement;
 use crate::time::format_utc;
 
-/// How a request stands with the gate, unless that has refused it.
+/// The effect of the risk gate on a request that it has not refused.
 #[derive(Debug)]
-pub(super) enum Gated {
+pub(super) enum GateOutcome {
     /// It adds nothing to the rules.
     No,
-    /// It has time to answer until then, Unix milliseconds.
+    /// It may still answer until this time, in Unix milliseconds.
     Until(u64, Reason),
-    /// Its people must approve, and why.
+    /// The gate's approvers must approve, for this reason.
     Asks(Reason),
 }
 
-/// Notes a refusal as a denial, and has the gate's people count among those whom rules ask.
+/// Adds a denial if the gate refuses, and requires the gate's approvers if it asks.
 pub(super) fn check<'d>(
     document: &'d Document,
     (intent, request): (&Intent, &Request<'_>),
@@ -30,15 +30,15 @@ pub(super) fn check<'d>(
     facts: &Facts<'_>,
     matched: &mut Matched<'d>,
     denials: &mut Vec<Reason>,
-) -> Gated {
+) -> GateOutcome {
     let gate = document.gate();
     let Some(gate) = gate.filter(|gate| gate.covers(&request.wallet.id)) else {
-        return Gated::No;
+        return GateOutcome::No;
     };
     let (id, silence) = (gate.id(), gate.silence());
     let (said, outdated) = strictest(document, gate, intent, request, statements);
     let (answer, why) = match said {
-        // A suspension must not take a refusal away: one person can order it.
+        // One person can order a suspension, so it must not cancel a refusal.
         Some(said)
             if said.answer < silence
                 && document.is_suspended(&CredentialKey::Ed25519(*gate.key())) =>
@@ -57,10 +57,11 @@ pub(super) fn check<'d>(
             let until_ms = seen_ms.saturating_add(gate.timeout().as_ms());
             if facts.now_ms < until_ms {
                 let until = format_utc(until_ms);
-                let reason = Reason::new(Code::Delay, format!("risk gate {id} is to answer first"))
-                    .rule(id)
-                    .remedy(format!("no answer by {until} counts as {silence}"));
-                return Gated::Until(until_ms, reason);
+                let reason =
+                    Reason::new(Code::Delay, format!("waiting for the answer of risk gate {id}"))
+                        .rule(id)
+                        .remedy(format!("no answer by {until} counts as {silence}"));
+                return GateOutcome::Until(until_ms, reason);
             }
             let timeout = gate.timeout();
             let why = format!(
@@ -69,7 +70,7 @@ pub(super) fn check<'d>(
             (silence, why)
         }
     };
-    // Its signature cannot be checked any more, so it ends no request: people decide.
+    // An answer under a former name or key cannot be verified, so it only escalates to approvers.
     let (answer, why) = match outdated {
         Some(before) if before > Answer::Go && answer == Answer::Go => {
             let why =
@@ -79,10 +80,10 @@ pub(super) fn check<'d>(
         _ => (answer, why),
     };
     match answer {
-        Answer::Go => Gated::No,
+        Answer::Go => GateOutcome::No,
         Answer::Ask => {
             matched.add(gate.rule(), request);
-            Gated::Asks(Reason::new(Code::ApprovalsMissing, why).rule(id))
+            GateOutcome::Asks(Reason::new(Code::ApprovalsMissing, why).rule(id))
         }
         Answer::Refuse => {
             let reason = Reason::new(Code::DeniedByRule, why).rule(id);
@@ -90,12 +91,13 @@ pub(super) fn check<'d>(
                 reason
                     .remedy("ask the risk gate's operator; its refusal is final for this request"),
             );
-            Gated::No
+            GateOutcome::No
         }
     }
 }
 
-/// The strictest of the answers that the gate has signed, and of those that do not verify under its present name and key.
+/// Returns the strictest verified answer, and the strictest of those that do not verify under the
+/// gate's current name and key.
 fn strictest(
     document: &Document,
     gate: &Gate,
@@ -113,7 +115,7 @@ fn strictest(
     let (valid, others): (Vec<_>, Vec<_>) = all.partition(|(signed, said)| {
         signed.person() == gate.id().as_str() && said.verifies(gate, &question)
     });
-    // What a voter has signed is no gate's answer, whatever its form.
+    // A statement signed by an approver is never a gate's answer, whatever its form.
     let is_by_voter = |signed: &SignedStatement| {
         let voter = document.enrolled(signed.person(), signed.credential());
         voter.is_some_and(|(_, key)| signed.verify(&key).is_ok())

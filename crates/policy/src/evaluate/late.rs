@@ -1,4 +1,4 @@
-//! The blockhash of a Solana message that left it open.
+//! Fills in the blockhash of a transaction that was approved without one.
 
 use super::reason::{Code, Reason};
 use super::request::Request;
@@ -9,19 +9,19 @@ use crate::document::Document;
 use crate::intent::SignedIntent;
 use crate::statement::{LateBlockhash, SignedStatement, Statement};
 
-/// What a request signs in the end.
+/// The bytes that a request finally signs.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Bytes {
+pub(super) enum Payload {
     /// Exactly the transaction of its intent.
-    AsAsked,
-    /// The message of its intent with the blockhash that its initiator has put in.
-    With(Vec<u8>),
-    /// Not known yet.
+    Unchanged,
+    /// The intent's message with the blockhash that its initiator supplied.
+    Completed(Vec<u8>),
+    /// The blockhash is still missing.
     Open,
 }
 
-/// Looks for the blockhash of a request, and has its signature made over the message that holds it. The first one counts, whatever else is
-/// shown: whoever signs sees to it that there is no second.
+/// Finds the request's blockhash and replaces its signing task by one over the completed message.
+/// Only the first blockhash counts; signers must ensure that they accept no second one.
 pub(super) fn complete(
     document: &Document,
     request: &mut Request<'_>,
@@ -29,43 +29,44 @@ pub(super) fn complete(
     statements: &[SignedStatement],
     facts: &Facts<'_>,
     denials: &mut Vec<Reason>,
-) -> Bytes {
+) -> Payload {
     if !request.remarks.is_open {
-        return Bytes::AsAsked;
+        return Payload::Unchanged;
     }
     let Some(hook) = request.wallet.chain.implementation().late_binding() else {
-        return Bytes::Open;
+        return Payload::Open;
     };
     let mut said = statements.iter();
     let said = said.find_map(|statement| late_blockhash(document, signed, statement));
     let Some(late) = said else {
-        return Bytes::Open;
+        return Payload::Open;
     };
     if late.common.check_time(facts.now_ms, MAX_SKEW_MS).is_err() {
         let message = format!(
-            "its blockhash {} is too old to be signed: the chain has forgotten it",
+            "its blockhash {} is too old to be signed: it has expired on the chain",
             bs58::encode(late.blockhash).into_string()
         );
         denials.push(
             Reason::new(Code::Expired, message)
                 .remedy("check the chain: the payment may have been signed with that blockhash"),
         );
-        return Bytes::Open;
+        return Payload::Open;
     }
     match hook.bind(&signed.intent().raw_tx, &late.blockhash) {
         Ok(message) => {
             let bound = Bound { raw: &message, path: &request.wallet.path };
             request.transaction.tasks = vec![hook.task(bound)];
-            Bytes::With(message)
+            Payload::Completed(message)
         }
         Err(refusal) => {
             denials.push(Reason::new(Code::Undecodable, refusal.to_string()));
-            Bytes::Open
+            Payload::Open
         }
     }
 }
 
-/// What a statement says if it is the blockhash of this request, signed by a key with which its initiator may ask.
+/// Returns the statement's blockhash if it is for this request and signed by one of the initiator's
+/// keys.
 #[must_use]
 pub fn late_blockhash<'s>(
     document: &Document,
@@ -84,7 +85,7 @@ pub fn late_blockhash<'s>(
     (about && keys.into_iter().any(is_signed)).then_some(late)
 }
 
-/// What a request says that waits for nothing else.
+/// Returns the reason for a request that lacks only its blockhash.
 pub(super) fn missing() -> Reason {
     Reason::new(
         Code::BlockhashMissing,

@@ -1,4 +1,4 @@
-//! What leaves, held against every limit of every rule that applies.
+//! Checks a request's outflow against every limit of every matching rule.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::ledger::{ScopeKey, unlocks, window_start};
 use crate::meter::{Counted, Meter, Metered, Weighed};
 use crate::time::{Period, format_utc};
 
-/// Notes a denial for each limit that would be exceeded, and returns what the request asks of windowed ones: of those that add up the
-/// same, the strictest.
+/// Adds a denial for each limit that would be exceeded. Returns the request's demands on windowed
+/// limits, with the strictest limit for each counter.
 pub(super) fn check(
     matched: &Matched<'_>,
     request: &Request<'_>,
@@ -78,7 +78,7 @@ fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
     })
 }
 
-/// What this request adds to a scope.
+/// Returns the amount that the request adds to a scope.
 fn asked(scope: &ScopeKey, request: &Request<'_>) -> Amount {
     match scope {
         ScopeKey::Asset { asset, .. } | ScopeKey::Wallet { asset: Some(asset), .. } => {
@@ -139,7 +139,8 @@ fn exceeds(weighed: Weighed) -> Option<Reason> {
     }
 }
 
-/// An amount, by somebody who sees everything that is spent, or who keeps a part of the limit for what is seen.
+/// Checks an amount limit for a party that sees all spending, or that enforces a fraction of the
+/// limit on the spending that it sees.
 fn check_sum(scope: &ScopeKey, metered: &Metered, start: u64, facts: &Facts<'_>) -> Option<Reason> {
     let (window, asked) = (metered.meter.window(), metered.asked);
     let cap = facts.share_of_limit.of(metered.limit);
@@ -157,7 +158,7 @@ fn check_sum(scope: &ScopeKey, metered: &Metered, start: u64, facts: &Facts<'_>)
     Some(Reason::new(Code::Limit, message).remedy(remedy))
 }
 
-/// The same for a number of transactions.
+/// Like [`check_sum`], for a limit on the number of transactions.
 fn check_count(
     scope: &ScopeKey,
     metered: &Metered,

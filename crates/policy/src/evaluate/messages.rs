@@ -1,4 +1,4 @@
-//! What rules say of messages, and what is said of those that no rule names.
+//! Matches rules against signed messages, and explains those that no rule allows.
 
 use super::reason::{Code, Reason};
 use super::request::Request;
@@ -7,23 +7,23 @@ use crate::document::{Effect, Match, Rule};
 use crate::message::Typed;
 use crate::transaction::Transfer;
 
-/// Whether a rule that names a type of typed data is about this message.
+/// Returns whether a rule that names a type of typed data matches this message.
 pub(super) fn is_named(matches: &Match, typed: &Typed) -> bool {
     let contracts = matches.contracts.as_ref();
     let types = matches.types.as_ref();
     contracts.is_some_and(|contracts| contracts.contains(&typed.contract))
         && types.is_some_and(|types| types.contains(&typed.name))
         && matches.fields.iter().all(|(path, allowed)| {
-            // All that a list has at this place, and at least one: what is not there is not what the rule asks for.
+            // The field must be present, and in a list every element must be allowed.
             let mut there = typed.fields.iter().filter(|field| field.path == *path);
             there.next().is_some_and(|first| allowed.has(first))
                 && there.all(|field| allowed.has(field))
         })
 }
 
-/// Whether a rule that names no type is about a movement of this kind. A message whose effect is not known is let through only by
-/// a rule that says so.
-pub(super) fn takes(rule: &Rule, kind: Kind) -> bool {
+/// Returns whether a rule without a type matches transfers of this kind. A message with an unknown
+/// effect is allowed only by a rule that names it explicitly.
+pub(super) fn covers_kind(rule: &Rule, kind: Kind) -> bool {
     rule.effect == Effect::Deny
         || match kind {
             Kind::Message => rule.matches.kinds.is_some(),
@@ -32,7 +32,7 @@ pub(super) fn takes(rule: &Rule, kind: Kind) -> bool {
         }
 }
 
-/// Why no rule allows a message, with the rule that would.
+/// Explains that no rule allows a message, and suggests one that would.
 pub(super) fn no_rule(transfer: &Transfer, request: &Request<'_>) -> Option<Reason> {
     let (wallet, initiator) = (&request.wallet.id, &request.initiator);
     let (what, names) = match (transfer.kind, &request.remarks.typed) {

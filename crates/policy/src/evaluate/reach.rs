@@ -1,4 +1,4 @@
-//! Whether money that goes to a destination reaches an address that the policy names.
+//! Decides whether a transfer reaches an address that the policy names.
 
 mod recipients;
 
@@ -12,15 +12,15 @@ use crate::chains::{family_of_address, token_address};
 use crate::document::AddressEntry;
 use crate::transaction::Transfer;
 
-/// Token accounts by owner, mint and program, each derived once: it costs some ten microseconds, and a policy may name thousands of
-/// owners in many rules.
+/// A cache of token accounts by owner, mint and program. A derivation takes about ten microseconds,
+/// and a policy may name thousands of owners in many rules.
 #[derive(Debug, Default)]
 pub(crate) struct Reach {
     accounts: RefCell<BTreeMap<(Address, Address, usize), Option<Address>>>,
 }
 
 impl Reach {
-    /// Whether a transfer goes to one of the addresses, or into a token account that follows from one.
+    /// Returns whether a transfer goes to one of the addresses or to one of their token accounts.
     pub(super) fn is_to_one(&self, addresses: &BTreeSet<Address>, transfer: &Transfer) -> bool {
         addresses.contains(&transfer.to)
             || programs_of(transfer.asset).any(|program| {
@@ -29,7 +29,7 @@ impl Reach {
             })
     }
 
-    /// Whether a transfer to `to` with these [`recipients`] reaches one of the addresses.
+    /// Returns whether a transfer to `to` with these [`recipients`] reaches one of the addresses.
     pub(super) fn reaches(
         &self,
         addresses: &BTreeSet<Address>,
@@ -46,12 +46,14 @@ impl Reach {
         })
     }
 
-    /// Whether an account is the associated token account of an owner for a mint, under either token program.
+    /// Returns whether `account` is the owner's token account for the mint, under any token
+    /// program.
     pub(super) fn owns(&self, owner: &Address, account: Address, mint: Address) -> bool {
         programs(&mint).any(|program| self.account(owner, mint, program) == Some(account))
     }
 
-    /// From when on the allow-list has the destination of a transfer: now, if any entry says so, and otherwise the earliest.
+    /// Returns the time from which the allow-list permits a transfer's destination: that of an
+    /// entry that is already usable, or else the earliest.
     pub(super) fn usable_after_ms(
         &self,
         entries: &[AddressEntry],
@@ -70,7 +72,8 @@ impl Reach {
         earliest
     }
 
-    /// The entries of the allow-list that have the destination of a transfer for its asset; that of the address itself first.
+    /// Returns the allow-list entries that cover a transfer's destination and asset, the entry for
+    /// the address itself first.
     pub(crate) fn listed<'d>(
         &self,
         entries: &'d [AddressEntry],

@@ -1,4 +1,4 @@
-//! Reasons: a code for programs, a sentence and the way out for people.
+//! The reasons in a verdict: a code for programs, and a message and remedy for people.
 
 use core::fmt;
 
@@ -7,28 +7,28 @@ use crate::id::RuleId;
 /// One reason why a request is not signed (now).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// What sort of reason.
+    /// The category of the reason.
     pub code: Code,
     /// The rule it comes from, if it comes from one.
     pub rule: Option<RuleId>,
-    /// What is the case.
+    /// A description of the problem.
     pub message: String,
     /// The smallest change that would pass, if there is one.
     pub remedy: Option<String>,
 }
 
-/// What sort of reason.
+/// The category of a [`Reason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Code {
     /// The address is on the allow-list but its cool-off has not ended.
     AddressCoolingOff,
-    /// An approval was handed in that does not count.
+    /// A submitted approval does not count.
     ApprovalIgnored,
     /// More people must approve.
     ApprovalsMissing,
-    /// So many people cannot approve: the group has not enough members besides the initiator.
+    /// The group has too few members besides the initiator to reach its quorum.
     ApprovalsUnreachable,
-    /// Nothing else is missing: the initiator has to put in the blockhash that the message leaves open.
+    /// Only the blockhash is missing, which the initiator must supply.
     BlockhashMissing,
     /// The request names another chain than the wallet's.
     ChainMismatch,
@@ -40,13 +40,13 @@ pub enum Code {
     Delay,
     /// A deny rule matches.
     DeniedByRule,
-    /// The time to sign has ended.
+    /// The request has expired.
     Expired,
     /// The highest possible fee is above the wallet's.
     FeeTooHigh,
     /// Signing is stopped.
     Frozen,
-    /// The request was made further in the future than clocks may differ.
+    /// The request's creation time is further ahead than the allowed clock skew.
     FromTheFuture,
     /// The initiator is unknown or did not sign.
     Initiator,
@@ -60,9 +60,9 @@ pub enum Code {
     NoRule,
     /// The policy is not in force yet.
     PolicyNotInForce,
-    /// Somebody said no.
+    /// An approver rejected the request.
     Rejected,
-    /// The transaction is not one that can be explained.
+    /// The decoder refuses the transaction.
     Undecodable,
     /// The policy has no such wallet.
     UnknownWallet,
@@ -99,7 +99,7 @@ impl Code {
         }
     }
 
-    /// Whether time, or a lifted freeze, alone can take the reason away.
+    /// Returns whether the reason can go away with time or a lifted freeze alone.
     #[must_use]
     pub const fn may_pass_later(self) -> bool {
         matches!(

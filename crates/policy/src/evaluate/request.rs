@@ -1,4 +1,4 @@
-//! The request held against the policy and against its own transaction, before any rule is read.
+//! Checks a request against the policy and decodes its transaction, before any rule is applied.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::ledger::Debit;
 use crate::time::format_utc;
 use crate::transaction::{self, Remarks, Transaction, Violation, WalletKeys};
 
-/// A request whose names, signature and transaction hold.
+/// A request with valid names, signature and transaction.
 #[derive(Debug)]
 pub(super) struct Request<'d> {
     pub(super) wallet: &'d Wallet,
@@ -44,7 +44,7 @@ impl<'d> Request<'d> {
         }
         if intent.created_ms > now_ms.saturating_add(MAX_SKEW_MS) {
             let message = format!(
-                "the request was made at {}, which is still to come",
+                "the request was made at {}, which is in the future",
                 format_utc(intent.created_ms)
             );
             reasons.push(
@@ -73,7 +73,7 @@ impl<'d> Request<'d> {
             );
             reasons.push(Reason::new(Code::ChainMismatch, message));
         }
-        // Nobody has work done here without a good signature.
+        // Decode only for an authenticated initiator.
         let transaction = initiator.as_ref().and_then(|_| {
             let decoded = decode(wallet, &intent.raw_tx, keys);
             decoded.map_err(|reason| reasons.push(reason)).ok()
@@ -118,12 +118,12 @@ impl<'d> Request<'d> {
         Ok(Self { wallet, initiator, transaction, remarks, debits, totals })
     }
 
-    /// All that leaves of an asset, the highest possible fee and rent included.
+    /// Returns the total outflow of an asset, including the highest possible fee and rent.
     pub(super) fn total(&self, asset: Asset) -> Amount {
         self.totals.get(&asset).copied().unwrap_or(Amount::ZERO)
     }
 
-    /// All of an asset that goes to one destination.
+    /// Returns the total of an asset that goes to one destination.
     pub(super) fn total_to(&self, to: Address, asset: Asset) -> Amount {
         let matching = self
             .debits
@@ -132,7 +132,8 @@ impl<'d> Request<'d> {
         matching.fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount))
     }
 
-    /// What it uses up on its chain must not be what another request may still use, unless both are versions of one transaction.
+    /// Denies a request that shares a conflict key with another that may still be signed, unless
+    /// both are versions of one transaction.
     pub(super) fn check_conflicts(&self, facts: &Facts<'_>, denials: &mut Vec<Reason>) {
         let uses = &self.transaction.conflicts;
         let held = |name: &[u8; 32]| facts.ledger.held_version(name, facts.now_ms);
@@ -152,7 +153,7 @@ impl<'d> Request<'d> {
         }
     }
 
-    /// The wallet's own bounds, which no rule can widen.
+    /// Checks the wallet's own bounds, which no rule can widen.
     pub(super) fn check_wallet_bounds(&self, denials: &mut Vec<Reason>) {
         for transfer in &self.transaction.transfers {
             if !self.wallet.kinds.contains(&transfer.kind) {
@@ -177,7 +178,7 @@ impl<'d> Request<'d> {
             );
             denials.push(
                 Reason::new(Code::FeeTooHigh, message)
-                    .remedy("lower the fee of the transaction, or the highest that it can reach"),
+                    .remedy("lower the transaction's fee or its maximum fee"),
             );
         }
     }
@@ -192,7 +193,7 @@ fn check_initiator(
     let keys = document.initiator_keys(name);
     if keys.is_empty() {
         let message =
-            format!("{name} is no machine of the policy and no person with an ed25519 key");
+            format!("{name} is neither a machine of the policy nor a person with an ed25519 key");
         reasons.push(Reason::new(Code::Initiator, message));
         return None;
     }

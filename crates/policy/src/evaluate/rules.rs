@@ -1,4 +1,4 @@
-//! Which rules match which transfers.
+//! Matches rules against transfers.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -13,15 +13,16 @@ use crate::message::Typed;
 use crate::time::{Period, format_utc};
 use crate::transaction::Transfer;
 
-/// How many transfers that no rule allows are named one by one.
+/// The most unmatched transfers that are reported individually.
 const MAX_TRANSFERS_NAMED: usize = 16;
 
-/// How a transfer stands to a rule.
+/// The result of matching one transfer against one rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fit {
     /// It matches.
     Yes,
-    /// It reaches a destination of an allow rule through a token account. The rule does not allow it, but its conditions apply.
+    /// It reaches a destination of an allow rule through a token account. The rule does not allow
+    /// it, but its conditions apply.
     Indirect,
     /// It would match once the cool-off of its destination ends at that instant.
     Cooling(u64),
@@ -40,7 +41,7 @@ pub(super) struct RuleMatch<'d> {
     indirect: BTreeSet<usize>,
 }
 
-/// Every rule that matches a transfer, and what nearly does.
+/// The rules that match a request's transfers, and the near misses.
 #[derive(Debug)]
 pub(super) struct Matched<'d> {
     allow: Vec<RuleMatch<'d>>,
@@ -92,8 +93,8 @@ impl<'d> Matched<'d> {
         matched
     }
 
-    /// Has what a rule asks apply to the whole request, if it is about its wallet. This comes after [`Self::check`], or the rule would
-    /// allow the request.
+    /// Applies a rule's conditions to the whole request if it covers the wallet. Call this after
+    /// [`Self::check`], or the rule would allow the request.
     pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
         if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
             let transfers = (0..request.transaction.transfers.len()).collect();
@@ -111,7 +112,7 @@ impl<'d> Matched<'d> {
         self.allow.iter().map(|found| found.rule)
     }
 
-    /// Notes a denial for each deny rule that matches and for each transfer that no allow rule matches.
+    /// Adds a denial for each matching deny rule and for each transfer that no allow rule matches.
     pub(super) fn check(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
         for found in &self.deny {
             let message = "a deny rule matches and no other rule can overrule it";
@@ -130,7 +131,8 @@ impl<'d> Matched<'d> {
             let message = format!("no rule allows {more} more transfers of the transaction");
             denials.push(Reason::new(Code::NoRule, message));
         }
-        // The allow-list says who may have the value. With data beside it a recipient may send it on to anybody.
+        // The allow-list restricts who receives the value, but attached data may make a recipient
+        // forward it to anyone.
         let anywhere = |found: &RuleMatch<'_>| found.rule.matches.to == Destinations::Any;
         if request.remarks.has_data && !self.allow.iter().any(anywhere) {
             let message = "the transaction writes data on the chain, by which a recipient may send the value on, and no rule allows that";
@@ -188,7 +190,7 @@ impl<'d> Matched<'d> {
         self.allows().filter_map(|rule| rule.expires).min()
     }
 
-    /// Says until when the longest delay lasts.
+    /// Returns the reason that says when the longest delay ends.
     pub(super) fn delay_reason(&self, not_before_ms: u64) -> Reason {
         let longest = self.delay();
         let reason = Reason::new(Code::Delay, format!("a delay of {longest} applies"))
@@ -214,8 +216,8 @@ fn in_set<T: Ord>(set: Option<&BTreeSet<T>>, value: &T) -> bool {
     set.is_none_or(|set| set.contains(value))
 }
 
-/// Whether a rule speaks of the function that is called, or of the message that is signed. A call whose effect nobody knows is let
-/// through only by a rule that names contract and selector, also where a Safe makes it.
+/// Returns whether a rule covers the called function or the signed message. A call with an unknown
+/// effect is allowed only by a rule that names contract and selector, even if a Safe makes it.
 fn fits_call(rule: &Rule, transfer: &Transfer, typed: Option<&Typed>) -> bool {
     let Match { contracts, selectors, types, .. } = &rule.matches;
     let is_known = transfer.kind != Kind::ContractCall || rule.effect == Effect::Deny;
@@ -223,7 +225,7 @@ fn fits_call(rule: &Rule, transfer: &Transfer, typed: Option<&Typed>) -> bool {
         return is_known && typed.is_some_and(|typed| messages::is_named(&rule.matches, typed));
     }
     match (contracts, selectors) {
-        (None, None) => is_known && messages::takes(rule, transfer.kind),
+        (None, None) => is_known && messages::covers_kind(rule, transfer.kind),
         _ => transfer.selector.is_some_and(|selector| {
             in_set(contracts.as_ref(), &transfer.to) && in_set(selectors.as_ref(), &selector)
         }),
@@ -265,7 +267,8 @@ fn fit(
     }
 }
 
-/// How a transfer that a rule would match but for its destination stands to the rule, by the other parties that it reaches.
+/// Matches a transfer that fits a rule in all but its destination, using the other parties that it
+/// reaches.
 fn fit_indirectly(
     rule: &Rule,
     document: &Document,
@@ -273,8 +276,9 @@ fn fit_indirectly(
     reach: &Reach,
     now_ms: u64,
 ) -> Fit {
-    // An allow rule's conditions follow token accounts only. `classify` takes rules with other addresses to be disjoint in every
-    // other case, and would call it a tightening to drop conditions that went further.
+    // An allow rule's conditions follow token accounts only. In all other cases `classify` treats
+    // rules with different addresses as disjoint, so it would misclassify the removal of wider
+    // conditions as a tightening.
     let owns = |owner: &Address| {
         reached.iter().any(|recipient| {
             matches!(*recipient, Recipient::Owner { mint } if reach.owns(owner, transfer.to, mint))

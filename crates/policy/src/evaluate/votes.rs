@@ -1,8 +1,8 @@
-//! Approvals: which of them count, for whom, and who is still missing.
+//! Counts approvals and rejections, and finds the groups that still lack approvals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::earlier::Ground;
+use super::earlier::Predecessor;
 use super::reason::{Code, Reason};
 use super::rules::Matched;
 use super::{MAX_SKEW_MS, Missing};
@@ -16,24 +16,24 @@ use crate::statement::{Assurance, SignedStatement, Statement};
 /// The votes on one request.
 #[derive(Debug)]
 pub(super) struct Votes {
-    /// Whose approval counts.
+    /// The principals whose approval counts.
     pub(super) approvers: BTreeSet<PrincipalId>,
-    /// How each of them signed, which decides in which of their groups they count.
+    /// The assurance level of each approval, which decides in which groups it counts.
     assurances: Vec<(PrincipalId, Assurance)>,
-    /// Who said no.
+    /// The principals who rejected.
     rejecters: BTreeSet<PrincipalId>,
-    /// What was handed in and does not count.
+    /// The submitted statements that do not count.
     pub(super) ignored: Vec<Reason>,
 }
 
-/// What is voted on.
+/// The subject of the votes.
 #[derive(Debug)]
-pub(super) struct Asked<'a> {
+pub(super) struct Subject<'a> {
     pub(super) intent: &'a Intent,
-    /// What its approvers see, as this side renders it.
+    /// The lines that its approvers see, as rendered locally.
     pub(super) lines: &'a Lines,
     /// An earlier request whose approvals count for it.
-    pub(super) ground: Option<&'a Ground>,
+    pub(super) predecessor: Option<&'a Predecessor>,
 }
 
 enum Vote {
@@ -46,7 +46,7 @@ impl Votes {
         document: &Document,
         hash: &PolicyHash,
         matched: &Matched<'_>,
-        asked: &Asked<'_>,
+        asked: &Subject<'_>,
         statements: &[SignedStatement],
         now_ms: u64,
     ) -> Self {
@@ -56,7 +56,7 @@ impl Votes {
             rejecters: BTreeSet::new(),
             ignored: Vec::new(),
         };
-        let given = asked.ground.map_or(&[][..], |ground| &ground.approvals);
+        let given = asked.predecessor.map_or(&[][..], |predecessor| &predecessor.approvals);
         let gate = document.gate().map(|gate| gate.id().as_str());
         let is_vote = |signed: &&SignedStatement| Some(signed.person()) != gate;
         for signed in statements.iter().chain(given).filter(is_vote) {
@@ -65,10 +65,11 @@ impl Votes {
                 Statement::Approval(approval) => Some(approval.request),
                 _ => None,
             };
-            let ground = asked.ground;
-            let ground = ground.filter(|ground| about == Some(ground.signed.digest()));
-            let (intent, lines) = ground.map_or((asked.intent, asked.lines), |ground| {
-                (ground.signed.intent(), &ground.lines)
+            let predecessor = asked.predecessor;
+            let predecessor =
+                predecessor.filter(|predecessor| about == Some(predecessor.signed.digest()));
+            let (intent, lines) = predecessor.map_or((asked.intent, asked.lines), |predecessor| {
+                (predecessor.signed.intent(), &predecessor.lines)
             });
             match vote(document, hash, matched, intent, signed, lines, now_ms) {
                 Ok(Vote::Approve(id, assurance)) => {
@@ -88,7 +89,7 @@ impl Votes {
         votes
     }
 
-    /// One no is enough.
+    /// Adds a denial for each rejection; one is enough.
     pub(super) fn check_rejections(&self, denials: &mut Vec<Reason>) {
         for id in &self.rejecters {
             denials.push(
@@ -99,7 +100,8 @@ impl Votes {
         }
     }
 
-    /// The groups whose approvals are not complete. Where a group cannot complete them, that is a denial.
+    /// Returns the groups that lack approvals, and adds a denial for each that cannot reach its
+    /// quorum.
     pub(super) fn missing(
         &self,
         document: &Document,
@@ -150,7 +152,7 @@ impl Votes {
 }
 
 impl Missing {
-    /// Says how many more of whom.
+    /// Returns the reason that says how many more approvals are needed, and from whom.
     pub(super) fn reason(&self) -> Reason {
         let names: Vec<&str> = self.candidates.iter().map(PrincipalId::as_str).collect();
         let more = self.min.saturating_sub(self.have);
@@ -197,7 +199,7 @@ fn vote(
     }
 }
 
-/// The groups of a voter that a rule that applies asks.
+/// Returns the voter's groups that a matching rule requires.
 fn asked_groups<'a>(
     voter: Voter<'a>,
     matched: &'a Matched<'_>,
@@ -208,8 +210,9 @@ fn asked_groups<'a>(
     })
 }
 
-/// A no counts whatever lines its signer saw, under whichever policy, and does not age: it can only stop. Every person may
-/// say it, a machine where a rule that applies names one of its groups.
+/// Validates a rejection. It can only stop a request, so it counts whatever lines or policy its
+/// signer saw, and never expires. Any person may reject; a machine only if a matching rule names
+/// one of its groups.
 fn reject(
     voter: Voter<'_>,
     matched: &Matched<'_>,

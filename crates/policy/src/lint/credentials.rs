@@ -1,4 +1,5 @@
-//! Remarks about what people sign with: what one loss would take away, and options that do less than they seem to.
+//! Findings about credentials: single points of failure, and options that protect less than they
+//! seem to.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -9,17 +10,17 @@ use crate::document::{Document, Person, Requirement};
 use crate::id::{GroupId, RuleId};
 use crate::passkey::is_within;
 
-/// A remark that carries its own level. Every [`Warning`] can be turned into one.
+/// A finding with its own level. Every [`Warning`] converts into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Advice {
-    /// How much it weighs.
+    /// The severity.
     pub level: Level,
     /// The rule, if it is about one.
     pub rule: Option<RuleId>,
-    /// What is the case, in one sentence.
+    /// The finding, in one sentence.
     pub message: String,
-    /// What follows from it, a short sentence each.
+    /// Its consequences, a short sentence each.
     pub details: Vec<String>,
 }
 
@@ -53,7 +54,7 @@ impl fmt::Display for Advice {
     }
 }
 
-/// Every remark about the credentials of a document's people.
+/// Returns every finding about the credentials of a document's people.
 #[must_use]
 pub fn credentials(document: &Document) -> Vec<Advice> {
     let keys = document.people().values().flat_map(|person| person.credentials.values());
@@ -69,7 +70,7 @@ pub fn credentials(document: &Document) -> Vec<Advice> {
     found
 }
 
-/// The people of whom something is true, if there are any.
+/// Lists the people who satisfy a predicate, or returns `None` if there are none.
 fn names(document: &Document, is_meant: impl Fn(&Person) -> bool) -> Option<String> {
     let people = document.people().values().filter(|person| is_meant(person));
     let names: Vec<&str> = people.map(|person| person.id.as_str()).collect();
@@ -77,7 +78,7 @@ fn names(document: &Document, is_meant: impl Fn(&Person) -> bool) -> Option<Stri
 }
 
 fn single_credential(document: &Document) -> Option<Advice> {
-    // Whoever has left stays in the document without groups, and needs no spare.
+    // People who have left stay in the document without groups and need no spare credential.
     let names =
         names(document, |person| person.credentials.len() == 1 && !person.groups.is_empty())?;
     // A document that passes `--strict` with a build without passkeys must pass it with this one.
@@ -112,7 +113,8 @@ fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
     ))
 }
 
-/// Warns of each quorum over the policy or the keys that can be met without anybody seeing the signed text.
+/// Warns of each quorum over the policy or the keys that can be met without anybody seeing the
+/// signed text.
 fn passkeys_alone(document: &Document) -> impl Iterator<Item = Advice> {
     let is_met = |asked: &Requirement| {
         let options = document.group_options(&asked.group);

@@ -1,4 +1,4 @@
-//! What limits leave open, and what they come to when nodes keep them together.
+//! Findings about missing limits, and about limits that several nodes share.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,9 @@ use crate::document::{Destinations, Document, Effect, Limit, Rule, Scope};
 use crate::governance::rule_contains;
 use crate::part::Part;
 
-/// Warns of what an allow rule moves without end.
-pub(super) fn check(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, String)) {
-    // Rules that apply wherever this one does have their say too.
+/// Warns about outflow that an allow rule does not limit.
+pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    // The limits of rules that match whenever this one does also apply.
     let limits: Vec<&Limit> = document
         .rules()
         .iter()
@@ -26,15 +26,15 @@ pub(super) fn check(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint,
         return; // nothing moves
     }
     if limits.is_empty() {
-        say(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
+        report(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
     } else {
-        check_assets(document, rule, &limits, say);
+        check_assets(document, rule, &limits, report);
     }
-    check_order(document, rule, say);
+    check_order(document, rule, report);
 }
 
-/// A limit on one transaction that a window never lets it reach.
-fn check_order(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, String)) {
+/// Warns about a per-transaction limit that a windowed limit makes unreachable.
+fn check_order(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
     for tx in rule.limits.iter().filter(|limit| limit.scope == Scope::Tx) {
         let windows =
             rule.limits.iter().filter(|limit| limit.scope != Scope::Tx && limit.asset == tx.asset);
@@ -49,18 +49,19 @@ fn check_order(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, Stri
                     describe(window),
                     units.write(all)
                 );
-                say(Lint::TxLimitAboveWindow, message);
+                report(Lint::TxLimitAboveWindow, message);
             }
         }
     }
 }
 
-/// A limit counts one asset: what a rule moves beside it, each of any number of tokens, is moved without end (attack A87).
+/// Warns about assets without a limit. A limit counts one asset, so every other token that the rule
+/// allows is unlimited (attack A87).
 fn check_assets(
     document: &Document,
     rule: &Rule,
     limits: &[&Limit],
-    say: &mut impl FnMut(Lint, String),
+    report: &mut impl FnMut(Lint, String),
 ) {
     let wallets = wallets_of(document, &rule.matches);
     let makes = |kind: Kind| {
@@ -90,11 +91,11 @@ fn check_assets(
     let made: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| makes(*kind)).collect();
     for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
         if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
-            say(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
+            report(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
         }
     }
     if any_token {
-        say(
+        report(
             Lint::AssetWithoutLimit,
             "it moves any token and a limit counts one: name the assets it is about".to_owned(),
         );
@@ -106,13 +107,13 @@ fn describe(limit: &Limit) -> String {
     format!("{window}{}", limit.scope.as_str())
 }
 
-/// What people can expect of each windowed limit that several nodes keep together.
+/// Explains the effective size of each windowed limit that several nodes share.
 pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warning> {
     let named = document.keepers().map(BTreeSet::len);
     let named = named.and_then(|count| u16::try_from(count).ok());
     let keepers = named.unwrap_or(nodes.parties);
     if keepers < nodes.threshold {
-        return Vec::new(); // no cluster takes it
+        return Vec::new(); // no cluster accepts such a document
     }
     let mut notes = Vec::new();
     for limit in rule.limits.iter().filter(|limit| limit.scope != Scope::Tx) {
@@ -141,7 +142,8 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
     notes
 }
 
-/// What passes of a limit while all is well, with a node away, and with hostile ones.
+/// Describes how much of a limit can be spent with all nodes up, with one down, and with hostile
+/// nodes.
 fn outcomes(
     whole: Amount,
     keepers: u16,
@@ -156,7 +158,7 @@ fn outcomes(
         "all of it passes while they are up".to_owned(),
         format!("{without_one} with one of them away"),
     ];
-    // An honest signer has seen the part of all but the hostile ones booked.
+    // An honest signer has seen reservations from all but the hostile nodes.
     let hostile = threshold.saturating_sub(1);
     let bound = each.times(keepers.saturating_sub(hostile)).times(threshold);
     if bound.floor() > whole {

@@ -1,4 +1,4 @@
-//! Amounts as people say them: coins beside base units.
+//! Formats amounts in whole coins and base units.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::chains::types::Coin;
 use crate::document::{Document, Match};
 use crate::transaction::decimal;
 
-/// How the amounts of one asset are written under one rule.
+/// The units of one asset under one rule.
 #[derive(Debug)]
 pub(super) enum Units {
     /// Coins, of each chain that the rule has wallets on.
@@ -19,7 +19,7 @@ pub(super) enum Units {
 }
 
 impl Units {
-    /// Those of an asset under a rule that matches like this.
+    /// Returns the units of an asset for the wallets that `matches` covers.
     pub(super) fn of(document: &Document, matches: &Match, asset: Option<Asset>) -> Self {
         if asset != Some(Asset::Native) {
             return Self::Token;
@@ -39,7 +39,7 @@ impl Units {
             [Coin { decimals, name, base_unit }] => {
                 format!("{} {name} ({amount} {base_unit})", decimal(amount, *decimals))
             }
-            // One number, and it means another sum on each of the chains.
+            // The same number of base units is a different amount on each chain.
             several => {
                 let each: Vec<String> = several
                     .iter()

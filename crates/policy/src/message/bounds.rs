@@ -1,11 +1,11 @@
-//! How large typed data may be.
+//! Size limits of typed data.
 
 /// The longest JSON, in bytes.
 pub const MAX_JSON: usize = 64 * 1024;
 /// The most types.
 pub const MAX_TYPES: usize = 32;
-/// How deep a value may lie in others.
+/// The maximum nesting depth of values.
 pub const MAX_DEPTH: usize = 16;
 
-/// The most values: more than an approval has lines for.
+/// The most values. An approval could not show this many anyway.
 pub const MAX_VALUES: usize = 1_000;

@@ -1,9 +1,10 @@
-//! Text of strangers in lines that a person can be shown and cannot be misled by.
+//! Renders untrusted text so that it cannot mislead an approver.
 
 /// The most characters of a text in one line.
 const PER_LINE: usize = 100;
 
-/// Printable ASCII with one reading: what is none, quotes and backslashes are escaped.
+/// Converts text to unambiguous printable ASCII by escaping quotes, backslashes and all other
+/// characters.
 pub(crate) fn escaped(text: &str) -> String {
     text.chars().map(escape).collect()
 }
@@ -17,7 +18,8 @@ fn escape(one: char) -> String {
     }
 }
 
-/// A whole text behind a label, in quotes: a new line after each of its own, and before one gets too long.
+/// Renders a whole text in labelled, quoted lines. A line ends after each line break of the text,
+/// and at [`PER_LINE`] characters.
 pub(crate) fn quoted(label: &str, text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();

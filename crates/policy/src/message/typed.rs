@@ -1,10 +1,12 @@
-//! Typed data (EIP-712): JSON in, one tree of values out. What is hashed, shown, matched and counted are the values of that tree.
+//! Typed data (EIP-712). The JSON is parsed into one tree of values, which is then hashed, shown,
+//! matched and counted.
 //!
-//! Libraries read JSON loosely, and not alike. Whatever two of them could hash differently is refused here: a name that is there twice,
-//! a value that no type asks for or that is missing, a number that not every program reads exactly, a domain whose type says something
-//! else than the domain.
+//! Libraries parse JSON leniently and differ from each other. Anything that two of them could hash
+//! differently is refused: a duplicate key, a surplus or missing value, a number that not every
+//! program reads exactly, or a domain that contradicts its type.
 //!
-//! `types.EIP712Domain` may be left out, as ethers and others do it: the domain has the fields that are there.
+//! `types.EIP712Domain` may be omitted, as ethers and others do. It is then inferred from the
+//! domain's fields.
 
 pub use super::bounds::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
 pub use crate::chains::evm::message::typed::find;

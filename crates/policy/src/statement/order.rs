@@ -1,4 +1,4 @@
-//! The short statements: a late blockhash, cancel, freeze, unfreeze, suspend, consent to a policy.
+//! The short statements: late blockhash, cancel, freeze, unfreeze, suspend and policy consent.
 
 use super::text::{TextReader, TextWriter, parse_hex};
 use super::{Common, StatementError, identifier};
@@ -6,10 +6,12 @@ use crate::chain::Address;
 use crate::records::RecordId;
 use crate::solana::OPEN;
 
-/// The initiator takes an intent back. Counts only from the intent's own initiator and only before a share may have left.
+/// Cancels an intent. Valid only from its initiator, and only before a signature share may have
+/// been released.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cancel {
-    /// Where, who, how long. A machine signs as credential [`super::MACHINE_CREDENTIAL`].
+    /// The cluster, signer and validity. A machine signs as credential
+    /// [`super::MACHINE_CREDENTIAL`].
     pub common: Common,
     /// The intent digest.
     pub request: [u8; 32],
@@ -29,11 +31,12 @@ impl Cancel {
     }
 }
 
-/// The initiator puts the blockhash into a Solana message that left it open. Counts only from the intent's own initiator; a request takes one
-/// blockhash, ever.
+/// Supplies the blockhash of a Solana message that left it open. Valid only from the intent's
+/// initiator. A request accepts only one blockhash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LateBlockhash {
-    /// Where, who, how long. A machine signs as credential [`super::MACHINE_CREDENTIAL`].
+    /// The cluster, signer and validity. A machine signs as credential
+    /// [`super::MACHINE_CREDENTIAL`].
     pub common: Common,
     /// The intent digest.
     pub request: [u8; 32],
@@ -65,27 +68,28 @@ impl LateBlockhash {
     }
 }
 
-/// Stop signing, at once, for everybody.
+/// Stops all signing immediately.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Freeze {
-    /// Where, who, how long the order may be delivered. The freeze itself lasts until an unfreeze.
+    /// The cluster, signer and delivery deadline. The freeze itself lasts until an unfreeze.
     pub common: Common,
 }
 
-/// Resume signing, once enough people say so. It lifts the freezes that were ordered before it.
+/// Resumes signing once a quorum has signed. It lifts the freezes that were ordered before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfreeze {
-    /// Where, who, how long the order may be delivered.
+    /// The cluster, signer and delivery deadline.
     pub common: Common,
 }
 
 /// The most freezes that one [`Lift`] names.
 pub const MAX_LIFTED: usize = 32;
 
-/// Resume signing, once enough people say so, by lifting the freezes that it names. One that its signers did not know of stands.
+/// Resumes signing once a quorum has signed, by lifting the named freezes. Any other freeze stays
+/// in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lift {
-    /// Where, who, how long the order may be delivered.
+    /// The cluster, signer and delivery deadline.
     pub common: Common,
     /// The records of the freezes, ascending; 1 to [`MAX_LIFTED`].
     pub freezes: Vec<RecordId>,
@@ -112,14 +116,15 @@ impl Lift {
     }
 }
 
-/// One credential's word counts no more, what it has said before included, until a policy reinstates it. Whoever may freeze may say so.
+/// Invalidates all statements of one credential, including earlier ones, until a policy reinstates
+/// it. Anyone who may freeze may suspend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspend {
-    /// Where, who, how long the order may be delivered.
+    /// The cluster, signer and delivery deadline.
     pub common: Common,
-    /// Whose credential it is: a person or a machine.
+    /// The person or machine that holds the credential.
     pub holder: String,
-    /// Which one; of a machine [`super::MACHINE_CREDENTIAL`].
+    /// The credential's id; [`super::MACHINE_CREDENTIAL`] for a machine.
     pub suspended: String,
 }
 
@@ -140,7 +145,7 @@ impl Suspend {
 /// A governor's consent to exactly one policy document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyConsent {
-    /// Where, who, how long.
+    /// The cluster, signer and validity.
     pub common: Common,
     /// The document's `policy_id`.
     pub policy_id: String,

@@ -1,8 +1,8 @@
-//! What was decoded a moment ago, for whoever is asked about one transaction many times.
+//! A cache of decoded transactions.
 //!
-//! A Bitcoin transaction needs a signature for each input, and a node decides about the request anew for every one of them. What the bytes
-//! say cannot have changed in between, and with hundreds of inputs reading them again costs more than everything else together. Only the
-//! reading is remembered: rules, limits, approvals, times and freezes are looked at each time.
+//! A Bitcoin transaction needs one signature per input, and a node evaluates the request for each
+//! of them. With hundreds of inputs, decoding it every time costs more than all other work. Only
+//! the decoding is cached: rules, limits, approvals, times and freezes are checked every time.
 
 use core::fmt;
 use core::mem::size_of;
@@ -14,12 +14,12 @@ use super::{Refusal, Remarks, Scheme, Task, Transaction, Transfer, WalletKeys};
 use crate::chain::Chain;
 use crate::conflict::ConflictKey;
 
-/// The most transactions that are remembered.
+/// The most cached transactions.
 const MAX_ENTRIES: usize = 16;
-/// The most bytes that they take together.
+/// Their maximum total size in bytes.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// The transactions that were last asked for, each with all that its reading depended on. Bounded in number and size.
+/// A least-recently-used cache of decoded transactions, bounded in number and size.
 #[derive(Default)]
 pub struct Memory(Mutex<VecDeque<Entry>>);
 
@@ -29,20 +29,21 @@ impl fmt::Debug for Memory {
     }
 }
 
-/// Everything that a reading depends on. It is compared as a whole, so that no question ever gets the answer of another one.
+/// All inputs of the decoder. They are compared in full, so that no lookup returns the result for
+/// other inputs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Question<'a> {
+struct CacheKey<'a> {
     chain: Chain,
     scheme: Option<Scheme>,
-    /// What tells the key and its children from all others.
+    /// The identity of the key and its children.
     key: Cow<'a, [u8]>,
     path: Cow<'a, [u32]>,
     raw: Cow<'a, [u8]>,
 }
 
 struct Entry {
-    question: Question<'static>,
-    answer: (Transaction, Remarks),
+    cache_key: CacheKey<'static>,
+    decoded: (Transaction, Remarks),
     bytes: usize,
 }
 
@@ -51,25 +52,25 @@ impl Memory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn recall(&self, question: &Question<'_>) -> Option<(Transaction, Remarks)> {
+    fn get(&self, cache_key: &CacheKey<'_>) -> Option<(Transaction, Remarks)> {
         let mut entries = self.entries();
-        let place = entries.iter().position(|entry| entry.question == *question)?;
+        let place = entries.iter().position(|entry| entry.cache_key == *cache_key)?;
         let entry = entries.remove(place)?;
-        let answer = entry.answer.clone();
+        let decoded = entry.decoded.clone();
         entries.push_front(entry);
-        Some(answer)
+        Some(decoded)
     }
 
-    fn keep(&self, question: Question<'_>, answer: (Transaction, Remarks)) {
-        let bytes = question.raw.len().saturating_add(size(&answer.0));
-        let question = Question {
-            key: Cow::Owned(question.key.into_owned()),
-            path: Cow::Owned(question.path.into_owned()),
-            raw: Cow::Owned(question.raw.into_owned()),
-            ..question
+    fn insert(&self, cache_key: CacheKey<'_>, decoded: (Transaction, Remarks)) {
+        let bytes = cache_key.raw.len().saturating_add(size(&decoded.0));
+        let cache_key = CacheKey {
+            key: Cow::Owned(cache_key.key.into_owned()),
+            path: Cow::Owned(cache_key.path.into_owned()),
+            raw: Cow::Owned(cache_key.raw.into_owned()),
+            ..cache_key
         };
         let mut entries = self.entries();
-        entries.push_front(Entry { question, answer, bytes });
+        entries.push_front(Entry { cache_key, decoded, bytes });
         let all = |entries: &VecDeque<Entry>| {
             let each = entries.iter().map(|entry| entry.bytes);
             each.fold(0, usize::saturating_add)
@@ -80,7 +81,7 @@ impl Memory {
     }
 }
 
-/// About how many bytes a decoded transaction takes.
+/// Estimates the size of a decoded transaction in bytes.
 fn size(transaction: &Transaction) -> usize {
     let tasks = transaction.tasks.iter().map(|task| {
         let path = task.path.len().saturating_mul(size_of::<u32>());
@@ -97,7 +98,7 @@ fn size(transaction: &Transaction) -> usize {
     all.fold(0, usize::saturating_add)
 }
 
-/// The keys of a wallet whose transactions are remembered.
+/// Wallet keys whose decoded transactions are cached.
 #[derive(Clone, Debug)]
 pub struct Remembering<'m, K> {
     keys: K,
@@ -106,7 +107,8 @@ pub struct Remembering<'m, K> {
 }
 
 impl<'m, K: WalletKeys> Remembering<'m, K> {
-    /// `identity` is all that the keys at every path follow from: of a key with children its public key and its chain code.
+    /// `identity` must determine the keys at every path. For a key with children, use its public
+    /// key and chain code.
     #[must_use]
     pub const fn new(keys: K, identity: Vec<u8>, memory: &'m Memory) -> Self {
         Self { keys, identity, memory }
@@ -127,8 +129,8 @@ impl<K: WalletKeys> WalletKeys for Remembering<'_, K> {
     }
 }
 
-/// The answer of `decode`, or the one that it gave to the same question before, if the keys have a memory.
-pub(super) fn remembered(
+/// Returns the cached result if the keys have a cache that holds one; otherwise calls `decode`.
+pub(super) fn cached(
     chain: Chain,
     raw: &[u8],
     keys: &dyn WalletKeys,
@@ -138,20 +140,20 @@ pub(super) fn remembered(
     let Some((memory, key)) = keys.memory() else {
         return decode();
     };
-    let question = Question {
+    let cache_key = CacheKey {
         chain,
         scheme: keys.scheme(),
         key: key.into(),
         path: path.into(),
         raw: raw.into(),
     };
-    if let Some(known) = memory.recall(&question) {
+    if let Some(known) = memory.get(&cache_key) {
         return Ok(known);
     }
-    let answer = decode()?;
-    // What needs one signature is read once, and would only drive out what needs many.
-    if answer.0.tasks.len() > 1 {
-        memory.keep(question, answer.clone());
+    let decoded = decode()?;
+    // A transaction with one signature is decoded once, and would only evict those with many.
+    if decoded.0.tasks.len() > 1 {
+        memory.insert(cache_key, decoded.clone());
     }
-    Ok(answer)
+    Ok(decoded)
 }

@@ -1,8 +1,8 @@
-//! The terms of a Bitcoin transaction that a fee bump must keep, beside whom it pays.
+//! The terms of a Bitcoin transaction that a fee bump must keep, besides its recipients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// When a transaction can be confirmed, and where its change goes. All empty on other chains.
+/// The lock times and change paths of a transaction. Empty on other chains.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Terms {
     pub(crate) version: i32,
@@ -17,8 +17,9 @@ pub(crate) struct Terms {
 }
 
 impl Terms {
-    /// Names the first term in which a replacement differs from the approved transaction. It may add inputs to pay its fee.
-    /// A cancellation may also drop locks, so that it is valid before the payment that it replaces.
+    /// Names the first term in which a replacement differs from the approved transaction. It may
+    /// add inputs to pay its fee. A cancellation may also drop locks, so that it is valid before
+    /// the payment that it replaces.
     pub(crate) fn difference_from(&self, approved: &Self, cancels: bool) -> Option<&'static str> {
         let keeps_lock_time =
             self.lock_time == approved.lock_time || cancels && self.lock_time == 0;

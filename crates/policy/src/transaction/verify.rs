@@ -1,4 +1,4 @@
-//! Whether a finished signature is the one that a task asks for, by libraries that had no part in making it.
+//! Verifies a finished signature against its task, with libraries that had no part in making it.
 
 #[cfg(feature = "bitcoin")]
 mod secp256k1;
@@ -8,9 +8,11 @@ use ed25519_dalek::{Signature, VerifyingKey};
 use super::{Scheme, Task, WalletKeys};
 
 impl Task {
-    /// Whether `signature` is good for this task under the wallet's key: 64 bytes, or 65 with the recovery id for ECDSA, which
-    /// must then lead back to the key. Strict: Ed25519 without points of small order, ECDSA with the smaller of the two values
-    /// of s. Variable time on public values.
+    /// Returns whether `signature` is valid for this task under the wallet's key. It has 64 bytes,
+    /// or 65 for ECDSA with a recovery id, which must then recover the key.
+    ///
+    /// Verification is strict: no small-order points for Ed25519, and only low s for ECDSA. It runs
+    /// in variable time on public values.
     #[must_use]
     pub fn is_signed_by(&self, keys: &dyn WalletKeys, signature: &[u8]) -> bool {
         if keys.scheme() != Some(self.scheme) {

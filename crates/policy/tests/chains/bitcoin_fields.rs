@@ -1,11 +1,11 @@
-//! What other software writes beside the transaction: fields and key origins that have no part in what is signed.
+//! PSBT fields and key origins that do not affect what is signed.
 
 use bitcoin::{ScriptBuf, Sequence};
 use quorate_policy::bitcoin::Refusal;
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Maps, Output, script, stranger};
+use crate::psbt::{CHAIN, Case, Maps, Output, script, third_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -24,9 +24,10 @@ fn nothing_changes(change: impl Fn(&mut Maps, &Case)) {
 }
 
 #[test]
-fn fields_without_a_part_in_the_digest_are_passed_over() {
+fn unsigned_fields_are_ignored() {
     nothing_changes(|maps, _| {
-        // Partial signatures, scripts, preimages, taproot scripts and roots, MuSig2, silent payments, proprietary, unknown.
+        // Partial signatures, scripts, preimages, taproot scripts and roots, MuSig2, silent
+        // payments, proprietary, unknown.
         for kind in [0x02, 0x04, 0x05, 0x09, 0x0a, 0x13, 0x14, 0x15, 0x18, 0x1a, 0x1d, 0x7a, 0xfc] {
             maps.inputs[0].push((vec![kind], vec![1, 2, 3]));
             maps.inputs[1].push((vec![kind, 7, 7], vec![]));
@@ -42,7 +43,7 @@ fn fields_without_a_part_in_the_digest_are_passed_over() {
 }
 
 #[test]
-fn keys_of_others_beside_ours_are_passed_over() {
+fn third_party_keys_are_ignored() {
     let other = Local::new(Scheme::Ecdsa, 50);
     let foreign = Case { keys: other, ..Case::new(Scheme::Ecdsa) };
     nothing_changes(|maps, _| {
@@ -53,7 +54,8 @@ fn keys_of_others_beside_ours_are_passed_over() {
     });
 }
 
-/// The same key under other ways to it: with hardened steps, from the account, from the key itself, or none that can be read.
+/// The same key with other origins: hardened steps, the account, the key itself, or an unreadable
+/// path.
 #[test]
 fn keys_are_compared_and_not_origins() {
     const HARD: u32 = 1 << 31;
@@ -77,7 +79,7 @@ fn keys_are_compared_and_not_origins() {
 }
 
 #[test]
-fn the_wallets_own_key_needs_no_path_that_makes_sense() {
+fn the_wallets_own_key_needs_no_valid_path() {
     for scheme in SCHEMES {
         let case = Case::new(scheme);
         let mut maps = case.maps(0);
@@ -163,7 +165,7 @@ fn a_payment_to_another_wallet_that_the_psbt_knows_is_a_payment() {
     let other = Local::new(Scheme::Ecdsa, 101);
     let foreign = Case { keys: other, ..Case::new(Scheme::Ecdsa) };
     let case = Case::new(Scheme::Ecdsa);
-    assert_eq!(script(&foreign.keys, &[]), stranger(1));
+    assert_eq!(script(&foreign.keys, &[]), third_party(1));
     let mut maps = case.maps(0);
     maps.outputs[0].push(foreign.hint(0x02, 0x07, &[]));
     let decoded = decode(CHAIN, &maps.write(), &case.keys, &case.base).unwrap();

@@ -1,4 +1,5 @@
-//! A transaction is read once for all its signatures, and no other one gets what was read.
+//! The decode cache: a transaction is decoded once for all its signatures, and never confused with
+//! another.
 
 use std::cell::Cell;
 
@@ -12,7 +13,7 @@ use quorate_policy::transaction::{
 use crate::keys::Local;
 use crate::psbt::{CHAIN, Case, Input};
 
-/// Keys that count how often one of them is derived: nothing is read without that.
+/// Keys that count their derivations, which every decoding needs.
 #[derive(Clone, Copy, Debug)]
 struct Counted<'c> {
     keys: &'c Local,
@@ -30,7 +31,7 @@ impl WalletKeys for Counted<'_> {
     }
 }
 
-/// What is read of a transaction, and how many keys that took.
+/// Returns the decoded transaction and the number of derivations that it took.
 fn read(
     memory: &Memory,
     (keys, name): (&Local, u8),
@@ -44,7 +45,7 @@ fn read(
     (read, derived.get())
 }
 
-/// So many coins of the wallet, each at an address of its own.
+/// A transaction with this many inputs, each at its own address.
 fn coins(scheme: Scheme, inputs: u32) -> Case {
     let mut case = Case::new(scheme);
     let input =
@@ -70,7 +71,7 @@ fn every_further_signature_derives_no_key() {
 }
 
 #[test]
-fn whatever_a_reading_depends_on_makes_it_another_one() {
+fn the_cache_key_covers_every_decoder_input() {
     let (case, memory) = (coins(Scheme::Bip340, 3), Memory::default());
     let (raw, here) = (case.maps(2).write(), (CHAIN, &case.base[..]));
     let ask = |who, at, raw: &[u8]| read(&memory, who, at, raw);
@@ -96,7 +97,7 @@ fn whatever_a_reading_depends_on_makes_it_another_one() {
 }
 
 #[test]
-fn what_needs_one_signature_drives_nothing_out() {
+fn single_signature_transactions_evict_nothing() {
     let (many, memory) = (coins(Scheme::Bip340, 2), Memory::default());
     let raw = many.maps(2).write();
     let ask = |raw: &[u8]| read(&memory, (&many.keys, 1), (CHAIN, &many.base), raw).1;
@@ -111,14 +112,14 @@ fn what_needs_one_signature_drives_nothing_out() {
 }
 
 #[test]
-fn little_is_remembered_and_the_oldest_goes_first() {
+fn the_cache_is_bounded_and_evicts_the_oldest() {
     let large = |lock_time| {
         let mut case = coins(Scheme::Ecdsa, 2);
         case.lock_time = lock_time;
         let mut maps = case.maps(2);
         for (index, fields) in maps.inputs.iter_mut().enumerate() {
             let mut previous = case.previous(index);
-            // A witness is no part of what names a transaction.
+            // A witness does not affect the transaction id.
             let witness = vec![7; MAX_STANDARD_TX_WEIGHT as usize];
             previous.input[0].witness = Witness::from_slice(&[witness]);
             let field = fields.iter_mut().find(|(key, _)| key == &[0]);

@@ -6,7 +6,7 @@ use quorate_policy::bitcoin::{MAX_ENDS, MAX_RATE, MAX_WEIGHT, Refusal};
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Maps, Output, compact, script, stranger};
+use crate::psbt::{CHAIN, Case, Maps, Output, compact, script, third_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -17,7 +17,7 @@ fn refusal(case: &Case, raw: &[u8]) -> Refusal {
     }
 }
 
-/// What a change to the maps leads to, in both versions and schemes.
+/// Checks the result of a change to the maps, in both versions and schemes.
 fn everywhere(change: impl Fn(&mut Maps, u32), expected: impl Fn(u32) -> Refusal) {
     for scheme in SCHEMES {
         for version in [0, 2] {
@@ -45,13 +45,13 @@ fn a101_a_segwit_input_without_its_previous_transaction_is_refused() {
 fn a101_a_lie_about_the_amount_is_refused() {
     for scheme in SCHEMES {
         let case = Case::new(scheme);
-        // The output alone says something else than the whole transaction.
+        // The spent output contradicts the previous transaction.
         let mut maps = case.maps(0);
         let mut output = case.previous(1).output[1].clone();
         output.value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][0].1 = serialize(&output);
         assert!(matches!(refusal(&case, &maps.write()), Refusal::Previous { input: 1, .. }));
-        // The whole transaction is another one.
+        // The previous transaction is a different one.
         let mut maps = case.maps(0);
         let mut previous = case.previous(1);
         previous.output[1].value = bitcoin::Amount::from_sat(1);
@@ -102,7 +102,7 @@ fn a101_an_input_of_somebody_else_is_refused() {
 fn a101_foreign_change_is_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
-        case.outputs[1].script = stranger(2);
+        case.outputs[1].script = third_party(2);
         assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
     }
 }
@@ -152,7 +152,7 @@ fn a_key_with_more_than_its_type_is_refused_where_the_field_counts() {
     for kind in [0x00, 0x01, 0x03] {
         everywhere(
             |maps, _| maps.inputs[0].push((vec![kind, 9], vec![1, 0, 0, 0])),
-            |_| Refusal::Malformed("a key with more than its type"),
+            |_| Refusal::Malformed("unexpected key data in a field"),
         );
     }
 }
@@ -182,7 +182,7 @@ fn a_field_twice_is_refused() {
             let field = maps.inputs[0][0].clone();
             maps.inputs[0].push(field);
         },
-        |_| Refusal::Malformed("a field twice"),
+        |_| Refusal::Malformed("a duplicate field"),
     );
 }
 
@@ -197,7 +197,7 @@ fn a100_trailing_and_missing_bytes_are_refused() {
                 assert!(cut.is_err(), "the first {end} bytes");
             }
             let long = [raw.as_slice(), &[0]].concat();
-            assert_eq!(refusal(&case, &long), Refusal::Malformed("bytes behind the end"));
+            assert_eq!(refusal(&case, &long), Refusal::Malformed("trailing bytes"));
         }
     }
 }
@@ -290,7 +290,7 @@ fn more_than_nodes_relay_is_refused() {
     // 31 bytes each, four units of weight a byte.
     let mut case = Case::new(Scheme::Bip340);
     let most = MAX_WEIGHT as usize / 124;
-    let payment = || Output { script: stranger(1), satoshi: 1, hint: None };
+    let payment = || Output { script: third_party(1), satoshi: 1, hint: None };
     case.outputs.extend((0..most).map(|_| payment()));
     let too_many = Refusal::TooMany { max: MAX_ENDS };
     for version in [0, 2] {
@@ -299,7 +299,7 @@ fn more_than_nodes_relay_is_refused() {
     case.outputs.truncate(most - 10);
     case.inputs[0].satoshi += 500_000;
     assert!(decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).is_ok());
-    // A number alone, with nothing behind it, makes no work.
+    // A count without the announced items causes no work.
     let mut maps = Case::new(Scheme::Bip340).maps(2);
     for field in &mut maps.global {
         if field.0 == [4] {
@@ -320,7 +320,7 @@ fn a_transaction_that_is_signed_already_is_refused() {
 }
 
 #[test]
-fn a101_a_fee_beyond_reason_is_refused_whatever_the_wallets_bound() {
+fn a101_an_excessive_fee_rate_is_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
         case.inputs[0].satoshi = 100_000_000;

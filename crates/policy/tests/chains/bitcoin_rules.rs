@@ -1,4 +1,4 @@
-//! Bitcoin's ordinary transactions under rules: what consolidates, what carries data, what forgets to name its change.
+//! Bitcoin transactions under rules: consolidations, data outputs, and change without a key hint.
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::document::{Document, PolicyHash};
@@ -34,7 +34,7 @@ fn request(raw_tx: Vec<u8>) -> SignedIntent {
     SignedIntent::sign(intent, &signer(2)).unwrap()
 }
 
-/// What comes of a request under rules: the lines of what would be signed, or the reasons why not.
+/// Evaluates a request under rules. Returns its summary lines or the reasons for its denial.
 fn ask(
     rules: &str,
     keys: &dyn WalletKeys,
@@ -111,7 +111,8 @@ fn a_consolidation_is_a_payment_of_its_fee() {
         assert!(ask(&rule(", to = \"any\"", "")).is_ok(), "{name}");
         let above = ask(&rule(listed, &limit(fee - 1))).unwrap_err();
         assert!(above[0].contains(&format!("this asks {fee}")), "{above:?}");
-        // Nothing is allowed without a rule, people are asked as for any payment, and a deny rule ends it.
+        // Nothing is allowed without a rule, people are asked as for any payment, and a deny rule
+        // ends it.
         assert!(ask("").unwrap_err()[0].contains("no rule allows"), "{name}");
         let other = ", to = \"bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080\"";
         assert!(ask(&rule(other, "")).is_err(), "{name}");

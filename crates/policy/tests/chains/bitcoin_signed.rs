@@ -1,4 +1,4 @@
-//! Transactions that are signed, and what becomes of them under Bitcoin's own consensus code.
+//! Signed transactions, checked by Bitcoin's consensus library.
 
 use bitcoin::consensus::deserialize;
 use bitcoin::{Psbt, ScriptBuf, Transaction};
@@ -8,7 +8,7 @@ use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::transaction::{AssembleError, Scheme, assemble, decode};
 
-use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::psbt::{CHAIN, Case, Input, Output, script, third_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -98,7 +98,7 @@ fn a101_taproot_needs_no_previous_transaction_because_amounts_are_signed() {
 }
 
 #[test]
-fn signatures_of_another_form_are_not_put_in() {
+fn malformed_signatures_are_not_assembled() {
     for (scheme, len, fine) in [
         (Scheme::Bip340, 64, true),
         (Scheme::Bip340, 65, false),
@@ -133,7 +133,7 @@ fn a100_the_library_reads_the_same_psbt() {
         let ours = decode(CHAIN, &raw, &case.keys, &case.base).unwrap();
         let fee = theirs.fee().unwrap().to_sat();
         assert_eq!(ours.fee_max, Amount::from_u64(fee));
-        // What the library writes, in its own order of fields, is read to the same.
+        // The library's encoding, with its own field order, decodes to the same result.
         let again = decode(CHAIN, &theirs.serialize(), &case.keys, &case.base).unwrap();
         assert_eq!(again, ours);
     }
@@ -154,14 +154,14 @@ fn both_versions_say_the_same() {
 }
 
 #[test]
-fn a101_change_is_what_is_derived_here_and_nothing_else() {
+fn a101_only_derived_keys_count_as_change() {
     for scheme in SCHEMES {
         let case = Case::new(scheme);
         let decoded = decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).unwrap();
         let [payment] = decoded.transfers.as_slice() else {
             panic!("one payment: {:?}", decoded.transfers);
         };
-        let script = BitcoinScript::read(&stranger(1)).unwrap();
+        let script = BitcoinScript::read(&third_party(1)).unwrap();
         let to = Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script));
         assert_eq!((payment.to, payment.amount), (to, Amount::from_u64(70_000)));
         assert_eq!(decoded.fee_max, Amount::from_u64(2_000));
@@ -170,7 +170,7 @@ fn a101_change_is_what_is_derived_here_and_nothing_else() {
             assert!(words.contains(word), "{word} is missing in\n{words}");
         }
 
-        // Without the hint nobody can know: it is a payment to a stranger's address.
+        // Without the hint it counts as a payment to a third party.
         let mut maps = case.maps(0);
         maps.outputs[1].clear();
         let decoded = decode(CHAIN, &maps.write(), &case.keys, &case.base).unwrap();
@@ -178,7 +178,7 @@ fn a101_change_is_what_is_derived_here_and_nothing_else() {
     }
 }
 
-/// What a property test puts together.
+/// The parameters of a generated transaction.
 fn cases() -> impl Strategy<Value = Case> {
     let input =
         (1_000_u64..1 << 40, prop_oneof![Just(None), (0_u32..2, 0_u32..1_000).prop_map(Some)]);
@@ -201,17 +201,17 @@ fn cases() -> impl Strategy<Value = Case> {
                     sequence,
                 })
                 .collect();
-            let first = Output { script: stranger(pays), satoshi: amount, hint: None };
+            let first = Output { script: third_party(pays), satoshi: amount, hint: None };
             let rest = outputs.into_iter().map(|(satoshi, seed, own)| {
                 let path = vec![3, 1, seed.into()];
                 Output {
-                    script: if own { script(&case.keys, &path) } else { stranger(seed) },
+                    script: if own { script(&case.keys, &path) } else { third_party(seed) },
                     satoshi,
                     hint: own.then_some(path),
                 }
             });
             let mut outputs: Vec<Output> = [first].into_iter().chain(rest).collect();
-            // What is left beside a small fee returns, so that the fee is one that somebody would pay.
+            // All but a small fee returns as change, so that the fee is realistic.
             let total: u64 = case.inputs.iter().map(|input| input.satoshi).sum();
             let spent: u64 = outputs.iter().map(|output| output.satoshi).sum();
             outputs.push(Output {
@@ -228,7 +228,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn what_is_built_is_what_is_decoded(case in cases(), version in prop::sample::select(&[0_u32, 2])) {
+    fn built_transactions_round_trip(case in cases(), version in prop::sample::select(&[0_u32, 2])) {
         let raw = case.maps(version).write();
         let decoded = decode(CHAIN, &raw, &case.keys, &case.base).unwrap();
         let own = script(&case.keys, &[3]);
@@ -254,8 +254,8 @@ proptest! {
         prop_assert!(all_accepted(&case, &signed));
     }
 
-    /// Whatever is changed in the bytes: either it is refused, or other messages are signed, or it means the same; what is no longer
-    /// known to be change counts as a payment, never the other way round.
+    /// After any change of the bytes, the PSBT is refused, has other signing tasks, or means the
+    /// same. Change may turn into a payment, but never the reverse.
     #[test]
     fn a100_no_changed_byte_changes_the_meaning_of_what_is_signed(
         scheme in prop::sample::select(&SCHEMES),

@@ -1,13 +1,14 @@
-//! Hundreds of inputs and outputs, previous transactions as large as any, and what an approver is shown of them.
+//! Very large transactions and their summaries.
 
 use bitcoin::consensus::serialize;
 use bitcoin::{Witness, policy::MAX_STANDARD_TX_WEIGHT};
 use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 
-use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::psbt::{CHAIN, Case, Input, Output, script, third_party};
 
-/// A wallet's transaction with so many inputs and payments, each payment larger than the one before, and change.
+/// A wallet's transaction with so many inputs and payments, each payment larger than the one
+/// before, and change.
 fn many(scheme: Scheme, inputs: usize, payments: u64) -> (Case, Transaction) {
     let mut case = Case::new(scheme);
     case.outputs_alone = scheme == Scheme::Bip340;
@@ -18,7 +19,7 @@ fn many(scheme: Scheme, inputs: usize, payments: u64) -> (Case, Transaction) {
     };
     case.inputs = (0..inputs).map(input).collect();
     let payment = |number: u64| Output {
-        script: stranger((number % 40) as u8),
+        script: third_party((number % 40) as u8),
         satoshi: 1_000_000 + number,
         hint: None,
     };
@@ -38,7 +39,7 @@ fn many(scheme: Scheme, inputs: usize, payments: u64) -> (Case, Transaction) {
 }
 
 #[test]
-fn every_end_of_an_ordinary_transaction_has_its_line() {
+fn every_input_and_output_of_a_small_transaction_has_a_line() {
     for scheme in [Scheme::Bip340, Scheme::Ecdsa] {
         let (_, decoded) = many(scheme, 40, 39);
         assert_eq!(decoded.rendering.len(), 40 + 40 + 2);
@@ -71,7 +72,7 @@ fn of_hundreds_of_payments_the_largest_are_shown_and_the_rest_is_summed_up() {
 }
 
 #[test]
-fn hundreds_of_coins_become_one() {
+fn hundreds_of_inputs_are_consolidated() {
     for scheme in [Scheme::Bip340, Scheme::Ecdsa] {
         let (_, decoded) = many(scheme, 200, 0);
         let words = decoded.rendering.join("\n");
@@ -84,7 +85,7 @@ fn a_previous_transaction_may_be_as_large_as_any() {
     let case = Case::new(Scheme::Ecdsa);
     let before = decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).unwrap();
     let mut previous = case.previous(0);
-    // A witness is no part of what names a transaction.
+    // A witness does not affect the transaction id.
     previous.input[0].witness = Witness::from_slice(&[vec![7; MAX_STANDARD_TX_WEIGHT as usize]]);
     for version in [0, 2] {
         let mut maps = case.maps(version);

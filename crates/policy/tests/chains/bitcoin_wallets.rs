@@ -1,4 +1,5 @@
-//! Transactions as wallet software writes them (tests/data/psbt), read as their makers and the `bitcoin` crate read them.
+//! PSBTs written by wallet software (tests/data/psbt), compared with their authors' intent and the
+//! `bitcoin` crate.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -18,7 +19,7 @@ use serde::Deserialize;
 
 use crate::bitcoin_signed::accepts;
 use crate::keys::Local;
-use crate::psbt::{CHAIN, Case as Made, stranger};
+use crate::psbt::{CHAIN, Case as Made, third_party};
 
 #[derive(Debug, Deserialize)]
 struct Case {
@@ -67,7 +68,7 @@ pub(crate) fn case(name: &str) -> (Account, Vec<u8>) {
     (account, BASE64_STANDARD.decode(&case.psbt).unwrap())
 }
 
-/// The payments, without the one of nothing that a consolidation is.
+/// The payments, without the zero transfer of a consolidation.
 fn payments(decoded: &Transaction) -> Vec<(String, u64)> {
     let each = decoded.transfers.iter();
     let each = each.map(|one| (one.to.to_string(), one.amount.to_u64().unwrap()));
@@ -77,7 +78,7 @@ fn payments(decoded: &Transaction) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn what_wallets_write_is_read_as_they_mean_it() {
+fn wallet_psbts_decode_as_intended() {
     let cases = cases();
     assert_eq!(cases.len(), 14);
     for mut case in cases {
@@ -122,7 +123,7 @@ fn a_memo_is_shown_as_text_and_as_digits() {
 }
 
 #[test]
-fn what_goes_to_the_nodes_is_smaller_and_says_the_same() {
+fn a_slimmed_psbt_is_smaller_and_equivalent() {
     for case in cases() {
         let (account, raw) = self::case(&case.name);
         let slim = slim(&raw).unwrap();
@@ -136,7 +137,7 @@ fn what_goes_to_the_nodes_is_smaller_and_says_the_same() {
     assert!(slim(b"psbt").is_err());
 }
 
-/// One address of a published descriptor, as the library reads it that BDK is built on.
+/// Derives one address of a descriptor with `miniscript`, the library under BDK.
 fn at(descriptor: &str, index: u32) -> Descriptor<DefiniteDescriptorKey> {
     let parsed: Descriptor<DescriptorPublicKey> = descriptor.parse().unwrap();
     parsed.at_derivation_index(index).unwrap()
@@ -174,9 +175,10 @@ fn descriptors_give_the_addresses_of_the_standards() {
     }
 }
 
-/// Software that knows nothing but the descriptors fills a PSBT with their origins; it is read as it was meant, and signed.
+/// Software that knows nothing but the descriptors fills a PSBT with their origins; it is read as
+/// it was meant, and signed.
 #[test]
-fn what_a_watch_only_wallet_writes_is_signed() {
+fn a_watch_only_wallets_psbt_is_signed() {
     for scheme in [Scheme::Ecdsa, Scheme::Bip340] {
         let keys = Local::new(scheme, 5);
         let root = Xpriv::new_master(bitcoin::Network::Regtest, &[5; 32]).unwrap();
@@ -202,7 +204,7 @@ fn what_a_watch_only_wallet_writes_is_signed() {
                 unsigned.input[0].previous_output =
                     bitcoin::OutPoint::new(previous.compute_txid(), 0);
                 unsigned.output =
-                    vec![output(70_000, stranger(1)), output(29_000, back.script_pubkey())];
+                    vec![output(70_000, third_party(1)), output(29_000, back.script_pubkey())];
                 let mut psbt = Psbt::from_unsigned_tx(unsigned).unwrap();
                 psbt.inputs[0].witness_utxo = Some(previous.output[0].clone());
                 psbt.inputs[0].non_witness_utxo = Some(previous.clone());

@@ -1,4 +1,5 @@
-//! Ethereum: published vectors, another implementation's transactions, calls down to the last bit, and every refusal.
+//! Ethereum: published vectors, another implementation's transactions, calls down to the last bit,
+//! and every refusal.
 
 use alloy_primitives::{Address as EthereumAddress, U256, keccak256};
 use alloy_rlp::Encodable;
@@ -34,7 +35,7 @@ fn token() -> [u8; 20] {
     }
 }
 
-/// Signs the one task with a key that lies in one place: r, s and the recovery id.
+/// Signs the only task with a local key. Returns r, s and the recovery id.
 fn sign(decoded: &Transaction) -> Vec<u8> {
     let [task] = decoded.tasks.as_slice() else {
         panic!("one signature");
@@ -157,8 +158,9 @@ fn number(value: u64) -> Vec<u8> {
     [&[0; 24][..], &value.to_be_bytes()].concat()
 }
 
-/// Signing payload, signed transaction and its hash. The first is the example of EIP-155 itself; the others were made with
-/// eth-account 0.14.0 (Python), which shares no code with this. All with the secret key 0x4646…46.
+/// Signing payload, signed transaction and its hash. The first is the example of EIP-155 itself;
+/// the others were made with eth-account 0.14.0 (Python), which shares no code with this. All with
+/// the secret key 0x4646…46.
 const VECTORS: [(&str, u64, &str, &str, &str); 4] = [
     (
         "EIP-155",
@@ -221,7 +223,8 @@ fn eip_155s_example_hashes_to_the_published_digest() {
     assert_eq!(decoded.fee_max, Amount::parse("420000000000000").unwrap());
 }
 
-/// Block 12 965 000's neighbourhood on the main network: a transaction that was mined, and who sent it.
+/// Block 12 965 000's neighbourhood on the main network: a transaction that was mined, and who sent
+/// it.
 #[test]
 fn a_transaction_of_the_main_network_comes_out_as_it_was_mined() {
     let draft = Draft {
@@ -277,7 +280,7 @@ fn a102_a_token_transfer_moves_the_token_and_not_the_coin() {
 }
 
 #[test]
-fn a102_leave_to_spend_counts_as_spending_all_of_it() {
+fn a102_an_allowance_counts_as_spent_in_full() {
     let spender = word_address(TO);
     let owner = word_address([9; 20]);
     let all = vec![0xff; 32];
@@ -423,7 +426,7 @@ fn the_fee_is_bounded_by_all_the_gas_at_the_highest_price() {
 }
 
 #[test]
-fn a100_only_the_one_encoding_is_read() {
+fn a100_only_the_canonical_encoding_is_accepted() {
     for kind in 0..3 {
         let draft = Draft::new(kind);
         let raw = draft.write();
@@ -432,7 +435,8 @@ fn a100_only_the_one_encoding_is_read() {
         }
         let long = [raw.as_slice(), &[0x80]].concat();
         assert!(read(1, &long).is_err());
-        // A number with a zero in front, a string for a short number, one field more, a list for a string.
+        // A number with a zero in front, a string for a short number, one field more, a list for a
+        // string.
         for (at, item) in [
             (0, vec![0x82, 0, 7]),
             (0, vec![0x81, 7]),
@@ -457,7 +461,7 @@ fn a100_only_the_one_encoding_is_read() {
 }
 
 #[test]
-fn signatures_of_another_form_are_not_put_in() {
+fn malformed_signatures_are_not_assembled() {
     let chain = Chain::Ethereum(1);
     let raw = Draft::new(2).write();
     let good = sign(&read(1, &raw).unwrap());
@@ -541,9 +545,10 @@ fn a104_a_single_token_is_not_shown_as_an_amount_alone() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
-    /// Signed and put together, a transaction recovers to the wallet, and another implementation reads what was built.
+    /// Signed and put together, a transaction recovers to the wallet, and another implementation
+    /// reads what was built.
     #[test]
-    fn what_is_built_is_what_is_decoded_and_recovers_to_the_wallet(draft in drafts()) {
+    fn built_transactions_round_trip_and_recover_to_the_wallet(draft in drafts()) {
         use alloy_consensus::{Transaction as _, TxEnvelope};
         use alloy_rlp::Decodable as _;
 
@@ -590,7 +595,7 @@ proptest! {
         prop_assert_eq!(sender.to_checksum(None), WALLET);
     }
 
-    /// Whatever is changed in the bytes: it is refused, or other bytes are signed.
+    /// After any change of the bytes, the payload is refused or other bytes are signed.
     #[test]
     fn a100_no_two_payloads_are_signed_as_one(draft in drafts(), at in any::<prop::sample::Index>(), flip in 1_u8..=255) {
         let raw = draft.write();

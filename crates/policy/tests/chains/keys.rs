@@ -1,4 +1,4 @@
-//! A key that lies in one place: what signers do together, alone.
+//! A local secp256k1 key that stands in for threshold signing.
 
 use bitcoin::bip32::{ChildNumber, Xpriv};
 use bitcoin::hashes::{Hash as _, sha256d};

@@ -1,5 +1,6 @@
-//! Ethereum and Bitcoin: published numbers, other implementations beside ours, signed transactions put before the code that
-//! decides on each chain, and every refusal. Names starting with `a` and a number follow the catalogue of attacks.
+//! Chain families: the conformance suite, published vectors, comparisons with other
+//! implementations, consensus checks and every refusal. Names starting with `a` and a number follow
+//! the catalogue of attacks.
 
 #![expect(
     clippy::arithmetic_side_effects,

@@ -1,4 +1,5 @@
-//! Messages: the digests and signatures of other libraries, what typed data brings about, and every refusal.
+//! Messages: digests and signatures of other libraries, the effects of typed data, and every
+//! refusal.
 
 use std::sync::LazyLock;
 
@@ -92,7 +93,8 @@ fn a_text_is_hashed_and_signed_as_elsewhere() {
     }
 }
 
-/// BIP 322's own vectors (`basic-test-vectors.json` and `generated-test-vectors.json`): text, address, public key, signature.
+/// BIP 322's own vectors (`basic-test-vectors.json` and `generated-test-vectors.json`): text,
+/// address, public key, signature.
 const BIP_322: [(Scheme, &str, &str, &str, &str); 4] = [
     (
         Scheme::Ecdsa,
@@ -125,7 +127,7 @@ const BIP_322: [(Scheme, &str, &str, &str, &str); 4] = [
 ];
 
 #[test]
-fn bip_322s_signatures_are_good_for_what_is_signed_here() {
+fn bip_322_vectors_verify_against_our_tasks() {
     use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
     use bitcoin::{PrivateKey, Witness, consensus, secp256k1::Secp256k1};
 
@@ -157,7 +159,7 @@ fn bip_322s_signatures_are_good_for_what_is_signed_here() {
     }
 }
 
-/// What the tests of `solana-offchain-message` 3.0 serialise, behind the 16 bytes that all begin with.
+/// The test vectors of `solana-offchain-message` 3.0, without their common 16-byte prefix.
 const SOLANA: [(&str, &[u8]); 2] = [
     ("Test Message", b"\0\0\x0c\0Test Message"),
     (
@@ -297,7 +299,7 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
         ),
         (
             set("/primaryType", json!("Letter")),
-            "type Letter of the typed data is none of the types",
+            "type Letter of the typed data is not defined",
         ),
         (set("/primaryType", json!("EIP712Domain")), "primaryType must name one of the types"),
         (
@@ -431,7 +433,7 @@ fn effect(name: &str) -> (Vec<Moved>, Vec<String>) {
 }
 
 #[test]
-fn a102_what_typed_data_brings_about_is_what_is_counted() {
+fn a102_the_effect_of_typed_data_is_counted() {
     let token = Asset::parse(&format!("erc20:{TOKEN}")).unwrap();
     let dai = Asset::parse("erc20:0x6B175474E89094C44Da98b954EedeAC495271d0F").unwrap();
     let spender = Address::Ethereum([0xde; 20]).to_string();
@@ -485,9 +487,9 @@ fn a102_what_typed_data_brings_about_is_what_is_counted() {
     assert!(lines.iter().any(|line| line == "field witness.least: 3"), "{lines:#?}");
 }
 
-/// The spender chooses what stands in a witness, and what it is called.
+/// The spender chooses the name and contents of a witness.
 #[test]
-fn a102_a_witness_does_not_stand_for_what_is_permitted() {
+fn a102_a_witness_cannot_pose_as_the_permitted_amount() {
     let mut data = vectors()["typed"]["permit2_witness"]["data"].clone();
     data["types"]["PermitWitnessTransferFrom"][4]["name"] = json!("details");
     data["types"]["Order"] =
@@ -506,7 +508,7 @@ fn a102_a_witness_does_not_stand_for_what_is_permitted() {
 
 /// `DOMAIN_SEPARATOR()` of Permit2 on Ethereum, which holds its address.
 #[test]
-fn permit2_is_where_it_says() {
+fn the_permit2_address_matches_its_domain_separator() {
     let vectors = vectors();
     let data = vectors["typed"]["permit2_single"]["data"].to_string();
     let decoded = read(1, data.as_bytes()).unwrap();
@@ -523,7 +525,7 @@ fn a102_nothing_else_passes_at_the_address_of_permit2() {
         change(&mut data);
         refused(&data.to_string())
     };
-    let none = "is none of the permits that Permit2 takes, or one of nothing";
+    let none = "is not a permit that Permit2 accepts, or lists no tokens";
     // A batch of nothing would need no rule.
     let refused = with("permit2_batch", &|data| {
         data["message"]["details"] = json!([]);
@@ -551,7 +553,7 @@ fn a102_a_safe_transaction_is_a_plain_call_without_refunds() {
         ("refundReceiver", somebody, "refund its gas"),
         ("data", json!("0x01"), "fewer than a selector"),
         // `transfer(address,uint256)` without its arguments, and with coin.
-        ("data", json!("0xa9059cbb"), "not exactly its own"),
+        ("data", json!("0xa9059cbb"), "malformed arguments"),
     ] {
         let refused = safe(name, value).unwrap_err().to_string();
         assert!(refused.contains(expected), "{refused}");
@@ -563,7 +565,7 @@ fn a102_a_safe_transaction_is_a_plain_call_without_refunds() {
 }
 
 #[test]
-fn a102_a_safes_batch_is_one_of_plain_calls_by_the_code_that_makes_no_others() {
+fn a102_a_safe_batch_holds_only_plain_calls() {
     let batch = |change: &dyn Fn(&mut Value)| {
         let mut data = vectors()["typed"]["safe_batch"]["data"].clone();
         change(&mut data["message"]);
@@ -590,7 +592,7 @@ fn a102_a_safes_batch_is_one_of_plain_calls_by_the_code_that_makes_no_others() {
         assert!(refused(&whole[..end]), "{end} bytes");
     }
     assert!(refused(&[&whole[..], &[0; 32]].concat()));
-    // Another function, another beginning, a call of the code of others, a recipient that is nobody, something in the padding.
+    // Another selector, another offset, a delegate call, a zero recipient, non-zero padding.
     for at in [0, 35, 68, whole.len() - 1] {
         let mut changed = whole.clone();
         changed[at] ^= 1;
@@ -632,7 +634,7 @@ fn typed_data_is_found_however_it_is_written() {
     }
     assert_eq!(typed::find(&json!([data, data]).to_string()), None);
     assert_eq!(typed::find("{\"a\": 1}"), None);
-    // What does not parse is left to the decoder, which says why.
+    // JSON that does not parse is left to the decoder, which reports why.
     let broken = data.to_string().replace("\"7\"", "1.5");
     let given = typed::find(&broken).unwrap();
     assert!(read(31_337, &given).unwrap_err().to_string().contains("write it in quotes"));
@@ -648,7 +650,7 @@ fn a_message_takes_one_signature_of_its_own_form() {
     assert!(matches!(short, Err(AssembleError::Signature { index: 0, .. })));
 }
 
-/// Draws from a fixed list of bytes, so that a failure can be made smaller.
+/// Draws from a fixed list of bytes, so that a failure can be shrunk.
 struct Dice<'a>(core::slice::Iter<'a, u8>);
 
 impl Dice<'_> {
@@ -755,7 +757,8 @@ proptest! {
         }
     }
 
-    /// Whatever becomes of a byte: it is refused, or it is other typed data, or it says the same.
+    /// After any change of a byte, the typed data is refused, hashes differently, or means the
+    /// same.
     #[test]
     fn the_decoder_of_typed_data_is_total(at in any::<prop::sample::Index>(), to in any::<u8>()) {
         let mut raw = vectors()["typed"]["everything"]["data"].to_string().into_bytes();

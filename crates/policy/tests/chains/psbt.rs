@@ -16,7 +16,7 @@ pub(crate) const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 /// One field: type and key, value.
 pub(crate) type Field = (Vec<u8>, Vec<u8>);
 
-/// A wallet's transaction to be.
+/// The description of a transaction to build.
 #[derive(Debug)]
 pub(crate) struct Case {
     pub(crate) keys: Local,
@@ -42,7 +42,7 @@ pub(crate) struct Input {
 pub(crate) struct Output {
     pub(crate) script: ScriptBuf,
     pub(crate) satoshi: u64,
-    /// Where the PSBT says that the key is.
+    /// The derivation path that the PSBT claims.
     pub(crate) hint: Option<Vec<u32>>,
 }
 
@@ -61,7 +61,7 @@ impl Case {
         let change = vec![3, 1, 4];
         let output = |script, satoshi, hint| Output { script, satoshi, hint };
         let outputs = vec![
-            output(stranger(1), 70_000, None),
+            output(third_party(1), 70_000, None),
             output(script(&keys, &change), 28_000, Some(change)),
         ];
         let inputs = vec![
@@ -98,7 +98,7 @@ impl Case {
                 witness: Witness::new(),
             }],
             output: vec![
-                txout(stranger(8), 1_000),
+                txout(third_party(8), 1_000),
                 txout(script(&self.keys, &input.path), input.satoshi),
             ],
         }
@@ -170,7 +170,7 @@ impl Case {
         Maps { global, inputs: inputs.collect(), outputs: outputs.collect() }
     }
 
-    /// Says that the key at a path is whose a script is.
+    /// Builds the key hint for the key at a path.
     pub(crate) fn hint(&self, plain: u8, taproot: u8, path: &[u32]) -> Field {
         let key = self.keys.public_key_at(path).unwrap();
         let steps = path.iter().flat_map(|step| step.to_le_bytes());
@@ -219,6 +219,6 @@ pub(crate) fn script(keys: &Local, path: &[u32]) -> ScriptBuf {
 }
 
 /// Somebody else's output.
-pub(crate) fn stranger(seed: u8) -> ScriptBuf {
+pub(crate) fn third_party(seed: u8) -> ScriptBuf {
     script(&Local::new(Scheme::Ecdsa, 100 + seed), &[])
 }

@@ -1,4 +1,5 @@
-//! Nonces, new token accounts, Token-2022, stakes and sponsors, as web3.js and spl-token build them: see `data/solana/README.md`.
+//! Nonces, new token accounts, Token-2022, stakes and sponsors, as web3.js and spl-token build
+//! them: see `data/solana/README.md`.
 
 use quorate_policy::chain::Address;
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS, TokenTransfer};
@@ -13,7 +14,7 @@ fn corpus() -> Value {
     serde_json::from_str(include_str!("../data/solana/programs.json")).unwrap()
 }
 
-/// Our reading, in the corpus' words.
+/// Our decoding, in the format of the corpus.
 fn reading(transaction: &Transaction) -> Value {
     let transfers = transaction.transfers.iter().map(|it| {
         json!([
@@ -35,7 +36,7 @@ fn reading(transaction: &Transaction) -> Value {
 }
 
 #[test]
-fn a100_what_the_libraries_were_asked_for_is_what_is_read() {
+fn a100_library_instructions_decode_as_intended() {
     let corpus = corpus();
     let wallet = wallet(&corpus);
     let cases = corpus["good"].as_array().unwrap();
@@ -55,7 +56,7 @@ fn a100_what_the_libraries_were_asked_for_is_what_is_read() {
 }
 
 #[test]
-fn a103_what_would_leave_the_wallets_hands_unseen_is_refused() {
+fn a103_hidden_loss_of_control_is_refused() {
     let corpus = corpus();
     let wallet = wallet(&corpus);
     let cases = corpus["refused"].as_array().unwrap();
@@ -105,7 +106,8 @@ fn assert_builds(case_name: &str, instructions: &[Instruction]) {
     let payer = Address::from_bytes(wallet);
     let built = build::message(payer, instructions, theirs.blockhash, Version::V0).unwrap();
     let ours = decode(&built, &wallet).unwrap();
-    // The libraries order accounts of one class as they came, so the bytes may differ where the meaning does not.
+    // The libraries order accounts of one class as they came, so the bytes may differ where the
+    // meaning does not.
     assert_eq!(ours, theirs, "{case_name}");
     assert_eq!(built.len(), message.len(), "{case_name}");
 }
@@ -156,7 +158,8 @@ fn the_builder_makes_what_the_libraries_make() {
     assert_builds(name, &[open, Instruction::token_transfer(&token, 2_500_000)]);
 }
 
-/// New token accounts and transfers with the longest lines, as many as fit: an approver can still be shown all of it.
+/// New token accounts and transfers with the longest lines, as many as fit: an approver can still
+/// be shown all of it.
 #[test]
 fn a104_new_accounts_leave_room_for_everything_else() {
     let wallet = Address::from_bytes([1; 32]);

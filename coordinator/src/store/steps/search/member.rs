@@ -56,8 +56,8 @@ impl Member {
         })
     }
 
-    /// Returns whether `self` is listed in place of `other`. Among equals the oldest is listed, so a
-    /// fee bump changes neither the id nor the date of a payment.
+    /// Returns whether `self` is listed in place of `other`. Among equals the oldest is listed, so
+    /// a fee bump changes neither the id nor the date of a payment.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
         self.covers(other)
             && self.signature >= other.signature

@@ -1,4 +1,5 @@
-//! The ways in which a payment can answer a search. A text may be words, an id or an address, and an address may stand for token accounts.
+//! Expands a search into alternative sets of conditions. Its text may be words, an id prefix or an
+//! address, and an address also matches its token accounts.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +17,14 @@ use crate::store::{
     steps::{exists, pages},
 };
 
-/// The fewest digits that are taken for the beginning of a request id.
+/// The shortest text that is treated as the prefix of a request id.
 const ID_DIGITS: usize = 8;
 
-/// The most tokens, beside those of the policy, whose accounts an owner stands for in a search that names no asset.
+/// The most tokens outside the policy whose accounts are derived for a search without an asset.
 const MINTS: usize = 64;
 
-/// A payment is found if it meets all conditions of one way. Those that are likely to be rare come first.
+/// Returns the alternatives of a search. A payment matches if it meets all conditions of one. The
+/// most selective conditions come first.
 pub(super) fn of(
     db: &dyn Database,
     search: &Search,
@@ -34,8 +36,8 @@ pub(super) fn of(
     };
     let text = search.text.as_deref().unwrap_or_default().trim();
     let mut ways = Vec::new();
-    for reading in readings(db, text)? {
-        ways.extend(recipients.iter().map(|to| way(search, reading.clone(), *to)));
+    for interpretation in interpretations(db, text)? {
+        ways.extend(recipients.iter().map(|to| way(search, interpretation.clone(), *to)));
     }
     if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
         let named = accounts(db, owner, search, known)?.into_iter().map(Some);
@@ -64,12 +66,12 @@ fn term(term: &str) -> Condition {
     })
 }
 
-/// A text as words, and as the beginning of ids.
-fn readings(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreError> {
-    let mut readings = Vec::new();
+/// Interprets a text as words and as an id prefix.
+fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreError> {
+    let mut interpretations = Vec::new();
     let words = terms::words(text);
     if text.is_empty() || !words.is_empty() {
-        readings.push(words.iter().map(|word| term(word)).collect());
+        interpretations.push(words.iter().map(|word| term(word)).collect());
     }
     let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
     if let (ID_DIGITS.., [Ok(first), Ok(last)]) = (text.len(), ends) {
@@ -77,17 +79,18 @@ fn readings(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreE
             "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
         for mut row in db.rows(sql, params![first, last])? {
             let place = [row.take(0)?, row.take(1)?].map(Value::Number);
-            readings.push(vec![Condition::of(Rows {
+            interpretations.push(vec![Condition::of(Rows {
                 table: "request",
                 index: None,
                 test: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
             })]);
         }
     }
-    Ok(readings)
+    Ok(interpretations)
 }
 
-/// Wallet and state. Without either it is the list of all requests, so that every way has a list that is in order.
+/// The condition on wallet and state. Without either it lists all requests, so that every
+/// alternative has an ordered list.
 fn request(search: &Search) -> Condition {
     let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
     let state = search.state.map(|state| equal("state", &state.as_str()));
@@ -100,7 +103,8 @@ fn request(search: &Search) -> Condition {
     Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
 }
 
-/// Recipient, asset and amount: a list for each, and one look-up for all, because they must hold of the same transfer.
+/// The conditions on recipient, asset and amount: a list for each, and one combined lookup, because
+/// they must hold for the same transfer.
 fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
     let rows = |index, test| Rows { table: "payment_transfer", index, test };
     let to = to.map(|to| equal("recipient", &to));
@@ -127,7 +131,7 @@ fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
     lists.into_iter().filter_map(condition).collect()
 }
 
-/// An address, and those of its token accounts that something was asked for.
+/// Returns an address and those of its token accounts that appear in a request.
 fn accounts(
     db: &dyn Database,
     owner: Address,

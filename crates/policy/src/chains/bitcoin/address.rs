@@ -7,14 +7,14 @@ use core::fmt;
 
 use crate::chain::Network;
 
-/// A Bitcoin address: what an output locks to, and the networks whose prefix its text has.
+/// A Bitcoin address: an output script and a network prefix.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BitcoinAddress {
     prefix: Prefix,
     script: BitcoinScript,
 }
 
-/// Which networks write an address like this one.
+/// The address prefix. Some networks share one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Prefix {
     Mainnet,
@@ -24,7 +24,7 @@ enum Prefix {
     Tests,
 }
 
-/// The forms of output that an address can name.
+/// The output script types that have an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BitcoinScript {
     /// Pay to public key hash.
@@ -40,7 +40,7 @@ pub enum BitcoinScript {
 }
 
 impl BitcoinAddress {
-    /// The address of such an output on a network.
+    /// Returns the address of a script on a network.
     #[must_use]
     pub const fn new(network: Network, script: BitcoinScript) -> Self {
         let bech32 = matches!(
@@ -55,7 +55,7 @@ impl BitcoinAddress {
         Self { prefix, script }
     }
 
-    /// What it locks to.
+    /// Returns the script that the address pays.
     #[must_use]
     pub const fn script(&self) -> &BitcoinScript {
         &self.script

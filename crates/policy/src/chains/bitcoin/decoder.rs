@@ -18,7 +18,7 @@ use self::{
     outputs::{Outputs, transfer},
     owner::Wallet,
     psbt::Psbt,
-    render::{End, Way},
+    render::{Entry, Role},
     spend::{Spend, spends, tasks},
 };
 pub use self::{psbt::slim, refusal::Refusal};
@@ -29,24 +29,26 @@ use crate::transaction::{
     AssembleError, Caveats, Remarks, Scheme, Transaction, WalletKeys, decimal, path_text,
 };
 
-/// The most weight of a signed transaction: what nodes relay.
+/// The maximum weight of a signed transaction: the relay limit of Bitcoin nodes.
 pub const MAX_WEIGHT: u32 = MAX_STANDARD_TX_WEIGHT;
-/// The most inputs, and the most outputs, that are read at all: none that is relayed has as many.
+/// The maximum number of inputs, and of outputs, that is parsed. No standard transaction has as
+/// many.
 pub const MAX_ENDS: usize = 10_000;
-/// The most characters that it takes to show what `OP_RETURN` outputs hold, because an approver is shown all of it.
+/// The maximum length of the rendered `OP_RETURN` data in characters. Approvers are shown all of
+/// it.
 pub const MAX_DATA: usize = 6_000;
-/// How many steps a key may lie below the wallet's path: change or not, and a number.
+/// The maximum depth of a key below the wallet's path: a change flag and an index.
 pub const MAX_BELOW: usize = 2;
-/// The highest number of an address that change goes back to: higher ones no wallet software would find again.
+/// The highest index of a change address. Wallet software would not find higher ones.
 pub const MAX_CHANGE_NUMBER: u32 = 1_000_000;
-/// The highest fee in satoshi per virtual byte, whatever the wallet's own bound: nobody means more.
+/// The highest fee rate in satoshi per virtual byte, regardless of the wallet's `max_fee`.
 pub const MAX_RATE: u64 = 5_000;
 /// Decimals of the coin.
 const DECIMALS: u8 = 8;
 /// The first index that BIP 32 calls hardened.
 const HARDENED: u32 = 1 << 31;
 
-/// A decoded transaction with what is needed to put its signatures in.
+/// A decoded transaction with the data needed to add its signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) transaction: Transaction,
@@ -55,7 +57,7 @@ pub(crate) struct Plan {
     spends: Vec<Spend>,
 }
 
-/// Decodes an unsigned PSBT that the wallet at `path` is asked to sign. Total on any bytes.
+/// Decodes an unsigned PSBT for the wallet at `path`. Does not panic on any input.
 pub(crate) fn plan(
     raw: &[u8],
     network: Network,
@@ -97,7 +99,7 @@ pub(crate) fn plan(
             path_text(&spend.path),
             input.sequence.to_consensus_u32(),
         );
-        outputs.ends.push(End { way: Way::Spent, satoshi, line });
+        outputs.entries.push(Entry { role: Role::Input, satoshi, line });
     }
     let mut whole = Vec::new();
     if outputs.transfers.is_empty() {
@@ -123,7 +125,7 @@ pub(crate) fn plan(
             fee_max: Amount::from_u64(fee),
             rent: Amount::ZERO,
             conflicts,
-            rendering: render::lines(&outputs.ends, &whole),
+            rendering: render::lines(&outputs.entries, &whole),
             tasks,
             caveats: Caveats { has_memo: outputs.remarks.has_data, ..Caveats::default() },
         },
@@ -135,7 +137,8 @@ pub(crate) fn plan(
 
 /// The weight of the signed transaction.
 fn weight(tx: &bitcoin::Transaction, scheme: Scheme) -> u64 {
-    // The witness of an input: how many items, then each behind its length. Two units more for marker and flag.
+    // The size of one witness: an item count, then each item with its length. The segwit marker and
+    // flag add two units.
     let witness: u64 = match scheme {
         Scheme::Bip340 => 66,
         Scheme::Ecdsa | Scheme::Ed25519 => 107,
@@ -151,7 +154,8 @@ fn coins(satoshi: u64) -> String {
 
 fn envelope(parsed: &Psbt, network: Network) -> String {
     let tx = &parsed.tx;
-    // Any transaction can be replaced until it is confirmed; by this one more nodes let it be.
+    // Any unconfirmed transaction can be replaced, but more nodes relay the replacement if it
+    // signals.
     let signals = if tx.is_explicitly_rbf() {
         "signals that it may be replaced"
     } else {
@@ -169,14 +173,14 @@ fn envelope(parsed: &Psbt, network: Network) -> String {
 }
 
 impl Plan {
-    /// The signed transaction.
+    /// Returns the signed transaction.
     pub(crate) fn assemble(mut self, signatures: &[Vec<u8>]) -> Result<Vec<u8>, AssembleError> {
         let (needed, got) = (self.spends.len(), signatures.len());
         if needed != got {
             return Err(AssembleError::Count { needed, got });
         }
-        let ends = self.tx.input.iter_mut().zip(&self.spends).zip(signatures);
-        for (index, ((input, spend), signature)) in ends.enumerate() {
+        let entries = self.tx.input.iter_mut().zip(&self.spends).zip(signatures);
+        for (index, ((input, spend), signature)) in entries.enumerate() {
             input.witness =
                 spend.witness(signature).map_err(|why| AssembleError::Signature { index, why })?;
         }

@@ -11,25 +11,28 @@ use crate::chain::Network;
 use crate::chains::secp256k1::point;
 use crate::transaction::{MAX_PATH, Scheme};
 
-/// A Bitcoin wallet as other software reads it. Together the descriptors give every address to which change may go back, and no other.
+/// The output descriptors of a wallet. Together they cover exactly the addresses that change may go
+/// to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Descriptors {
-    /// The wallet's extended public key behind its origin: `[fingerprint/path]xpub…`, on test networks `tpub…`.
+    /// The wallet's extended public key with its origin: `[fingerprint/path]xpub…`, or `tpub…` on
+    /// test networks.
     pub extended_key: String,
     /// The one address at the wallet's own path.
     pub own: String,
     /// The addresses directly below it: `…/*`.
     pub numbered: String,
-    /// Those that wallet software receives at: `…/0/*`.
+    /// The receiving addresses: `…/0/*`.
     pub receive: String,
-    /// Those that wallet software sends change to: `…/1/*`.
+    /// The change addresses: `…/1/*`.
     pub change: String,
 }
 
-/// The descriptors of the wallet at `path` below a stored key, which is a SEC 1 compressed point with its BIP 32 chain code.
+/// Returns the descriptors of the wallet at `path` below a stored key, given as a compressed SEC 1
+/// point and its BIP 32 chain code.
 ///
-/// `None` where there are none: for a scheme that Bitcoin does not take, bytes that are no key, a path that leaves no room for two more
-/// steps, and the one index in 2^127 that has no key.
+/// Returns `None` for a scheme that Bitcoin does not use, an invalid key, a path too long for two
+/// more steps, or the one index in 2^127 that has no key.
 #[must_use]
 pub fn of(
     network: Network,
@@ -75,13 +78,13 @@ pub fn of(
     })
 }
 
-/// The code behind the checksum of BIP 380, a longer sister of bech32's.
+/// The checksum code of BIP 380, a longer variant of bech32's.
 #[derive(Clone, Copy, Debug)]
 enum Bip380 {}
 
 impl Checksum for Bip380 {
     type MidstateRepr = u64;
-    // As long as any three errors are found.
+    // The length up to which any three errors are detected.
     const CODE_LENGTH: usize = 49_154;
     const CHECKSUM_LENGTH: usize = 8;
     const GENERATOR_SH: [u64; 5] =
@@ -89,9 +92,11 @@ impl Checksum for Bip380 {
     const TARGET_RESIDUE: u64 = 1;
 }
 
-/// The eight characters behind `#`; `None` if the text has a character that no descriptor has.
+/// Returns the eight characters after `#`, or `None` if the text has a character that descriptors
+/// do not allow.
 fn checksum(text: &str) -> Option<String> {
-    /// Three groups of 32. What counts of a character is its place within its group, and the groups of each three characters together.
+    /// Three groups of 32 characters. The checksum covers each character's position in its group,
+    /// and the group numbers of every three characters.
     const CHARACTERS: &str = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
     let place = |c: char| u8::try_from(CHARACTERS.find(c)?).ok();
     let places: Vec<u8> = text.chars().map(place).collect::<Option<_>>()?;
@@ -114,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checksums_are_those_that_are_published() {
+    fn checksums_match_the_published_ones() {
         Bip380::sanity_check();
         for text in [
             // BIP 380, test vectors.
@@ -130,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn only_bitcoins_schemes_and_paths_with_room_have_descriptors() {
+    fn descriptors_need_a_bitcoin_scheme_and_a_short_enough_path() {
         let key = hex::decode("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
             .unwrap();
         let there = |scheme, key: &[u8], path: &[u32]| {

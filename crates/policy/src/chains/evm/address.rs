@@ -3,7 +3,8 @@
 use crate::chain::{Address, Misspelt};
 use crate::digest::keccak256;
 
-/// EIP-55: a letter is a capital where the hash of the digits has a high one.
+/// Returns the digits in EIP-55 case: a letter is upper case where the hash of the digits has a
+/// nibble of 8 or more.
 pub(in crate::chains) fn checksummed(account: &[u8; 20]) -> String {
     let digits = hex::encode(account);
     let hash = hex::encode(keccak256(digits.as_bytes()));

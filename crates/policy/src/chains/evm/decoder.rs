@@ -4,7 +4,7 @@ mod call;
 mod render;
 
 pub(crate) use self::call::{PERMIT2, is_understood, permit2_allowance, raises_allowance};
-pub(crate) use self::render::all_or;
+pub(crate) use self::render::allowance_text;
 
 use alloy_consensus::{
     SignableTransaction, TxEip1559, TxEip2930, TxLegacy,
@@ -23,74 +23,74 @@ use crate::transaction::{
     AssembleError, Caveats, Hash, Scheme, Task, Transaction, Transfer, Tweak,
 };
 
-/// The longest data of a call, in bytes, so that an approver can look at it.
+/// The maximum length of calldata in bytes, so that an approver can review it.
 pub const MAX_DATA: usize = 4096;
 
-/// Why a transaction is not signed.
+/// The reason for refusing a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// A known function with other arguments than it has, or with bits set where padding belongs.
-    #[error("the data is a call of {function} with arguments that are not exactly its own")]
+    /// A known function has the wrong arguments or non-zero padding.
+    #[error("the data is a call of {function} with malformed arguments")]
     Arguments {
-        /// Which function.
+        /// The function's name.
         function: &'static str,
     },
-    /// For another chain than the wallet's.
+    /// The chain id is not the wallet's.
     #[error("the transaction is for chain id {got}, the wallet is on {expected}")]
     ChainId {
-        /// The wallet's.
+        /// The wallet's chain id.
         expected: u64,
-        /// The transaction's.
+        /// The transaction's chain id.
         got: u64,
     },
     /// It creates a contract.
     #[error("the transaction creates a contract; deploy with another key")]
     Creation,
-    /// Data of one to three bytes, which no contract can tell functions by.
+    /// The calldata has one to three bytes, too few for a selector.
     #[error("the data has {len} bytes, fewer than a selector")]
     DataTooShort {
-        /// How many.
+        /// The length in bytes.
         len: usize,
     },
-    /// More data than a person would look at.
+    /// The calldata is longer than [`MAX_DATA`].
     #[error("the data has {len} bytes; at most {max} are signed")]
     DataTooLong {
-        /// How many.
+        /// The length in bytes.
         len: usize,
-        /// The most.
+        /// The maximum length.
         max: usize,
     },
-    /// The public key is no point.
+    /// The public key is not a curve point.
     #[error("the wallet's key is not a secp256k1 key")]
     Key,
-    /// It does not decode, or encodes to other bytes than it was decoded from.
-    #[error("the transaction does not decode; hand over the signing payload in its one encoding")]
+    /// The payload does not decode, or does not re-encode to the same bytes.
+    #[error("the transaction does not decode; submit the canonically encoded signing payload")]
     Malformed,
-    /// A legacy transaction without a chain id is good on every chain.
-    #[error("the transaction names no chain id and would be good on every chain; use EIP-155")]
+    /// A legacy transaction without a chain id, which is valid on every chain.
+    #[error("the transaction names no chain id and would be valid on every chain; use EIP-155")]
     NoChainId,
-    /// More is offered to the block's builder than the sender pays at all.
+    /// The priority fee exceeds the maximum fee per gas.
     #[error("the priority fee is higher than the highest fee")]
     Priority,
-    /// Another type of transaction.
+    /// An unsupported transaction type.
     #[error("transactions of type {number} are not signed: {why}")]
     Type {
-        /// Its number.
+        /// The type number.
         number: u8,
-        /// Why not.
+        /// The reason.
         why: &'static str,
     },
-    /// Coin is sent along with a call of a token's function, which would keep it.
+    /// A call of a token function carries a value, which the token contract would keep.
     #[error("{value} wei are sent along with a call of {function}")]
     ValueWithToken {
-        /// How much.
+        /// The value in wei.
         value: Amount,
-        /// Which function.
+        /// The function's name.
         function: &'static str,
     },
 }
 
-/// An unsigned transaction of one of the types that are signed.
+/// An unsigned transaction of a supported type.
 #[derive(Clone, Debug)]
 enum Unsigned {
     Eip1559(TxEip1559),
@@ -107,7 +107,7 @@ impl Unsigned {
             Some((3, _)) => return refuse(3, "they carry blobs"),
             Some((4, _)) => return refuse(4, "they hand the account over to a contract"),
             Some((0xc0.., _)) => Self::Legacy(legacy(raw)?),
-            Some((number @ ..0x80, _)) => return refuse(*number, "the type is not known here"),
+            Some((number @ ..0x80, _)) => return refuse(*number, "the type is not supported"),
             Some(_) | None => return Err(Refusal::Malformed),
         };
         if parsed.encode() == raw { Ok(parsed) } else { Err(Refusal::Malformed) }
@@ -142,13 +142,13 @@ impl Unsigned {
     }
 }
 
-/// Decodes all of the bytes.
+/// Decodes a value that must span all of `bytes`.
 fn whole<T: Decodable>(mut bytes: &[u8]) -> Result<T, Refusal> {
     let value = T::decode(&mut bytes).map_err(|_| Refusal::Malformed)?;
     if bytes.is_empty() { Ok(value) } else { Err(Refusal::Malformed) }
 }
 
-/// The nine fields of EIP-155: those of the transaction, the chain id, and two zeros.
+/// Decodes the nine fields of EIP-155: six of the transaction, the chain id, and two zeros.
 fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, Refusal> {
     let malformed = |_| Refusal::Malformed;
     let header = Header::decode(&mut bytes).map_err(malformed)?;
@@ -164,13 +164,14 @@ fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, Refusal> {
         return Err(Refusal::NoChainId);
     }
     tx.chain_id = Some(chain_id);
-    // The two zeros are compared with everything else when it is encoded again.
+    // The caller checks the two zeros by re-encoding.
     Ok(tx)
 }
 
-/// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes) on a chain.
+/// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes).
 ///
-/// Total on any bytes. What decodes encodes to exactly the same bytes, and the signature is over their hash.
+/// Does not panic on any input. An accepted payload re-encodes to exactly the same bytes, and their
+/// hash is signed.
 ///
 /// # Errors
 /// [`Refusal`], the first reason found.
@@ -221,11 +222,12 @@ pub fn decode(raw: &[u8], chain_id: u64, key: &[u8], path: &[u32]) -> Result<Tra
     })
 }
 
-/// Names what the signing payload of a transaction does, whatever it costs and whichever is its turn. `None` for bytes that are none.
+/// Hashes the effect of a transaction, leaving out its fee and nonce. Returns `None` if it does not
+/// decode.
 pub(crate) fn purpose(raw: &[u8]) -> Option<[u8; 32]> {
     let unsigned = Unsigned::parse(raw).ok()?;
     let tx = unsigned.fields();
-    // A call does less if it runs out of gas half-way.
+    // The gas limit of a call is part of its effect, because it can run out of gas midway.
     let gas = if tx.input().is_empty() { 0 } else { tx.gas_limit() };
     let mut listed = Vec::new();
     if let Some(list) = tx.access_list() {
@@ -245,7 +247,7 @@ pub(crate) fn purpose(raw: &[u8]) -> Option<[u8; 32]> {
     ))
 }
 
-/// What a call of `contract` moves that `from` makes, and the lines for people.
+/// Decodes a call of `contract` by `from` into its transfer and summary lines.
 pub(crate) fn call(
     from: Address,
     contract: Address,
@@ -314,7 +316,7 @@ fn amount(value: U256) -> Amount {
     Amount::from_be_bytes(value.to_be_bytes())
 }
 
-/// The signed transaction: `signature` is r, s and the recovery id, 65 bytes.
+/// Builds the signed transaction. `signature` has 65 bytes: r, s and the recovery id.
 ///
 /// # Errors
 /// [`AssembleError`].
@@ -323,7 +325,7 @@ pub(crate) fn assemble(raw: &[u8], signature: &[u8]) -> Result<Vec<u8>, Assemble
     Ok(unsigned.sign(&self::signature(signature)?))
 }
 
-/// A signature from r, s and the recovery id, 65 bytes.
+/// Parses r, s and the recovery id from 65 bytes.
 pub(crate) fn signature(signature: &[u8]) -> Result<Signature, AssembleError> {
     let wrong = |why| AssembleError::Signature { index: 0, why };
     let (both, odd) = match (signature.get(..64), signature.get(64..)) {

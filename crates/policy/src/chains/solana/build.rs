@@ -1,21 +1,21 @@
-//! Makes messages: what a wallet backend sends, and what tests and the demo need.
+//! Builds messages, for wallet backends, tests and the demo.
 //!
-//! The account order is the one of Solana's own compiler: the payer, then writable accounts, then read-only ones, each
-//! class in ascending order of its bytes.
+//! Accounts are ordered as by Solana's own compiler: the payer, then writable accounts, then
+//! read-only ones, each class in ascending byte order.
 
 use std::collections::BTreeMap;
 
 use super::derive::{MAX_SEED, TokenProgram, associated_token_account, with_seed};
 use super::known::{Program, RECENT_BLOCKHASHES, RENT, SYSTEM};
-use super::program::Purpose;
+use super::program::AccountType;
 use super::wire::{Compiled, Message};
 use super::{MAX_MESSAGE, Version, rent};
 use crate::chain::Address;
 
-/// What a nonce account has to hold, in lamports.
-pub const NONCE_ACCOUNT_LAMPORTS: u64 = rent(Purpose::Nonce.space());
+/// The rent-exempt balance of a nonce account, in lamports.
+pub const NONCE_ACCOUNT_LAMPORTS: u64 = rent(AccountType::Nonce.space());
 
-/// Why a message cannot be made.
+/// Error of building a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
     /// The message would not fit one packet.
@@ -26,13 +26,13 @@ pub enum BuildError {
 /// One account of an instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// Which.
+    /// The account's address.
     pub address: Address,
     /// Whether the instruction may change it.
     pub writable: bool,
 }
 
-/// One instruction, before its accounts are numbered. Only the payer signs.
+/// An instruction before its accounts are replaced by indices. Only the payer signs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instruction {
     /// The program called.
@@ -68,8 +68,8 @@ impl Instruction {
         Self::new(Program::Token, accounts, data)
     }
 
-    /// Associated Token Account `CreateIdempotent`: makes the owner's token account where there is none, at the payer's cost. `None`
-    /// for addresses of other chains.
+    /// Associated Token Account `CreateIdempotent`: creates the owner's token account at the
+    /// payer's cost unless it exists. Returns `None` for addresses of other chains.
     #[must_use]
     pub fn open_token_account(
         payer: Address,
@@ -88,16 +88,16 @@ impl Instruction {
         Some(Self::new(Program::AssociatedToken, accounts, vec![1]))
     }
 
-    /// System `AdvanceNonceAccount`: as the first instruction, with the nonce's value in the place of the blockhash, it makes a message
-    /// that can be sent until the nonce changes.
+    /// System `AdvanceNonceAccount`. Put it first and use the nonce value as the blockhash; the
+    /// message then stays valid until the nonce changes.
     #[must_use]
     pub fn advance_nonce(account: Address, wallet: Address) -> Self {
         let accounts = vec![writable(account), readonly(RECENT_BLOCKHASHES), readonly(wallet)];
         Self::new(Program::System, accounts, vec![4, 0, 0, 0])
     }
 
-    /// System `CreateAccountWithSeed` and `InitializeNonceAccount`: makes the [`nonce_account`] of a wallet and a text. `None` where
-    /// there is no such account.
+    /// System `CreateAccountWithSeed` and `InitializeNonceAccount`: creates the [`nonce_account`]
+    /// of a wallet and a seed. Returns `None` if that cannot be derived.
     #[must_use]
     pub fn create_nonce_account(wallet: Address, seed: &str, lamports: u64) -> Option<[Self; 2]> {
         let account = nonce_account(wallet, seed)?;
@@ -108,7 +108,7 @@ impl Instruction {
             &u64::try_from(seed.len()).ok()?.to_le_bytes(),
             seed.as_bytes(),
             &lamports.to_le_bytes(),
-            &Purpose::Nonce.space().to_le_bytes(),
+            &AccountType::Nonce.space().to_le_bytes(),
             SYSTEM.solana()?,
         ]
         .concat();
@@ -118,7 +118,7 @@ impl Instruction {
         Some([create, Self::new(Program::System, accounts, data)])
     }
 
-    /// System `WithdrawNonceAccount`: with all that the account holds, it closes it.
+    /// System `WithdrawNonceAccount`. Withdrawing the whole balance closes the account.
     #[must_use]
     pub fn withdraw_nonce(account: Address, to: Address, wallet: Address, lamports: u64) -> Self {
         let accounts = vec![
@@ -174,11 +174,12 @@ pub struct TokenTransfer {
     pub decimals: u8,
 }
 
-/// The nonce account that follows from a wallet and a text of at most 32 bytes, so that no further key is needed for it.
+/// Derives a nonce account from a wallet and a seed of at most 32 bytes. It needs no key of its
+/// own.
 #[must_use]
 pub fn nonce_account(wallet: Address, seed: &str) -> Option<Address> {
     let seed = Some(seed.as_bytes()).filter(|seed| seed.len() <= MAX_SEED)?;
-    with_seed(&wallet, seed, Purpose::Nonce.program())
+    with_seed(&wallet, seed, AccountType::Nonce.program())
 }
 
 const fn writable(address: Address) -> Account {

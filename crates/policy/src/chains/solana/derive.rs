@@ -1,4 +1,4 @@
-//! Accounts whose addresses follow from other addresses.
+//! Derived account addresses.
 
 use ed25519_dalek::VerifyingKey;
 use sha2::{Digest as _, Sha256};
@@ -6,18 +6,18 @@ use sha2::{Digest as _, Sha256};
 use super::known::Program;
 use crate::chain::Address;
 
-/// What is hashed last for an address that no key may have.
+/// The suffix that is hashed for a program-derived address.
 const MARKER: &[u8] = b"ProgramDerivedAddress";
 
-/// The longest text that an account may follow from, in bytes.
+/// The longest seed, in bytes.
 pub(super) const MAX_SEED: usize = 32;
 
-/// The programs that keep tokens.
+/// The token programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TokenProgram {
-    /// The first one.
+    /// The original SPL Token program.
     Token,
-    /// The one whose mints may have extensions.
+    /// Token-2022, whose mints may have extensions.
     Token2022,
 }
 
@@ -30,7 +30,8 @@ impl TokenProgram {
     }
 }
 
-/// The token account that wallets use for an owner's tokens of one mint: the associated one. `None` for addresses of other chains.
+/// Derives the associated token account of an owner for a mint. Returns `None` for addresses of
+/// other chains.
 #[must_use]
 pub fn associated_token_account(
     owner: &Address,
@@ -43,7 +44,7 @@ pub fn associated_token_account(
         .chain_update(mint.solana()?);
     let deriver = Program::AssociatedToken.address();
     let deriver = deriver.solana()?;
-    // Half of all hashes could be keys: the first that cannot is the address.
+    // Half of all hashes are on the curve. The address is the first that is not.
     (1..=u8::MAX).rev().find_map(|bump| {
         let hash = seeds.clone().chain_update([bump]).chain_update(deriver).chain_update(MARKER);
         let address = Address::from_bytes(hash.finalize().into());
@@ -51,13 +52,15 @@ pub fn associated_token_account(
     })
 }
 
-/// Whether a Solana account could have a private key. Token accounts that follow from an owner cannot.
+/// Returns whether an address is on the curve, so that it could have a private key. Associated
+/// token accounts are not.
 #[must_use]
 pub(super) fn is_possible_key(address: &Address) -> bool {
     address.solana().is_some_and(|bytes| VerifyingKey::from_bytes(bytes).is_ok())
 }
 
-/// The account of a program that follows from a key and a text. `None` for addresses of other chains.
+/// Derives the address that `CreateAccountWithSeed` creates. Returns `None` for addresses of other
+/// chains.
 pub(super) fn with_seed(base: &Address, seed: &[u8], program: Program) -> Option<Address> {
     let hash = Sha256::new()
         .chain_update(base.solana()?)
@@ -75,7 +78,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn token_accounts_are_where_the_published_crate_says(owner in any::<[u8; 32]>(), mint in any::<[u8; 32]>()) {
+        fn token_accounts_match_the_spl_crate(owner in any::<[u8; 32]>(), mint in any::<[u8; 32]>()) {
             for (program, id) in [
                 (TokenProgram::Token, spl_generic_token::token::ID),
                 (TokenProgram::Token2022, spl_generic_token::token_2022::ID),

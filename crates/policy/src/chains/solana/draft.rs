@@ -1,10 +1,10 @@
-//! What has been understood of a message so far, and what its instructions mean together.
+//! Accumulates decoded instructions and checks the rules that span several of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::known::Program;
-use super::program::{Action, Opening, Purpose};
+use super::program::{AccountType, Action, NewTokenAccount};
 use super::wire::Message;
 use super::{
     DEFAULT_COMPUTE_UNITS, LAMPORTS_PER_SIGNATURE, MAX_COMPUTE_UNITS, MAX_TRANSFERS, Refusal,
@@ -26,27 +26,27 @@ pub(super) struct Draft {
     unit_limit: Option<u32>,
     unit_price: Option<u64>,
     created: BTreeMap<Address, Created>,
-    openings: BTreeMap<Address, (usize, Opening)>,
+    openings: BTreeMap<Address, (usize, NewTokenAccount)>,
     changed: BTreeSet<Address>,
 }
 
-/// An account that the message makes.
+/// An account that the message creates.
 #[derive(Clone, Copy, Debug)]
 struct Created {
     instruction: usize,
-    purpose: Purpose,
+    purpose: AccountType,
     /// Whether it has a key, which signs too.
     signs: bool,
-    /// Whether it has become the wallet's.
+    /// Whether it has been initialised with the wallet as its authority.
     is_owned: bool,
 }
 
-/// What a message costs beside what it moves.
+/// The costs of a message besides its transfers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Costs {
-    /// The highest possible fee, whoever pays it.
+    /// The highest possible fee, regardless of who pays it.
     pub(super) fee: u64,
-    /// What the wallet leaves in token accounts of others.
+    /// The rent that the wallet deposits in token accounts of others.
     pub(super) rent: u64,
 }
 
@@ -81,9 +81,10 @@ impl Draft {
                 if self.created.insert(account, created).is_some() {
                     return Err(Refusal::NewAccount { instruction });
                 }
-                // A nonce account can pay fees out of all but its rent, and for that its own key's signature is enough. Seeded and
-                // associated token accounts have no key, and stake accounts cannot pay fees.
-                if signs && purpose == Purpose::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
+                // A nonce account can pay fees out of all but its rent, and for that its own key's
+                // signature is enough. Seeded and associated token accounts have no key, and stake
+                // accounts cannot pay fees.
+                if signs && purpose == AccountType::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
                     self.overfunded_nonce = Some(account);
                 }
                 self.lines.push(render::create(purpose, &account, lamports, &self.wallet));
@@ -126,7 +127,7 @@ impl Draft {
             }
             Action::Withdraw { account, purpose, to, lamports } => {
                 self.lines.push(render::withdraw(purpose, &account, lamports, &to));
-                // What comes back to the wallet is not spent.
+                // A withdrawal back to the wallet is not spending.
                 let (kind, spent) = if to == self.wallet {
                     (Kind::OwnAccount, 0)
                 } else {
@@ -163,7 +164,8 @@ impl Draft {
         Ok(())
     }
 
-    /// What the message puts into a new stake account goes to the validator. How much an older one holds is not in the message.
+    /// Counts the funding of a new stake account as sent to the validator. For an existing account
+    /// the message does not state the balance.
     fn delegate(
         &mut self,
         stake: Address,
@@ -174,7 +176,7 @@ impl Draft {
         let Some(created) = self.created.get(&stake).copied() else {
             return self.native(Kind::Stake, (stake, vote), 0, instruction);
         };
-        if created.purpose != Purpose::Stake || !created.is_owned {
+        if created.purpose != AccountType::Stake || !created.is_owned {
             return Err(Refusal::NewAccount { instruction });
         }
         let funding = self
@@ -187,14 +189,14 @@ impl Draft {
         Ok(())
     }
 
-    /// Holds what the instructions mean together against the message, and says what it costs.
+    /// Runs the checks that span instructions and returns the costs.
     pub(super) fn finish(&mut self, message: &Message) -> Result<Costs, Refusal> {
         if let Some(created) = self.created.values().find(|it| !it.is_owned) {
             return Err(Refusal::NewAccount { instruction: created.instruction });
         }
-        let rent = self.settle_openings(message)?;
+        let rent = self.token_account_rent(message)?;
         if let (Some(account), []) = (self.nonce_account, self.transfers.as_slice()) {
-            // Alone it makes void whatever was signed for the nonce's present value.
+            // Advancing a nonce by itself cancels everything that was signed for its current value.
             self.native(Kind::OwnAccount, (account, account), 0, 0)?;
         }
         if self.transfers.is_empty() {
@@ -210,9 +212,10 @@ impl Draft {
         Ok(Costs { fee: self.fee(message)?, rent })
     }
 
-    /// What the wallet leaves in new token accounts, whose owners may close them and keep it. Whoever allows a payment allows the
-    /// account that it needs; an account that nothing is paid into is a payment by itself.
-    fn settle_openings(&mut self, message: &Message) -> Result<u64, Refusal> {
+    /// Returns the rent that the wallet deposits in new token accounts, whose owners can close them
+    /// and keep it. Allowing a payment also allows the account that it needs. An account that
+    /// receives no payment counts as a transfer of its rent.
+    fn token_account_rent(&mut self, message: &Message) -> Result<u64, Refusal> {
         let mut rent: u64 = 0;
         for (instruction, opening) in core::mem::take(&mut self.openings).into_values() {
             if opening.payer != self.wallet {
@@ -240,7 +243,7 @@ impl Draft {
         Ok(rent)
     }
 
-    /// The most the chain can take as fee, in lamports.
+    /// Returns the highest possible fee, in lamports.
     fn fee(&self, message: &Message) -> Result<u64, Refusal> {
         let per_instruction = u32::try_from(message.instructions.len())
             .unwrap_or(u32::MAX)

@@ -1,8 +1,9 @@
-//! Programs and accounts to which the chain itself gives a meaning. The tests compare each with the crate that publishes it.
+//! Well-known programs and accounts. The tests compare each address with the crate that publishes
+//! it.
 
 use crate::chain::Address;
 
-/// The programs that are called by name.
+/// The supported programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {
     AssociatedToken,
@@ -41,7 +42,7 @@ impl Program {
         }
     }
 
-    /// What refusals call it.
+    /// The program's name in refusals.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::AssociatedToken => "Associated Token Account",
@@ -68,24 +69,25 @@ pub(super) const SYSTEM: Address = Address::from_bytes([0; 32]);
 const TOKEN: Address = known("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA");
 const TOKEN_2022: Address = known("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb");
 
-/// The mints of wrapped SOL, of Token and of Token-2022: lamports that are sent to one of their accounts are its owner's.
+/// The mints of wrapped SOL under Token and Token-2022. Lamports sent to one of their accounts
+/// belong to its owner.
 pub(super) const NATIVE_MINTS: [Address; 2] = [
     known("So11111111111111111111111111111111111111112"),
     known("9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP"),
 ];
 
-/// The clock, as an account.
+/// The clock sysvar.
 pub(super) const CLOCK: Address = known("SysvarC1ock11111111111111111111111111111111");
-/// The last block hashes, as an account.
+/// The recent-blockhashes sysvar.
 pub(super) const RECENT_BLOCKHASHES: Address = known("SysvarRecentB1ockHashes11111111111111111111");
-/// What rent costs, as an account.
+/// The rent sysvar.
 pub(super) const RENT: Address = known("SysvarRent111111111111111111111111111111111");
-/// An account that delegations still name and nobody reads.
+/// An obsolete account that delegations still list.
 pub(super) const STAKE_CONFIG: Address = known("StakeConfig11111111111111111111111111111111");
-/// What was staked in past epochs, as an account.
+/// The stake-history sysvar.
 pub(super) const STAKE_HISTORY: Address = known("SysvarStakeHistory1111111111111111111111111");
 
-/// An address known at compile time; a wrong text does not compile.
+/// Decodes an address at compile time.
 const fn known(base58: &str) -> Address {
     Address::from_bytes(bs58::decode(base58.as_bytes()).into_array_const_unwrap())
 }
@@ -107,7 +109,7 @@ mod tests {
             ),
             (Program::ComputeBudget, ids::compute_budget::ID.to_bytes()),
             (Program::MemoV1, spl_memo_interface::v1::ID.to_bytes()),
-            // The crate counts the releases of the program, the wallets its addresses.
+            // The crate numbers the program's releases, while wallets number its addresses.
             (Program::MemoV2, spl_memo_interface::v3::ID.to_bytes()),
             (Program::Stake, ids::stake::ID.to_bytes()),
             (Program::System, ids::system_program::ID.to_bytes()),
@@ -126,7 +128,7 @@ mod tests {
     #[test]
     fn native_mints_are_the_published_ones() {
         use spl_generic_token::{token, token_2022};
-        // Token-2022 publishes the seeds from which its own follows.
+        // Token-2022 publishes the seeds of its native mint.
         let derived = Sha256::new()
             .chain_update(b"native-mint")
             .chain_update([255])

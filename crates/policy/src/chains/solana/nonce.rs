@@ -1,37 +1,39 @@
-//! What the chain keeps in a nonce account.
+//! The on-chain data of a durable nonce account.
 
 use crate::chain::Address;
 use crate::codec::{CodecError, Reader};
 
-/// A nonce account that transactions can use.
+/// An initialised nonce account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NonceAccount {
-    /// Who signs what uses it.
+    /// The account that must sign to advance the nonce.
     pub authority: Address,
-    /// The present value: what stands in the place of the blockhash.
+    /// The current value, which a message uses as its blockhash.
     pub value: [u8; 32],
 }
 
-/// Why the data of an account is not that of a nonce account that can be used.
+/// Error of parsing a nonce account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NonceAccountError {
-    /// It has another form.
-    #[error("the account holds something else than a nonce")]
+    /// The data is not that of a nonce account.
+    #[error("the account is not a nonce account")]
     Other,
-    /// It was made before nonces were told apart from blockhashes, and no transaction may use it.
+    /// The account has the legacy format, from before nonces were separated from blockhashes. No
+    /// transaction can use it.
     #[error(
-        "the account is of an old form that no transaction can use any more; advance it once, or make another one"
+        "the nonce account has a legacy format that transactions cannot use; advance it once, or create another"
     )]
     Outdated,
-    /// The account is there and was given to nobody.
-    #[error("the account has no value yet: it was made and not initialised")]
+    /// The account exists but is not initialised.
+    #[error("the nonce account exists but is not initialised")]
     Uninitialized,
 }
 
 impl NonceAccount {
-    /// Reads the data of an account: 80 bytes, numbers with the lowest byte first. Total on any bytes.
+    /// Parses the 80 bytes of account data, with little-endian numbers. Does not panic on any
+    /// input.
     ///
     /// # Errors
     /// [`NonceAccountError`].
@@ -59,7 +61,7 @@ fn read(reader: &mut Reader<'_>) -> Result<(u32, u32, NonceAccount), CodecError>
         authority: Address::from_bytes(reader.array("authority")?),
         value: reader.array("value")?,
     };
-    // What a signature cost when the value was made; nothing depends on it any more.
+    // The fee per signature when the value was stored; obsolete.
     let _lamports: [u8; 8] = reader.array("fee")?;
     reader.finish()?;
     Ok((version, state, account))
@@ -69,11 +71,12 @@ fn read(reader: &mut Reader<'_>) -> Result<(u32, u32, NonceAccount), CodecError>
 mod tests {
     use super::*;
 
-    /// What Solana's own runtime (LiteSVM of solders 0.29.0) keeps after `CreateAccountWithSeed` and `InitializeNonceAccount`.
+    /// The data that Solana's runtime (LiteSVM of solders 0.29.0) stores after
+    /// `CreateAccountWithSeed` and `InitializeNonceAccount`.
     const DATA: &str = "010000000100000083fe0bc38c3f00b8f435f1b446cdd75dba1054c586212105879476ceb3326d095a0d4bbb64ec4792ff499d5af1ec2a7c008816908313c356f5fd84ae014661158813000000000000";
 
     #[test]
-    fn what_the_runtime_keeps_is_read() {
+    fn account_data_from_the_runtime_parses() {
         let data = hex::decode(DATA).unwrap();
         let account = NonceAccount::parse(&data).unwrap();
         let value = Address::from_bytes(account.value).to_string();

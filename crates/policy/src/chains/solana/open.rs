@@ -1,37 +1,39 @@
-//! Messages whose blockhash is left open until everything else holds.
+//! Messages whose blockhash is filled in after approval.
 //!
-//! A recent blockhash lives for little more than half a minute once a backend has it, and people take longer. So a message may hold 32 zero
-//! bytes in its place, which is no block's hash: people approve the message without it, and the initiator puts one in when nothing else is
-//! missing.
+//! A backend has little more than half a minute to use a recent blockhash, and approvers take
+//! longer. So a message may hold 32 zero bytes instead, which is not the hash of any block.
+//! Approvers sign that message, and the initiator supplies a blockhash once all other conditions
+//! are met.
 
 use super::Refusal;
 use super::wire::Message;
 
-/// What stands in the place of a blockhash that is left open.
+/// The placeholder for a blockhash that is supplied later.
 pub const OPEN: [u8; 32] = [0; 32];
 
-/// Whether a message has no blockhash yet. False for bytes that are no message.
+/// Returns whether a message has no blockhash yet. Returns `false` for bytes that are not a
+/// message.
 #[must_use]
 pub fn is_open(raw: &[u8]) -> bool {
     Message::parse(raw).is_ok_and(|message| message.blockhash == OPEN)
 }
 
-/// The message with this blockhash.
+/// Returns the message with its blockhash replaced.
 ///
 /// # Errors
-/// [`Refusal`] for bytes that are no message.
+/// [`Refusal`] if the bytes are not a message.
 pub fn with_blockhash(raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, Refusal> {
     let mut message = Message::parse(raw)?;
     message.blockhash = *blockhash;
     Ok(message.encode())
 }
 
-/// The blockhash that a signed transaction holds, if it is one.
+/// Returns the blockhash of a signed transaction, or `None` if it does not parse.
 #[must_use]
 pub fn blockhash_of(signed: &[u8]) -> Option<[u8; 32]> {
     const SIGNATURE: usize = 64;
     let (count, rest) = signed.split_first()?;
-    // More signatures than one byte counts do not fit a packet.
+    // A packet holds so few signatures that their count takes one byte.
     let signatures = usize::from(*count).checked_mul(SIGNATURE)?;
     let message = Message::parse(rest.get(signatures..)?).ok()?;
     Some(message.blockhash)

@@ -1,4 +1,4 @@
-//! The few instructions that are understood, each down to its last byte and account.
+//! Decodes the supported instructions, checking every data byte and account.
 
 mod budget;
 mod stake;
@@ -12,50 +12,50 @@ use crate::chain::Address;
 use crate::codec::{CodecError, Reader};
 use crate::transaction::Transfer;
 
-/// What one instruction asks for.
+/// The effect of one instruction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Use up the present value of a nonce account.
+    /// Consumes the current value of a nonce account.
     AdvanceNonce(Address),
-    /// Put coins of the wallet into a new account, which belongs to nobody yet.
+    /// Funds a new, uninitialised account from the wallet.
     Create {
         account: Address,
-        purpose: Purpose,
+        purpose: AccountType,
         lamports: u64,
         /// Whether the account has a key, which signs too.
         signs: bool,
     },
-    /// Take back what is staked, from the next epoch on.
+    /// Deactivates a stake from the next epoch on.
     Deactivate(Address),
-    /// Stake all that an account holds with a validator.
+    /// Delegates the whole balance of a stake account to a validator.
     Delegate {
         stake: Address,
         vote: Address,
     },
-    /// Give a new account to the wallet.
+    /// Makes the wallet the authority of a new account.
     Initialize {
         account: Address,
-        purpose: Purpose,
+        purpose: AccountType,
     },
     Memo(String),
-    OpenTokenAccount(Opening),
+    OpenTokenAccount(NewTokenAccount),
     Transfer {
         transfer: Transfer,
         token: Option<Token>,
     },
     UnitLimit(u32),
     UnitPrice(u64),
-    /// Take coins out of a nonce or stake account of the wallet's.
+    /// Withdraws from one of the wallet's nonce or stake accounts.
     Withdraw {
         account: Address,
-        purpose: Purpose,
+        purpose: AccountType,
         to: Address,
         lamports: u64,
     },
 }
 
 impl Action {
-    /// The accounts that must be writable for it.
+    /// Returns the accounts that the action needs to be writable.
     pub(super) fn changes(&self, wallet: &Address) -> [Option<Address>; 2] {
         match self {
             Self::AdvanceNonce(account)
@@ -71,37 +71,37 @@ impl Action {
     }
 }
 
-/// What people are told of a token.
+/// The details of a token transfer that approvers are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Token {
     pub(super) decimals: u8,
-    /// Whether its mint may keep a part of what moves.
+    /// Whether it is a Token-2022 mint, which may charge a transfer fee.
     pub(super) is_2022: bool,
-    /// How much the mint keeps, where the instruction says so.
+    /// The transfer fee, if the instruction states it.
     pub(super) withheld: Option<u64>,
 }
 
-/// A token account that is made where there is none yet.
+/// The creation of an associated token account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Opening {
+pub(super) struct NewTokenAccount {
     pub(super) account: Address,
     pub(super) owner: Address,
     pub(super) mint: Address,
     pub(super) payer: Address,
-    /// Whether the transaction goes on where there is one already.
+    /// Whether the instruction also succeeds if the account exists.
     pub(super) is_optional: bool,
-    /// The most that stays in it.
+    /// The most rent that is deposited.
     pub(super) rent: u64,
 }
 
-/// What an account of the wallet's is for that holds nothing but coins.
+/// The type of a wallet-owned account that holds only SOL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum AccountType {
     Nonce,
     Stake,
 }
 
-impl Purpose {
+impl AccountType {
     const ALL: [Self; 2] = [Self::Nonce, Self::Stake];
 
     pub(super) const fn name(self) -> &'static str {
@@ -111,7 +111,7 @@ impl Purpose {
         }
     }
 
-    /// The program that keeps such accounts.
+    /// The program that owns such accounts.
     pub(super) const fn program(self) -> Program {
         match self {
             Self::Nonce => Program::System,
@@ -119,7 +119,7 @@ impl Purpose {
         }
     }
 
-    /// How many bytes such an account has.
+    /// The size of such an account in bytes.
     pub(super) const fn space(self) -> u64 {
         match self {
             Self::Nonce => 80,
@@ -171,7 +171,7 @@ impl<'a> Context<'a> {
         <[Address; N]>::try_from(self.accounts.as_slice()).map_err(|_| self.bad_accounts(expected))
     }
 
-    /// The program's own number for what it is asked, and what follows it.
+    /// Splits the instruction data into its discriminator and the rest.
     fn code<const N: usize>(&self) -> Result<([u8; N], &'a [u8]), Refusal> {
         let (code, rest) = self.data.split_first_chunk().ok_or_else(|| self.bad_data())?;
         Ok((*code, rest))
@@ -189,7 +189,7 @@ impl<'a> Context<'a> {
             .map_err(|_| self.bad_data())
     }
 
-    /// Whether the wallet is who may do it; nobody else's signature is asked for.
+    /// Checks that the wallet is the authority, so that no other signature is needed.
     fn check_authority(&self, authority: Address) -> Result<(), Refusal> {
         if authority == *self.wallet {
             Ok(())
@@ -219,7 +219,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// A number as programs write it.
+/// Reads a little-endian `u64`.
 fn number(reader: &mut Reader<'_>) -> Result<u64, CodecError> {
     reader.array("number").map(u64::from_le_bytes)
 }
@@ -228,7 +228,7 @@ fn address(reader: &mut Reader<'_>) -> Result<Address, CodecError> {
     reader.array("address").map(Address::from_bytes)
 }
 
-/// Understands one instruction or refuses it.
+/// Decodes one instruction or refuses it.
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     match context.program {
         Program::AssociatedToken => token::open(context),

@@ -1,9 +1,9 @@
-//! Why a message is not signed.
+//! Errors of the Solana decoder.
 
 use crate::chain::Address;
 use crate::codec::CodecError;
 
-/// Why a message is not signed. Instructions are counted from 0.
+/// The reason for refusing a message. Instructions are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// An account is writable that no instruction changes, or read-only though one must change it.
@@ -15,17 +15,17 @@ pub enum Refusal {
     /// An instruction names an account that the message does not have.
     #[error("instruction {instruction} names account {index}, which the message does not have")]
     AccountIndex {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The index it names.
         index: u8,
     },
-    /// Another authority than the wallet: over tokens or a stake that it moves, a nonce that it uses, an account that it makes.
+    /// The wallet is not the authority of a token account, stake, nonce or new account.
     #[error(
         "instruction {instruction} is under the authority {authority}, which is not the wallet"
     )]
     AuthorityNotWallet {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The authority it names.
         authority: Address,
@@ -36,12 +36,13 @@ pub enum Refusal {
         /// The account.
         address: Address,
     },
-    /// A durable nonce is advanced too late for the chain to take it for the transaction's own.
+    /// `AdvanceNonceAccount` is not the first instruction, so the chain would not treat it as the
+    /// transaction's nonce.
     #[error(
-        "instruction {instruction} advances a durable nonce; the chain wants that as the first instruction"
+        "instruction {instruction} advances a durable nonce; that must be the first instruction"
     )]
     DurableNonce {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
     /// The fee does not fit 64 bits.
@@ -53,7 +54,7 @@ pub enum Refusal {
     /// An instruction's data is not of the exact length, or a value in it is out of range.
     #[error("instruction {instruction} of program {program} has data that is not valid for it")]
     InstructionData {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The program's name.
         program: &'static str,
@@ -63,57 +64,57 @@ pub enum Refusal {
         "instruction {instruction} of program {program} must have exactly the accounts {expected}"
     )]
     InstructionAccounts {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The program's name.
         program: &'static str,
-        /// What is due.
+        /// The expected accounts.
         expected: &'static str,
     },
     /// A length is not in its shortest form or above 65535.
-    #[error("the length of {field} is not in its one canonical form")]
+    #[error("the length of {field} is not canonically encoded")]
     Length {
-        /// Whose length.
+        /// The field that the length belongs to.
         field: &'static str,
     },
-    /// Accounts from lookup tables, whose contents nobody here can see.
+    /// The message uses address lookup tables, whose contents cannot be verified.
     #[error("{count} address lookup tables are used; list every account in the message itself")]
     LookupTables {
-        /// How many.
+        /// The number of tables.
         count: usize,
     },
-    /// The bytes end early or go on after the end.
+    /// The message is truncated or has trailing bytes.
     #[error("the message does not decode: {0}")]
     Malformed(#[from] CodecError),
     /// A memo that is not UTF-8.
     #[error("instruction {instruction} is a memo that is not utf-8")]
     MemoNotUtf8 {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
-    /// A new account that the wallet would not own, or whose purpose is not known.
+    /// A new account that the wallet would not control, or of an unknown type.
     #[error(
         "instruction {instruction} is about a new account: it must be a nonce or stake account, and become the wallet's in the same transaction"
     )]
     NewAccount {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
     /// The message moves nothing.
     #[error("the message has no transfer")]
     NoTransfer,
-    /// What was decoded encodes to other bytes.
+    /// The message does not re-encode to the same bytes.
     #[error("the message encodes to other bytes than it was decoded from")]
     NotCanonical,
     /// A transfer out of an account that is not the wallet.
     #[error("instruction {instruction} moves lamports out of {from}, which is not the wallet")]
     NotFromWallet {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The account it debits.
         from: Address,
     },
-    /// An instruction that may stand only once stands twice.
+    /// An instruction that is allowed only once is repeated.
     #[error("instruction {instruction} repeats what an earlier one of program {program} set")]
     Repeated {
         /// The later instruction.
@@ -121,31 +122,31 @@ pub enum Refusal {
         /// The program's name.
         program: &'static str,
     },
-    /// A durable nonce whose value is left open: it is known when the request is made.
+    /// A durable nonce is used with an open blockhash, although its value is known in advance.
     #[error(
-        "the message uses a durable nonce and leaves its value open; put the nonce account's value where a blockhash stands"
+        "the message uses a durable nonce and leaves its value open; use the nonce account's value as the blockhash"
     )]
     OpenNonce,
     /// The fee payer is called as a program.
     #[error("instruction {instruction} calls the fee payer as a program")]
     ProgramIsPayer {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
-    /// Somebody must sign who neither pays the fee nor is an account that the message makes.
+    /// A required signer is not the wallet, the fee payer or a new account.
     #[error(
         "the message needs {required} signatures; beside the wallet's only those of the fee payer and of new accounts may be missing"
     )]
     Signers {
-        /// How many it needs.
+        /// The number of required signatures.
         required: u8,
     },
-    /// A Token-2022 transfer that is not plain: its mint calls another program, or several sign for it.
+    /// A Token-2022 transfer with a transfer hook or a multisig authority.
     #[error(
         "instruction {instruction} moves a Token-2022 token with further accounts, for a transfer hook or several signers; only plain transfers are signed"
     )]
     Token2022 {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
     /// The message does not fit a packet.
@@ -167,25 +168,25 @@ pub enum Refusal {
         "instruction {instruction} is a token transfer that does not name the mint; use TransferChecked"
     )]
     UncheckedTokenTransfer {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
     },
-    /// A known program is asked for something else than a transfer.
+    /// An unsupported instruction of a known program.
     #[error(
         "instruction {instruction} asks program {program} for operation {code}, which is not supported"
     )]
     UnknownInstruction {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The program's name.
         program: &'static str,
-        /// The program's own number for the operation.
+        /// The instruction's discriminator.
         code: u32,
     },
     /// A program that this decoder does not know.
     #[error("instruction {instruction} calls the unknown program {program}")]
     UnknownProgram {
-        /// Which instruction.
+        /// The index of the instruction.
         instruction: usize,
         /// The program's address.
         program: Address,
@@ -202,10 +203,10 @@ pub enum Refusal {
         /// The account.
         address: Address,
     },
-    /// The wallet is not among those who sign.
+    /// The wallet is not a signer.
     #[error("the fee payer and signer is {payer}, not the wallet")]
     WalletNotPayer {
-        /// Who pays.
+        /// The fee payer.
         payer: Address,
     },
 }

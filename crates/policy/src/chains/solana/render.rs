@@ -1,6 +1,7 @@
-//! A transaction in plain words. Every side renders for itself and compares, so the words are part of the format.
+//! Renders the transaction summary. Every party renders it and compares the result, so the wording
+//! must not change.
 
-use super::program::{Opening, Purpose, Token};
+use super::program::{AccountType, NewTokenAccount, Token};
 use super::{OPEN, Version};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
@@ -18,7 +19,7 @@ fn lamports(amount: Amount) -> String {
 pub(super) fn transfer(transfer: &Transfer, token: Option<Token>) -> String {
     let Transfer { asset, from, to, amount, .. } = transfer;
     match asset {
-        // No token of another chain comes out of a Solana message.
+        // The Solana decoder never produces an ERC-20 asset.
         Asset::Erc20(_) | Asset::Native => {
             format!("transfer {} from {from} to {to}", lamports(*amount))
         }
@@ -54,7 +55,12 @@ pub(super) fn nonce(account: &Address) -> String {
     format!("uses the nonce of account {account}: can be sent until that nonce changes")
 }
 
-pub(super) fn create(purpose: Purpose, account: &Address, amount: u64, wallet: &Address) -> String {
+pub(super) fn create(
+    purpose: AccountType,
+    account: &Address,
+    amount: u64,
+    wallet: &Address,
+) -> String {
     format!(
         "put {} from {wallet} into its new {} {account}",
         lamports(Amount::from_u64(amount)),
@@ -62,7 +68,12 @@ pub(super) fn create(purpose: Purpose, account: &Address, amount: u64, wallet: &
     )
 }
 
-pub(super) fn withdraw(purpose: Purpose, account: &Address, amount: u64, to: &Address) -> String {
+pub(super) fn withdraw(
+    purpose: AccountType,
+    account: &Address,
+    amount: u64,
+    to: &Address,
+) -> String {
     format!(
         "take {} out of {} {account} to {to}",
         lamports(Amount::from_u64(amount)),
@@ -78,8 +89,8 @@ pub(super) fn deactivate(stake: &Address) -> String {
     format!("deactivate stake account {stake}")
 }
 
-pub(super) fn open(opening: &Opening) -> String {
-    let Opening { account, owner, mint, payer, is_optional, rent } = opening;
+pub(super) fn open(opening: &NewTokenAccount) -> String {
+    let NewTokenAccount { account, owner, mint, payer, is_optional, rent } = opening;
     let condition = if *is_optional { ", if there is none" } else { "" };
     format!(
         "open token account {account} of token {mint} for {owner}{condition}: at most {} stay in it, paid by {payer}",

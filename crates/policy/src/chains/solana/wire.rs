@@ -1,4 +1,4 @@
-//! The byte form of messages, both ways, and the rules the chain itself applies before it looks at instructions.
+//! The wire format of messages, and the checks that the chain applies before it runs instructions.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::{Refusal, Version};
 use crate::chain::Address;
 use crate::codec::Reader;
 
-/// The bit of the first byte that says that a version follows in the other seven.
+/// The bit of the first byte that marks the other seven as a version number.
 const VERSION_BIT: u8 = 0x80;
 
 /// An instruction as the message holds it: indices into the account list.
@@ -72,7 +72,7 @@ impl Message {
         })
     }
 
-    /// Writes what [`Message::parse`] reads.
+    /// Encodes the message; the inverse of [`Message::parse`].
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if self.version == Version::V0 {
@@ -102,7 +102,7 @@ impl Message {
         out
     }
 
-    /// The chain's own rules for a message, and ours for who signs and pays.
+    /// Applies the chain's own sanity checks, and requires the wallet to be a signer.
     pub(super) fn check(&self, wallet: &Address) -> Result<(), Refusal> {
         let claimed = usize::from(self.required_signatures)
             .saturating_add(usize::from(self.readonly_unsigned));
@@ -131,7 +131,7 @@ impl Message {
         Ok(())
     }
 
-    /// Who signs: first whoever pays the fee.
+    /// Returns the signers, the fee payer first.
     pub(super) fn signers(&self) -> &[Address] {
         self.accounts.get(..usize::from(self.required_signatures)).unwrap_or_default()
     }
@@ -146,7 +146,7 @@ impl Message {
         index < end.saturating_sub(usize::from(readonly))
     }
 
-    /// Whether exactly these accounts are writable, beside the payer, which always is.
+    /// Checks that exactly these accounts are writable, apart from the fee payer, which always is.
     pub(super) fn check_access(&self, changed: &BTreeSet<Address>) -> Result<(), Refusal> {
         let mut accounts = self.accounts.iter().enumerate().skip(1);
         match accounts
@@ -157,7 +157,7 @@ impl Message {
         }
     }
 
-    /// Whether each account is the payer or named by some instruction.
+    /// Checks that each account is the fee payer or is used by an instruction.
     pub(super) fn check_every_account_is_used(&self) -> Result<(), Refusal> {
         let used: BTreeSet<usize> = self
             .instructions
@@ -173,7 +173,8 @@ impl Message {
     }
 }
 
-/// Reads a length: seven bits a byte, least significant first, at most three bytes, at most 65535, shortest form only.
+/// Reads a length: seven bits a byte, least significant first, at most three bytes, at most 65535,
+/// shortest form only.
 fn length(reader: &mut Reader<'_>, field: &'static str) -> Result<usize, Refusal> {
     let mut value: u32 = 0;
     for shift in [0_u32, 7, 14] {
@@ -206,7 +207,8 @@ fn list<'a, T>(
     (0..count).map(|_| item(reader)).collect()
 }
 
-/// Writes a length in its shortest form. Lengths of messages are far below 65535, see [`super::MAX_MESSAGE`].
+/// Writes a length in its shortest form. Lengths of messages are far below 65535, see
+/// [`super::MAX_MESSAGE`].
 fn put_length(out: &mut Vec<u8>, len: usize) {
     let mut rest = u16::try_from(len).unwrap_or(u16::MAX);
     loop {
@@ -226,7 +228,7 @@ mod tests {
     use crate::codec::CodecError;
 
     #[test]
-    fn every_length_has_one_form() {
+    fn every_length_round_trips() {
         for value in 0..=u16::MAX {
             let mut bytes = Vec::new();
             put_length(&mut bytes, usize::from(value));

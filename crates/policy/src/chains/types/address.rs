@@ -1,4 +1,4 @@
-//! Where money goes: the addresses of every chain, compared by all their bytes and never by a prefix.
+//! The addresses of all chains. They compare by all their bytes, never by a prefix.
 
 use core::fmt;
 
@@ -7,11 +7,11 @@ use crate::chains::bitcoin::address::BitcoinAddress;
 use crate::chains::evm::address::checksummed;
 use crate::chains::families;
 
-/// No address has a longer text. The bound keeps hostile text from being converted at all.
+/// The longest text of an address. Longer input is rejected before any decoding.
 pub(super) const MAX_TEXT: usize = 90;
 
-/// An address, or on Solana any account. Each has one text, which [`Display`](fmt::Display) writes and [`parse`](Self::parse)
-/// reads back.
+/// An address, or on Solana any account. Each has one canonical text, which
+/// [`Display`](fmt::Display) writes and [`parse`](Self::parse) reads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Address {
@@ -27,7 +27,7 @@ pub enum Address {
 }
 
 impl Address {
-    /// The Solana account of those 32 bytes.
+    /// Returns the Solana account with these 32 bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self::Solana(bytes)
@@ -42,10 +42,11 @@ impl Address {
         }
     }
 
-    /// Reads the one text of an address.
+    /// Parses the canonical text of an address.
     ///
     /// # Errors
-    /// [`ChainError::BadAddress`] for any other text, a wrong checksum and upper-case bech32 included.
+    /// [`ChainError::BadAddress`] for any other text, a wrong checksum and upper-case bech32
+    /// included.
     pub fn parse(text: &str) -> Result<Self, ChainError> {
         if text.len() > MAX_TEXT {
             return Err(ChainError::BadAddress);
@@ -55,7 +56,7 @@ impl Address {
         candidates.find(|address| address.to_string() == text).ok_or(ChainError::BadAddress)
     }
 
-    /// Whether the address can be on the chain.
+    /// Returns whether the address is valid on the chain.
     #[must_use]
     pub fn is_on(&self, chain: Chain) -> bool {
         self.family() == chain.family() && chain.implementation().is_on_network(self, chain)
@@ -97,13 +98,13 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_case_of_an_account_is_alloys(account: [u8; 20]) {
+        fn eip_55_case_matches_alloy(account: [u8; 20]) {
             let theirs = alloy_primitives::Address::from(account).to_checksum(None);
             assert_eq!(Address::Ethereum(account).to_string(), theirs);
         }
     }
 
-    /// Texts of every form on every network, with the chains they are addresses on.
+    /// Addresses of every type and network, with the chains on which they are valid.
     const GOOD: [(&str, &[&str]); 11] = [
         ("11111111111111111111111111111111", &["solana:devnet", "solana:mainnet"]),
         ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", &["ethereum:1", "ethereum:31337"]),
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a104_an_address_is_all_of_its_bytes_in_its_one_text() {
+    fn a104_only_the_canonical_text_of_an_address_parses() {
         let system = "11111111111111111111111111111111";
         assert_eq!(Address::parse(system), Ok(Address::from_bytes([0; 32])));
         let long = "1".repeat(33);
@@ -173,7 +174,8 @@ mod tests {
             "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeA",
             "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed00",
             "5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed",
-            // Bitcoin: upper case, a wrong checksum, bech32 for taproot, an unknown witness version.
+            // Bitcoin: upper case, a wrong checksum, bech32 for taproot, an unknown witness
+            // version.
             "BC1QW508D6QEJXTDG4Y5R3ZARVARY0C5XW7KV8F3T4",
             "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t5",
             "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcs",

@@ -1,7 +1,8 @@
-//! Addresses and assets as people write them, with a word on how the text should look.
+//! Parses addresses and assets that people have typed, and suggests corrections.
 //!
-//! One address has one text ([`Address::parse`]). Where a text differs from it in the case of its letters alone, whoever wrote it is told
-//! the right one, unless the case may be the trace of a typing error.
+//! Each address has one canonical text ([`Address::parse`]). If the input differs from it only in
+//! letter case, the error gives the canonical text, with a warning if the case suggests a typing
+//! error.
 
 use core::fmt::Display;
 
@@ -9,29 +10,29 @@ use super::address::MAX_TEXT;
 use super::{Address, Asset, ChainError};
 use crate::chains::families;
 
-/// Why a text is not the one of an address or asset, and how that would be written.
+/// Error of parsing an address or asset, with the canonical text if that is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Misspelt<T: Display> {
-    /// Letters of the wrong case that say nothing about the digits: all of one case on Ethereum, and bech32 in upper case, as QR codes
-    /// have it.
+    /// The case is wrong but carries no checksum: a single-case Ethereum address, or upper-case
+    /// bech32 as in QR codes.
     #[error("only the case of the letters is wrong; write {0}")]
     Case(T),
-    /// Upper and lower case are mixed as no digits ask for. This is what one wrong digit looks like.
+    /// The mixed case fails the EIP-55 checksum, as it would after a mistyped digit.
     #[error(
         "upper and lower case do not match the digits (the checksum of EIP-55), as after a typing error; take the address from its source once more, and write {0} only if every digit of it is right"
     )]
     Checksum(T),
-    /// It is the text of none.
+    /// The text is not an address or asset in any case.
     #[error(transparent)]
     Unknown(#[from] ChainError),
 }
 
 impl Address {
-    /// Reads the one text of an address, as [`parse`](Self::parse) does, for somebody who can correct it.
+    /// Like [`parse`](Self::parse), with an error that helps a person correct the text.
     ///
     /// # Errors
-    /// [`Misspelt`], with the right text where there is one.
+    /// [`Misspelt`], with the canonical text if there is one.
     pub fn read(text: &str) -> Result<Self, Misspelt<Self>> {
         let unknown = match Self::parse(text) {
             Ok(address) => return Ok(address),
@@ -45,10 +46,10 @@ impl Address {
 }
 
 impl Asset {
-    /// Reads the one text of an asset, as [`parse`](Self::parse) does, for somebody who can correct it.
+    /// Like [`parse`](Self::parse), with an error that helps a person correct the text.
     ///
     /// # Errors
-    /// [`Misspelt`], with the right text where there is one.
+    /// [`Misspelt`], with the canonical text if there is one.
     pub fn read(text: &str) -> Result<Self, Misspelt<Self>> {
         let unknown = match Self::parse(text) {
             Ok(asset) => return Ok(asset),
@@ -75,7 +76,7 @@ mod tests {
     const RIGHT: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 
     #[test]
-    fn where_the_case_alone_is_wrong_the_right_text_is_named() {
+    fn a_wrong_case_is_corrected() {
         let upper = RIGHT.to_uppercase();
         for (text, right) in [
             (RIGHT.to_lowercase(), RIGHT),
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mixed_case_that_does_not_match_is_a_warning_and_no_advice() {
+    fn a_failed_checksum_warns_of_a_typing_error() {
         // One digit changed, and one letter in the other case.
         for text in [
             "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee",
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_told_apart_as_before() {
+    fn other_texts_get_no_correction() {
         let long = "0x".to_owned() + &"a".repeat(4096);
         for text in [
             "",

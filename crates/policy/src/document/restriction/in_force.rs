@@ -1,4 +1,4 @@
-//! The restrictions that hold under one version of the policy, in the form in which a decision looks them up.
+//! The restrictions in force under one policy version, indexed for evaluation.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::chains::token_accounts;
 use crate::document::{Document, Rule};
 use crate::records::RecordId;
 
-/// For so many mints the token accounts of the listed owners are remembered.
+/// The most mints for which the token accounts of block-listed owners are cached.
 const MINTS: usize = 64;
 
 /// The owners by their token accounts of one mint.
@@ -22,7 +22,8 @@ pub(crate) struct InForce {
     all: Vec<Arc<Restriction>>,
     /// For each address the first restriction that lists it.
     listed: BTreeMap<Address, usize>,
-    /// A token account does not tell its owner, so those of all listed owners are derived, once for a mint.
+    /// A token account does not reveal its owner, so the accounts of all listed owners are derived
+    /// once per mint.
     owners: Mutex<BTreeMap<Address, Arc<Owners>>>,
 }
 
@@ -102,8 +103,9 @@ impl fmt::Debug for InForce {
 }
 
 impl Document {
-    /// The limits and delays that restrictions add. They apply to whatever the [rules](Self::rules) allow their wallets, and allow nothing.
-    /// A document knows of restrictions only where it comes from a [`Book`](crate::records::Book).
+    /// Returns the limits and delays that restrictions add. They apply to whatever the
+    /// [rules](Self::rules) allow their wallets, and allow nothing themselves. Only a document from
+    /// a [`Book`](crate::records::Book) has restrictions.
     pub fn bounds(&self) -> impl Iterator<Item = &Rule> {
         let all = self.restrictions.all.iter();
         all.filter_map(|one| match &one.measure {
@@ -116,7 +118,7 @@ impl Document {
         &self.restrictions
     }
 
-    /// From here on these hold, and no others.
+    /// Replaces the restrictions in force.
     pub(crate) fn restrict(&mut self, restrictions: Arc<InForce>) {
         self.restrictions = restrictions;
     }

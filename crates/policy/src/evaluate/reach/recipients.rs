@@ -1,4 +1,5 @@
-//! The parties that a transfer reaches. Deny rules, restrictions and block lists all use this one definition.
+//! The parties that a transfer reaches. Deny rules, restrictions and block lists all use this one
+//! definition.
 
 use crate::chain::{Address, Misspelt};
 use crate::chains::{family_of_address, token_address};
@@ -12,8 +13,8 @@ pub(in crate::evaluate) enum Recipient<'r> {
     Destination(Address),
     /// An address in the message of typed data, which its contract may pay.
     Field { path: &'r str, address: Address },
-    /// The owner of the destination, if that is an associated token account of this mint. The owner cannot be computed from the
-    /// account: the accounts of the candidates are derived instead.
+    /// The owner of the destination, if that is an associated token account of this mint. The owner
+    /// cannot be computed from the account: the accounts of the candidates are derived instead.
     Owner { mint: Address },
     /// Another Bitcoin address of the key that the destination pays.
     SameKey(Address),

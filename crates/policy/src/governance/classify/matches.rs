@@ -1,4 +1,4 @@
-//! Which transfers one rule's match takes in, compared with another's.
+//! Compares the sets of transfers that two rules match.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::document::{Destinations, Match};
 
-/// Absence is everything.
+/// An absent set matches everything.
 fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
     match (wide, narrow) {
         (None, _) => true,
@@ -21,25 +21,26 @@ fn set_disjoint<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) 
     matches!((one, other), (Some(one), Some(other)) if one.is_disjoint(other))
 }
 
-/// Everything but the destination.
+/// Like [`contains`], ignoring destinations.
 fn rest_contains(wide: &Match, narrow: &Match) -> bool {
     let amounts = match (wide.amount_over, narrow.amount_over) {
         (None, _) => true,
         (Some(_), None) => false,
         (Some(wide), Some(narrow)) => wide <= narrow,
     };
-    // A rule that names functions is about calls of unknown effect, one that names types about typed data, one that names none is
-    // about everything else: none takes in what another does, so there the absence of names is not everything.
-    let same_business = wide.contracts.is_some() == narrow.contracts.is_some()
+    // A rule with selectors matches unknown calls, one with types matches typed data, and one with
+    // neither matches everything else. These sets are disjoint, so here an absent key does not
+    // match everything.
+    let same_category = wide.contracts.is_some() == narrow.contracts.is_some()
         && wide.types.is_some() == narrow.types.is_some()
-        // Texts are let through only where the kind is named.
+        // Texts match only if their kind is named.
         && (names_messages(wide) || !names_messages(narrow));
     let fields = wide.fields.iter().all(|(path, wide)| {
         let narrow = narrow.fields.get(path);
         narrow.is_some_and(|narrow| wide.has_all_of(narrow))
     });
     amounts
-        && same_business
+        && same_category
         && fields
         && set_contains(wide.kinds.as_ref(), narrow.kinds.as_ref())
         && set_contains(wide.initiators.as_ref(), narrow.initiators.as_ref())
@@ -56,7 +57,7 @@ fn names_messages(matches: &Match) -> bool {
     kinds.is_some_and(|kinds| kinds.contains(&Kind::Message))
 }
 
-/// Whether, under one allow-list, every transfer that `narrow` matches is one that `wide` matches.
+/// Returns whether `wide` matches every transfer that `narrow` matches, under the same allow-list.
 pub(crate) fn contains(wide: &Match, narrow: &Match) -> bool {
     let destinations = match (&wide.to, &narrow.to) {
         (Destinations::Any, _) | (Destinations::Allowlist, Destinations::Allowlist) => true,
@@ -102,7 +103,7 @@ impl<'m> Selection<'m> {
             })
     }
 
-    /// Whether no transfer can match both.
+    /// Returns whether no transfer can match both.
     pub(super) fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
         let (one, other) = (self.matches, selection.matches);
         let destinations = || match (&one.to, &other.to) {
@@ -115,7 +116,8 @@ impl<'m> Selection<'m> {
             || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
             || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
             || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
-            // The contract that is called, or the one that verifies: one message can have both.
+            // A message can have both a called and a verifying contract, so only contracts of the
+            // same role are compared.
             || (one.types.is_some() == other.types.is_some()
                 && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
             || set_disjoint(one.types.as_ref(), other.types.as_ref())

@@ -47,7 +47,7 @@ impl Task {
             _ => return None,
         }
         let signature = ecdsa::Signature::from_compact(both).ok()?;
-        // The library takes only the smaller s.
+        // The library accepts only low s.
         secp.verify_ecdsa(&message, &signature, &key).ok()
     }
 }

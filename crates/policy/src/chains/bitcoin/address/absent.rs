@@ -1,4 +1,5 @@
-//! Without the feature `bitcoin` no text is a Bitcoin address, and nothing is written that could be paid to.
+//! Without the feature `bitcoin`, no text parses as a Bitcoin address and no payable address is
+//! displayed.
 
 use core::fmt;
 

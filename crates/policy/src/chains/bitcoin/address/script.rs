@@ -1,4 +1,4 @@
-//! Bitcoin's addresses as texts and as output scripts.
+//! Conversion of Bitcoin addresses from and to text and output scripts.
 
 use core::{fmt, str::FromStr};
 
@@ -23,7 +23,7 @@ impl BitcoinAddress {
 }
 
 impl BitcoinScript {
-    /// The form of an output script; `None` if no address names it.
+    /// Classifies an output script. Returns `None` if it has no address.
     #[must_use]
     pub fn read(script: &Script) -> Option<Self> {
         let bytes = script.as_bytes();
@@ -43,7 +43,7 @@ impl BitcoinScript {
         }
     }
 
-    /// The output script.
+    /// Returns the output script.
     #[must_use]
     pub fn to_script(self) -> ScriptBuf {
         let parts: (&[u8], &[u8], &[u8]) = match &self {
@@ -66,7 +66,8 @@ impl fmt::Display for BitcoinAddress {
         };
         match bitcoin::Address::from_script(&self.script.to_script(), network) {
             Ok(address) => write!(f, "{address}"),
-            // A taproot output key is written as it is, so there is no script of the five forms without an address.
+            // Not reached: all five script types have an address, as taproot keys are not
+            // validated.
             Err(_) => write!(f, "script {}", self.script.to_script().to_hex_string()),
         }
     }

@@ -1,5 +1,5 @@
-//! The proof that an address is the wallet's (BIP 322): its key signs as if it spent an output that commits to the message. No chain has
-//! that output.
+//! Message signatures of BIP 322. The key signs the spend of a virtual output that commits to the
+//! message and exists on no chain.
 
 use bitcoin::{
     Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness,
@@ -13,12 +13,12 @@ use bitcoin::{
 };
 
 use super::Refusal;
-use super::owner::{Own, Wallet};
+use super::owner::{OwnedKey, Wallet};
 use super::spend::{Spend, task};
 use crate::chains::bitcoin::message::TAG;
 use crate::transaction::{AssembleError, Scheme, Task, WalletKeys};
 
-/// What is signed for a message.
+/// The virtual transaction that is signed for a message.
 #[derive(Clone, Debug)]
 pub(crate) struct Proof {
     scheme: Scheme,
@@ -26,7 +26,7 @@ pub(crate) struct Proof {
     to_sign: Transaction,
 }
 
-/// The only transaction that BIP 322 has for one input and one output.
+/// Builds the one-input, one-output transaction that BIP 322 prescribes.
 fn transaction(previous_output: OutPoint, script_sig: ScriptBuf, output: ScriptBuf) -> Transaction {
     Transaction {
         version: Version(0),
@@ -41,7 +41,7 @@ fn transaction(previous_output: OutPoint, script_sig: ScriptBuf, output: ScriptB
     }
 }
 
-/// SHA-256 under the tag of BIP 322, as BIP 340 tags it.
+/// Returns the BIP 340 tagged hash of a message, with the tag of BIP 322.
 fn message_hash(text: &str) -> [u8; 32] {
     let tag = sha256::Hash::hash(TAG).to_byte_array();
     let mut engine = sha256::Hash::engine();
@@ -52,14 +52,15 @@ fn message_hash(text: &str) -> [u8; 32] {
 }
 
 impl Proof {
-    /// For the address at the wallet's own path; `None` if there is no such key.
+    /// Builds the proof for the address at the wallet's path. Returns `None` if there is no such
+    /// key.
     pub(crate) fn new(
         text: &str,
         scheme: Scheme,
         keys: &dyn WalletKeys,
         path: &[u32],
     ) -> Option<Self> {
-        let Own { path, key, script } = Wallet::new(keys, scheme, path)?.own;
+        let OwnedKey { path, key, script } = Wallet::new(keys, scheme, path)?.own;
         let commits = Builder::new().push_int(0).push_slice(message_hash(text));
         let to_spend = transaction(OutPoint::null(), commits.into_script(), script.to_script());
         let previous = to_spend.output.first()?.clone();
@@ -77,7 +78,7 @@ impl Proof {
         task(&mut cache, &[&self.spend.previous], 0, &self.spend, self.scheme)
     }
 
-    /// The signature in the simple form: the witness alone.
+    /// Encodes the signature in the simple format: only the witness.
     pub(crate) fn witness(&self, signature: &[u8]) -> Result<Vec<u8>, AssembleError> {
         let wrong = |why| AssembleError::Signature { index: 0, why };
         let witness = self.spend.witness(signature).map_err(wrong)?;
@@ -91,7 +92,8 @@ mod tests {
     use crate::chain::Address;
     use crate::transaction::RootKey;
 
-    /// The first vectors of BIP 322, `basic-test-vectors.json`: text, its hash, the identifiers of both transactions.
+    /// The first vectors of BIP 322's `basic-test-vectors.json`: text, its hash, and both
+    /// transaction ids.
     const VECTORS: [[&str; 4]; 3] = [
         [
             "",
@@ -114,8 +116,8 @@ mod tests {
     ];
 
     #[test]
-    fn bip_322s_hashes() {
-        // The public key of the vectors' address, as it stands in their signatures.
+    fn hashes_match_the_bip_322_vectors() {
+        // The public key of the vectors' address, taken from their signatures.
         let keys = RootKey {
             scheme: Scheme::Ecdsa,
             public_key: hex::decode(

@@ -1,4 +1,4 @@
-//! Outputs that carry data and no coins.
+//! `OP_RETURN` outputs.
 
 use bitcoin::{
     Script,
@@ -10,16 +10,16 @@ use bitcoin::{
 
 use crate::message::text::escaped;
 
-/// What a script writes on the chain, in words: text where it is some, and all of it as hexadecimal digits. `None` for a script
-/// that does anything else.
-pub(super) fn words(script: &Script) -> Option<String> {
+/// Renders the data of an `OP_RETURN` script in hexadecimal, and also as text if it is text.
+/// Returns `None` for any other script.
+pub(super) fn render(script: &Script) -> Option<String> {
     let mut parts = script.instructions();
     if parts.next()?.ok()?.opcode() != Some(OP_RETURN) {
         return None;
     }
     let parts: Option<Vec<String>> = parts
         .map(|part| match part.ok()? {
-            Instruction::PushBytes(bytes) => Some(bytes_in_words(bytes.as_bytes())),
+            Instruction::PushBytes(bytes) => Some(render_push(bytes.as_bytes())),
             Instruction::Op(op) => match op.classify(ClassifyContext::Legacy) {
                 Class::PushNum(number) => Some(format!("number {number}")),
                 _ => None,
@@ -33,7 +33,7 @@ pub(super) fn words(script: &Script) -> Option<String> {
     ))
 }
 
-fn bytes_in_words(bytes: &[u8]) -> String {
+fn render_push(bytes: &[u8]) -> String {
     let digits = hex::encode(bytes);
     let text = core::str::from_utf8(bytes)
         .ok()
@@ -48,18 +48,18 @@ fn bytes_in_words(bytes: &[u8]) -> String {
 mod tests {
     use bitcoin::ScriptBuf;
 
-    use super::words;
+    use super::render;
 
     fn of(hex: &str) -> Option<String> {
-        let words = words(&ScriptBuf::from_hex(hex).ok()?)?;
-        words.split_once("coins: ").map(|(_, what)| what.to_owned())
+        let line = render(&ScriptBuf::from_hex(hex).ok()?)?;
+        line.split_once("coins: ").map(|(_, what)| what.to_owned())
     }
 
     #[test]
-    fn data_is_shown_as_text_and_as_digits() {
+    fn data_is_shown_as_text_and_in_hexadecimal() {
         for (script, expected) in [
             ("6a026869", "text \"hi\", hex 6869"),
-            // A push of one length more, a quote, a letter that is not ASCII.
+            // OP_PUSHDATA1, a quote, a non-ASCII letter.
             ("6a4c022241", "text \"\\\"A\", hex 2241"),
             ("6a02c3a9", "text \"\\u{e9}\", hex c3a9"),
             ("6a0300ff01", "hex 00ff01"),
@@ -69,7 +69,7 @@ mod tests {
         ] {
             assert_eq!(of(script).as_deref(), Some(expected), "{script}");
         }
-        // Not data, a push that is cut off, an opcode that is no push.
+        // No OP_RETURN, a truncated push, an opcode that is not a push.
         for script in ["", "51", "026869", "6a0268", "6aac", "6a026869ac"] {
             assert_eq!(of(script), None, "{script}");
         }

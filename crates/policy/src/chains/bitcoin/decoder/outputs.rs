@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcoin::hashes::Hash as _;
 
-use super::owner::{Own, Wallet};
+use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
-use super::render::{End, Way};
+use super::render::{Entry, Role};
 use super::spend::Spend;
 use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
 use crate::amount::Amount;
@@ -15,12 +15,12 @@ use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network}
 use crate::digest::{self, Tag};
 use crate::transaction::{Remarks, Terms, Transfer, path_text};
 
-/// What the outputs move and to whom.
+/// The classified outputs of a transaction.
 #[derive(Debug, Default)]
 pub(super) struct Outputs {
     pub(super) transfers: Vec<Transfer>,
-    pub(super) ends: Vec<End>,
-    /// In satoshi.
+    pub(super) entries: Vec<Entry>,
+    /// The total value in satoshi.
     pub(super) sum: u64,
     pub(super) remarks: Remarks,
 }
@@ -36,30 +36,30 @@ impl Outputs {
             .iter()
             .map(|spend| (spend.previous.script_pubkey.as_script(), spend.path.as_slice()))
             .collect();
-        let (mut found, mut data, mut silent) = (Self::default(), 0_usize, BTreeSet::new());
+        let (mut found, mut data, mut unhinted) = (Self::default(), 0_usize, BTreeSet::new());
         let mut change_paths = BTreeSet::new();
         let mut purpose: Vec<Vec<u8>> = Vec::new();
-        for (index, (outer, said)) in parsed.tx.output.iter().zip(&parsed.outputs).enumerate() {
+        for (index, (outer, claims)) in parsed.tx.output.iter().zip(&parsed.outputs).enumerate() {
             let satoshi = outer.value.to_sat();
             found.sum = found.sum.checked_add(satoshi).ok_or(Refusal::Amounts)?;
-            let mut end = |way, line| found.ends.push(End { way, satoshi, line });
-            let mut does = || purpose.push(bitcoin::consensus::serialize(outer));
+            let mut add_entry = |role, line| found.entries.push(Entry { role, satoshi, line });
+            let mut add_to_purpose = || purpose.push(bitcoin::consensus::serialize(outer));
             let Some(script) = BitcoinScript::read(&outer.script_pubkey) else {
-                let words = data::words(&outer.script_pubkey).filter(|_| satoshi == 0);
-                let words = words.ok_or(Refusal::NotAnAddress { output: index })?;
-                data = data.saturating_add(words.len());
-                does();
-                end(Way::Nowhere, words);
+                let line = data::render(&outer.script_pubkey).filter(|_| satoshi == 0);
+                let line = line.ok_or(Refusal::NotAnAddress { output: index })?;
+                data = data.saturating_add(line.len());
+                add_to_purpose();
+                add_entry(Role::Data, line);
                 continue;
             };
             let to = Address::Bitcoin(BitcoinAddress::new(network, script));
             let path = match spent.get(outer.script_pubkey.as_script()) {
                 Some(path) => Some(path.to_vec()),
-                None => change(index, script, said, wallet)?,
+                None => change(index, script, claims, wallet)?,
             };
             if let Some(path) = path {
-                end(
-                    Way::Back,
+                add_entry(
+                    Role::Change,
                     format!(
                         "change {satoshi} satoshi ({} BTC) back to {to} at {}",
                         coins(satoshi),
@@ -69,17 +69,18 @@ impl Outputs {
                 change_paths.insert(path);
                 continue;
             }
-            does();
-            end(Way::Away, format!("transfer {satoshi} satoshi ({} BTC) to {to}", coins(satoshi)));
-            if said.keys.is_empty() && discriminant(&script) == discriminant(&wallet.own.script) {
-                silent.insert(found.transfers.len());
+            add_to_purpose();
+            add_entry(
+                Role::Payment,
+                format!("transfer {satoshi} satoshi ({} BTC) to {to}", coins(satoshi)),
+            );
+            if claims.keys.is_empty() && discriminant(&script) == discriminant(&wallet.own.script) {
+                unhinted.insert(found.transfers.len());
             }
             found.transfers.push(transfer(from, (to, satoshi), index));
         }
         if data > MAX_DATA {
-            return Err(Refusal::Malformed(
-                "it writes more data on the chain than people can be shown",
-            ));
+            return Err(Refusal::Malformed("its OP_RETURN data is too long to show to approvers"));
         }
         let back = !change_paths.is_empty();
         if found.transfers.is_empty() && !back {
@@ -91,8 +92,12 @@ impl Outputs {
             purpose: (!purpose.is_empty()).then(|| digest::hash_list(Tag::PURPOSE, &purpose)),
             terms: terms(&parsed.tx, spends, change_paths),
             has_data: data > 0,
-            // One output alone is where everything was meant to go.
-            maybe_change: if back || parsed.outputs.len() == 1 { BTreeSet::new() } else { silent },
+            // A transaction with a single output is a sweep and has no change.
+            maybe_change: if back || parsed.outputs.len() == 1 {
+                BTreeSet::new()
+            } else {
+                unhinted
+            },
             ..Remarks::default()
         };
         Ok(found)
@@ -103,7 +108,7 @@ fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec
     let relative_lock = |input: &bitcoin::TxIn| {
         let lock = input.sequence.to_relative_lock_time()?.to_consensus_u32();
         let bitcoin::OutPoint { txid, vout } = input.previous_output;
-        // Version 1 has no relative locks, and one of zero blocks is none.
+        // Version 1 has no relative locks, and a lock of zero blocks has no effect.
         (tx.version.0 >= 2 && lock > 0).then(|| ((txid.to_byte_array(), vout), lock))
     };
     Terms {
@@ -115,21 +120,21 @@ fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec
     }
 }
 
-/// Where an output lies in the wallet, if it goes back there.
+/// Returns the derivation path of an output if it is change.
 fn change(
     output: usize,
     script: BitcoinScript,
-    said: &psbt::Output,
+    claims: &psbt::Output,
     wallet: &Wallet<'_>,
 ) -> Result<Option<Vec<u32>>, Refusal> {
-    let Some(Own { path, .. }) = wallet.owner(script, &said.keys) else {
-        // Other wallets' keys are none of our business, nor are those beside which one of ours stands in a script.
-        return match said.keys.as_slice() {
+    let Some(OwnedKey { path, .. }) = wallet.owner(script, &claims.keys) else {
+        // Keys of other wallets are ignored, and so are scripts that combine our key with others.
+        return match claims.keys.as_slice() {
             [only] if wallet.find(only).is_some() => Err(Refusal::ForeignChange { output }),
             _ => Ok(None),
         };
     };
-    if path.strip_prefix(wallet.own.path.as_slice()).is_some_and(is_near) {
+    if path.strip_prefix(wallet.own.path.as_slice()).is_some_and(is_discoverable) {
         Ok(Some(path))
     } else {
         let path = path_text(&path);
@@ -137,8 +142,8 @@ fn change(
     }
 }
 
-/// Whether wallet software finds change at a path again.
-fn is_near(below: &[u32]) -> bool {
+/// Returns whether wallet software would find change at this relative path.
+fn is_discoverable(below: &[u32]) -> bool {
     matches!(below, [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER])
 }
 

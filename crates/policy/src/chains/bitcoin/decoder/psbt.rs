@@ -1,8 +1,8 @@
-//! Partially signed transactions: BIP 174, BIP 370 and BIP 371.
+//! Parser of partially signed transactions (BIP 174, BIP 370, BIP 371).
 //!
-//! What decides which transaction is signed, and what it costs, is read strictly: a field twice, a length that is not in its
-//! shortest form, a byte behind the end, a field of the other version refuse the whole. All else is for other software, which
-//! writes what it likes: global keys, scripts, proprietary and unknown fields are passed over.
+//! Fields that determine the transaction or its cost are parsed strictly: a duplicate field, a
+//! non-minimal length, trailing bytes or a field of the other PSBT version refuse the PSBT. Fields
+//! for other software are skipped: global keys, scripts, proprietary and unknown fields.
 
 mod fields;
 mod lock_time;
@@ -16,11 +16,11 @@ use bitcoin::{
 };
 
 use self::fields::{Fields, compact};
-use self::lock_time::Earliest;
+use self::lock_time::RequiredLockTime;
 pub use self::slim::slim;
 use super::Refusal;
 
-/// What every PSBT starts with.
+/// The first bytes of every PSBT.
 const MAGIC: &[u8; 5] = b"psbt\xff";
 
 /// A parsed PSBT.
@@ -34,30 +34,30 @@ pub(super) struct Psbt {
     pub(super) outputs: Vec<Output>,
 }
 
-/// What is said about an input.
+/// The PSBT's claims about an input.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Input {
-    /// The whole transaction whose output it spends.
+    /// The full previous transaction (`PSBT_IN_NON_WITNESS_UTXO`).
     pub(super) previous: Option<Transaction>,
-    /// That output alone.
+    /// The spent output (`PSBT_IN_WITNESS_UTXO`).
     pub(super) witness: Option<TxOut>,
-    /// The sighash type that is asked for.
+    /// The requested sighash type.
     pub(super) sighash: Option<u32>,
-    /// Whose it is.
-    pub(super) keys: Vec<Named>,
+    /// The keys that are claimed to own it.
+    pub(super) keys: Vec<KeyHint>,
 }
 
-/// What is said about an output.
+/// The PSBT's claims about an output.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Output {
-    /// Whose it is.
-    pub(super) keys: Vec<Named>,
+    /// The keys that are claimed to own it.
+    pub(super) keys: Vec<KeyHint>,
 }
 
-/// A public key that is named, and the way to it from wherever its writer begins.
+/// A public key in the PSBT, with its derivation path from a root of the writer's choice.
 #[derive(Clone, Debug)]
-pub(super) struct Named {
-    /// 33 bytes, or the 32 of an x-only key.
+pub(super) struct KeyHint {
+    /// 33 bytes, or 32 for an x-only key.
     pub(super) key: Vec<u8>,
     pub(super) path: Vec<u32>,
 }
@@ -66,7 +66,7 @@ impl Psbt {
     pub(super) fn parse(raw: &[u8]) -> Result<Self, Refusal> {
         let mut rest = raw
             .strip_prefix(MAGIC)
-            .ok_or(Refusal::Malformed("the first bytes are not those of a psbt"))?;
+            .ok_or(Refusal::Malformed("it does not start with the PSBT magic bytes"))?;
         let global = Fields::read(&mut rest)?;
         let version = global.number(0xfb, "the version")?.unwrap_or(0);
         let (tx, inputs, outputs) = match version {
@@ -75,7 +75,7 @@ impl Psbt {
             _ => return Err(Refusal::Version(version)),
         };
         if !rest.is_empty() {
-            return Err(Refusal::Malformed("bytes behind the end"));
+            return Err(Refusal::Malformed("trailing bytes"));
         }
         Ok(Self { version, tx, inputs, outputs })
     }
@@ -127,7 +127,7 @@ fn version2(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
     for _ in 0..ins {
         let fields = Fields::read(rest)?;
         tx_ins.push(tx_in(&fields)?);
-        earliest.push(Earliest::read(&fields)?);
+        earliest.push(RequiredLockTime::read(&fields)?);
         inputs.push(input(&fields)?);
     }
     let (mut tx_outs, mut outputs) = (Vec::new(), Vec::new());
@@ -147,7 +147,7 @@ fn version2(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
 }
 
 fn tx_in(fields: &Fields<'_>) -> Result<TxIn, Refusal> {
-    let missing = Refusal::Malformed("the spent output's name");
+    let missing = Refusal::Malformed("the spent output's transaction id");
     let txid = fields.one(0x0e)?.ok_or_else(|| missing.clone())?;
     let txid = <[u8; 32]>::try_from(txid).map_err(|_| missing.clone())?;
     let vout = fields.number(0x0f, "the spent output's index")?;
@@ -173,7 +173,7 @@ fn tx_out(fields: &Fields<'_>) -> Result<TxOut, Refusal> {
 }
 
 fn input(fields: &Fields<'_>) -> Result<Input, Refusal> {
-    // Final scripts: whoever hands them over has a signed transaction in mind.
+    // Final scripts mean that the transaction is already signed.
     fields.without(&[0x07, 0x08])?;
     let previous = fields.one(0)?;
     let witness = fields.one(1)?;
@@ -189,17 +189,18 @@ fn output(fields: &Fields<'_>) -> Output {
     Output { keys: keys(fields, [0x02, 0x07, 0x05]) }
 }
 
-/// The keys that an input or output names, by the types of the derivation, the taproot derivation and the internal key. What
-/// cannot be read names nothing: a key is held against the wallet's own before it counts.
-fn keys(fields: &Fields<'_>, [plain, taproot, internal]: [u8; 3]) -> Vec<Named> {
-    let named = |(key, value): (&[u8], &[u8])| Named {
+/// Collects the key hints of an input or output, given the field types of the BIP 32 derivation,
+/// the taproot derivation and the internal key. Unreadable hints are skipped, which is safe because
+/// each is compared with a derived key before use.
+fn keys(fields: &Fields<'_>, [plain, taproot, internal]: [u8; 3]) -> Vec<KeyHint> {
+    let named = |(key, value): (&[u8], &[u8])| KeyHint {
         key: key.to_vec(),
         path: steps(value).unwrap_or_default(),
     };
     let plain = fields.all(plain).filter(|(key, _)| key.len() == 33);
     let taproot = fields.all(taproot).filter(|(key, _)| key.len() == 32);
-    let taproot = taproot.map(|(key, value)| (key, behind_leaves(value).unwrap_or_default()));
-    let mut keys: Vec<Named> = plain.chain(taproot).map(named).collect();
+    let taproot = taproot.map(|(key, value)| (key, after_leaf_hashes(value).unwrap_or_default()));
+    let mut keys: Vec<KeyHint> = plain.chain(taproot).map(named).collect();
     let internal = fields.all(internal).filter(|(key, _)| key.is_empty());
     for (_, key) in internal {
         if key.len() == 32 && keys.iter().all(|known| known.key != key) {
@@ -209,14 +210,14 @@ fn keys(fields: &Fields<'_>, [plain, taproot, internal]: [u8; 3]) -> Vec<Named> 
     keys
 }
 
-/// What follows the hashes of the scripts that use a key: how many, and 32 bytes for each.
-fn behind_leaves(value: &[u8]) -> Option<&[u8]> {
+/// Skips the list of leaf hashes in a taproot derivation: a count, then 32 bytes each.
+fn after_leaf_hashes(value: &[u8]) -> Option<&[u8]> {
     let mut rest = value;
     let leaves = compact(&mut rest).ok()?;
     rest.get(leaves.checked_mul(32)?..)
 }
 
-/// A path behind the four bytes of a fingerprint, which names the root.
+/// Parses the derivation path that follows the 4-byte root fingerprint.
 fn steps(value: &[u8]) -> Option<Vec<u32>> {
     let (_, path) = value.split_first_chunk::<4>()?;
     let (steps, rest) = path.as_chunks::<4>();
@@ -224,7 +225,7 @@ fn steps(value: &[u8]) -> Option<Vec<u32>> {
     rest.is_empty().then(|| steps.collect())
 }
 
-/// Decodes all of the bytes.
+/// Decodes a value that must span all of `bytes`.
 fn exact<T: Decodable>(bytes: &[u8], what: &'static str) -> Result<T, Refusal> {
     consensus::deserialize(bytes).map_err(|_| Refusal::Malformed(what))
 }

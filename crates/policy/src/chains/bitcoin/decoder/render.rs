@@ -1,7 +1,8 @@
-//! What a transaction does, in lines that fit an approval however many inputs and outputs there are.
+//! Renders a transaction in lines that fit an approval, for any number of inputs and outputs.
 //!
-//! Up to some hundred ends every one has its line. Of more, the payments are listed from the largest down, and the rest is
-//! summed up with the most that any of them gets: nothing larger than what is shown can hide there.
+//! Up to about a hundred inputs and outputs each get a line. Beyond that, the largest payments are
+//! listed, and the rest are summed with their maximum, so that the sum cannot hide a larger
+//! payment.
 
 use core::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,58 +10,60 @@ use std::collections::BTreeSet;
 use super::coins;
 use crate::statement::MAX_BODY;
 
-/// The most bytes that the lines take in an approval. The rest of its text has room beside them.
+/// The most bytes that the lines may take in an approval, leaving space for its other fields.
 const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);
-/// What stands around a line in an approval.
-const AROUND: usize = "line: \n".len();
+/// The overhead of one line in an approval.
+const LINE_OVERHEAD: usize = "line: \n".len();
 
-/// Where the coins of an output or input go.
+/// The role of an input or output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
-    /// To somebody.
-    Away,
-    /// To the wallet.
-    Back,
-    /// To nobody: it is data and has none.
-    Nowhere,
-    /// Out of the wallet's coins into the transaction.
-    Spent,
+pub(super) enum Role {
+    /// An output to a third party.
+    Payment,
+    /// An output back to the wallet.
+    Change,
+    /// An `OP_RETURN` output.
+    Data,
+    /// An input.
+    Input,
 }
 
 /// An input or output with its line.
 #[derive(Clone, Debug)]
-pub(super) struct End {
-    pub(super) way: Way,
+pub(super) struct Entry {
+    pub(super) role: Role,
     pub(super) satoshi: u64,
     pub(super) line: String,
 }
 
-/// The ends and what is said of the whole, in the order in which people read it.
-pub(super) fn lines(ends: &[End], whole: &[String]) -> Vec<String> {
-    let shown = |hidden: &[Way], largest: &BTreeSet<usize>| -> Vec<String> {
-        let stays =
-            |(index, end): &(usize, &End)| !hidden.contains(&end.way) || largest.contains(index);
-        let each = ends.iter().enumerate().filter(stays);
-        let mut lines: Vec<String> = each.map(|(_, end)| end.line.clone()).collect();
-        lines.extend(hidden.iter().filter_map(|way| rest(ends, *way, largest)));
+/// Returns the lines of the inputs and outputs, followed by `whole`, the lines about the
+/// transaction itself.
+pub(super) fn lines(entries: &[Entry], whole: &[String]) -> Vec<String> {
+    let shown = |hidden: &[Role], largest: &BTreeSet<usize>| -> Vec<String> {
+        let stays = |(index, entry): &(usize, &Entry)| {
+            !hidden.contains(&entry.role) || largest.contains(index)
+        };
+        let each = entries.iter().enumerate().filter(stays);
+        let mut lines: Vec<String> = each.map(|(_, entry)| entry.line.clone()).collect();
+        lines.extend(hidden.iter().filter_map(|role| rest(entries, *role, largest)));
         lines.extend(whole.iter().cloned());
         lines
     };
     let none = BTreeSet::new();
-    for hidden in [&[][..], &[Way::Spent], &[Way::Spent, Way::Back]] {
+    for hidden in [&[][..], &[Role::Input], &[Role::Input, Role::Change]] {
         let lines = shown(hidden, &none);
         if size(&lines) <= MAX_LINES {
             return lines;
         }
     }
-    let hidden = [Way::Away, Way::Back, Way::Spent];
+    let hidden = [Role::Payment, Role::Change, Role::Input];
     let mut room = MAX_LINES.saturating_sub(size(&shown(&hidden, &none)));
-    let away = ends.iter().enumerate().filter(|(_, end)| end.way == Way::Away);
-    let mut payments: Vec<(usize, &End)> = away.collect();
-    payments.sort_by_key(|(index, end)| (Reverse(end.satoshi), *index));
+    let away = entries.iter().enumerate().filter(|(_, entry)| entry.role == Role::Payment);
+    let mut payments: Vec<(usize, &Entry)> = away.collect();
+    payments.sort_by_key(|(index, entry)| (Reverse(entry.satoshi), *index));
     let mut largest = BTreeSet::new();
-    for (index, end) in payments {
-        let needed = end.line.len().saturating_add(AROUND);
+    for (index, entry) in payments {
+        let needed = entry.line.len().saturating_add(LINE_OVERHEAD);
         let Some(left) = room.checked_sub(needed) else {
             break;
         };
@@ -71,24 +74,24 @@ pub(super) fn lines(ends: &[End], whole: &[String]) -> Vec<String> {
 }
 
 fn size(lines: &[String]) -> usize {
-    let each = lines.iter().map(|line| line.len().saturating_add(AROUND));
+    let each = lines.iter().map(|line| line.len().saturating_add(LINE_OVERHEAD));
     each.fold(0, usize::saturating_add)
 }
 
-/// What is said of the ends of a kind that have no line.
-fn rest(ends: &[End], way: Way, shown: &BTreeSet<usize>) -> Option<String> {
-    let each = ends.iter().enumerate();
-    let left = each.filter(|(index, end)| end.way == way && !shown.contains(index));
-    let left: Vec<u64> = left.map(|(_, end)| end.satoshi).collect();
+/// Summarises the entries of one role that have no line of their own.
+fn rest(entries: &[Entry], role: Role, shown: &BTreeSet<usize>) -> Option<String> {
+    let each = entries.iter().enumerate();
+    let left = each.filter(|(index, entry)| entry.role == role && !shown.contains(index));
+    let left: Vec<u64> = left.map(|(_, entry)| entry.satoshi).collect();
     let (count, most) = (left.len(), left.iter().max()?);
     let sum = left.iter().copied().fold(0, u64::saturating_add);
     let sum = format!("{sum} satoshi ({} BTC)", coins(sum));
-    Some(match way {
-        Way::Away => {
+    Some(match role {
+        Role::Payment => {
             format!("transfer {sum} in {count} more payments, none above {most} satoshi")
         }
-        Way::Back => format!("change {sum} back to the wallet in {count} outputs"),
-        Way::Nowhere => return None,
-        Way::Spent => format!("spends {count} coins of the wallet, together {sum}"),
+        Role::Change => format!("change {sum} back to the wallet in {count} outputs"),
+        Role::Data => return None,
+        Role::Input => format!("spends {count} coins of the wallet, together {sum}"),
     })
 }

@@ -1,4 +1,4 @@
-//! Inputs: what they spend, whose it is, and what is signed for each.
+//! Inputs: the spent output, its key, and the signing task.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use bitcoin::{
 };
 
 use super::Refusal;
-use super::owner::{Own, Wallet};
+use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
 use crate::chain::BitcoinScript;
 use crate::transaction::{Hash, Scheme, Task, Tweak, path_text};
@@ -21,12 +21,12 @@ pub(super) struct Spend {
     pub(super) previous: TxOut,
     pub(super) path: Vec<u32>,
     pub(super) key: Vec<u8>,
-    /// `SIGHASH_ALL` was asked for by name, which adds a byte to a taproot signature.
+    /// Whether `SIGHASH_ALL` was requested explicitly, which adds a byte to a taproot signature.
     pub(super) all: bool,
 }
 
 impl Spend {
-    /// The signature as the chain takes it, with the key beside it where the output does not say it.
+    /// Builds the witness: the signature, and for P2WPKH the public key.
     pub(super) fn witness(&self, signature: &[u8]) -> Result<Witness, &'static str> {
         if self.previous.script_pubkey.is_p2tr() {
             let signature: [u8; 64] =
@@ -56,39 +56,40 @@ impl Spend {
 pub(super) fn spends(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Spend>, Refusal> {
     let mut seen: BTreeSet<OutPoint> = BTreeSet::new();
     let mut spends = Vec::new();
-    for (index, (outer, said)) in parsed.tx.input.iter().zip(&parsed.inputs).enumerate() {
+    for (index, (outer, claims)) in parsed.tx.input.iter().zip(&parsed.inputs).enumerate() {
         let input = index;
         if outer.previous_output.is_null() || !seen.insert(outer.previous_output) {
             return Err(Refusal::DoubleSpend { input });
         }
-        let all = match (wallet.scheme, said.sighash) {
+        let all = match (wallet.scheme, claims.sighash) {
             (Scheme::Bip340, None | Some(0)) | (Scheme::Ecdsa, None) => false,
             (_, Some(1)) => true,
             (_, got) => {
                 return Err(Refusal::Sighash { input, got: got.unwrap_or(0) });
             }
         };
-        let previous = previous(input, outer.previous_output, said, wallet.scheme)?;
+        let previous = previous(input, outer.previous_output, claims, wallet.scheme)?;
         if previous.value == Amount::ZERO {
             return Err(Refusal::Worthless { input });
         }
         let own = BitcoinScript::read(&previous.script_pubkey)
-            .and_then(|script| wallet.owner(script, &said.keys));
-        let Some(Own { path, key, .. }) = own else {
-            return Err(not_ours(input, said, wallet));
+            .and_then(|script| wallet.owner(script, &claims.keys));
+        let Some(OwnedKey { path, key, .. }) = own else {
+            return Err(not_ours(input, claims, wallet));
         };
         spends.push(Spend { previous, path, key, all });
     }
     Ok(spends)
 }
 
-/// Whether the key that is named is another one, or one of the wallet that gives another output.
-fn not_ours(input: usize, said: &psbt::Input, wallet: &Wallet<'_>) -> Refusal {
-    let own = match said.keys.first() {
+/// Distinguishes a hinted key that is not in the wallet from a wallet key that does not match the
+/// spent output.
+fn not_ours(input: usize, claims: &psbt::Input, wallet: &Wallet<'_>) -> Refusal {
+    let own = match claims.keys.first() {
         None => Some(wallet.own.clone()),
         Some(named) => wallet.find(named),
     };
-    match (own, said.keys.first()) {
+    match (own, claims.keys.first()) {
         (None, Some(named)) => Refusal::Path { path: path_text(&named.path) },
         (own, _) => {
             Refusal::NotOurs { input, path: path_text(&own.map_or_else(Vec::new, |own| own.path)) }
@@ -96,16 +97,16 @@ fn not_ours(input: usize, said: &psbt::Input, wallet: &Wallet<'_>) -> Refusal {
     }
 }
 
-/// What an input spends, held against the transaction that made it.
+/// Returns the output that an input spends, verified against the previous transaction.
 fn previous(
     input: usize,
     outpoint: OutPoint,
-    said: &psbt::Input,
+    claims: &psbt::Input,
     scheme: Scheme,
 ) -> Result<TxOut, Refusal> {
     let needs = |needed| Refusal::Previous { input, needed };
-    let Some(transaction) = &said.previous else {
-        return match (&said.witness, scheme) {
+    let Some(transaction) = &claims.previous else {
+        return match (&claims.witness, scheme) {
             (Some(output), Scheme::Bip340) => Ok(output.clone()),
             (None, Scheme::Bip340) => Err(needs("the output that it spends")),
             _ => Err(needs(
@@ -120,13 +121,13 @@ fn previous(
         .ok()
         .and_then(|vout| transaction.output.get(vout))
         .ok_or_else(|| needs("a previous transaction with the output that it names"))?;
-    if said.witness.as_ref().is_some_and(|said| said != output) {
+    if claims.witness.as_ref().is_some_and(|claims| claims != output) {
         return Err(needs("the spent output of its previous transaction, and says another one"));
     }
     Ok(output.clone())
 }
 
-/// What each input's signature is over.
+/// Returns the signing task of every input.
 pub(super) fn tasks(
     tx: &bitcoin::Transaction,
     spends: &[Spend],
@@ -138,7 +139,7 @@ pub(super) fn tasks(
     each.map(|(input, spend)| task(&mut cache, &previous, input, spend, scheme)).collect()
 }
 
-/// What one input's signature is over; `previous` is what all of them spend.
+/// Returns the signing task of one input. `previous` holds the spent outputs of all inputs.
 pub(super) fn task(
     cache: &mut SighashCache<&bitcoin::Transaction>,
     previous: &[&TxOut],

@@ -1,4 +1,4 @@
-//! The numbers published with BIP 143 and BIP 341, on what is signed for one input, and those of BIP 370.
+//! The published test vectors of BIP 143 and BIP 341 (sighashes) and of BIP 370.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bitcoin::{
@@ -49,7 +49,8 @@ fn bip_143() {
         "0100000002fff7f7881a8099afa6940d42d1e7f6362bec38171ea3edf433541db4e4ad969f0000000000eeffffffef51e1b804cc89d182d279655c3aa89e815b1b309fe287d9b2b55d57b90ec68a0100000000ffffffff02202cb206000000001976a9148280b37df378db99f66f85c95a783a76ac7a6d5988ac9093510d000000001976a9143bde42dbee7e4dbe6a21b2d50ce2f0167faa815988ac11000000",
     );
     let spent = [
-        // Its first input is not of this kind, and the digest of the second says nothing about it.
+        // The first input is not P2WPKH, and the sighash of the second does not depend on its
+        // script.
         output(625_000_000, "51"),
         output(600_000_000, "00141d0f172a0ecb48aee1be1f2687d2963ae33f71a1"),
     ];
@@ -71,7 +72,8 @@ fn bip_143() {
     assert!(preimage.ends_with("1100000001000000"));
 }
 
-/// BIP 341's wallet test vectors, `keyPathSpending`: the inputs with the signature hash types that are signed here.
+/// BIP 341's wallet test vectors, `keyPathSpending`: the inputs with the signature hash types that
+/// are signed here.
 #[test]
 fn bip_341() {
     let transaction = transaction(
@@ -100,7 +102,7 @@ fn bip_341() {
     }
 }
 
-/// BIP 370's vectors: what is a PSBT of which version, and which lock time its transaction has.
+/// BIP 370's vectors: validity and lock time.
 #[test]
 fn bip_370() {
     let mut count = 0;
@@ -111,7 +113,7 @@ fn bip_370() {
         let found = Psbt::parse(&raw);
         match expected {
             "invalid" => assert!(found.is_err(), "{case}"),
-            // Some have a final script, with which nothing is left to sign.
+            // Some valid vectors have a final script, which the decoder refuses as already signed.
             "valid" => {
                 assert!(matches!(found, Ok(_) | Err(Refusal::Field(8))), "{case}: {found:?}")
             }

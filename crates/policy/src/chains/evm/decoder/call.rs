@@ -1,34 +1,34 @@
-//! The data of a call: the few functions that move tokens, each down to its last bit, and everything else as unknown.
+//! Decodes calldata. Token functions are checked bit by bit; all others are unknown calls.
 
 use super::Refusal;
 use crate::amount::Amount;
 
-/// What the data of a call asks for.
+/// The meaning of a transaction's calldata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     /// There is no data.
     None,
-    /// Somebody else may move tokens.
+    /// An allowance for a spender.
     Approve {
         function: &'static str,
-        /// The token, where the contract that is called is not it.
+        /// The token, if it is not the called contract.
         token: Option<[u8; 20]>,
         spender: [u8; 20],
         amount: Amount,
     },
-    /// Tokens move.
+    /// A token transfer.
     Transfer {
         function: &'static str,
-        /// Whose they are, where the call names somebody.
+        /// The owner of the tokens, if the call names one.
         from: Option<[u8; 20]>,
         to: [u8; 20],
         amount: Amount,
     },
-    /// A function that is not known here.
+    /// An unknown function.
     Unknown { selector: [u8; 4] },
 }
 
-/// The functions that are known, by the first four bytes of the hash of their signature.
+/// The selectors of the known functions.
 const APPROVE: [u8; 4] = [0x09, 0x5e, 0xa7, 0xb3];
 const DAI_PERMIT: [u8; 4] = [0x8f, 0xcb, 0xaf, 0x0c];
 const INCREASE_ALLOWANCE: [u8; 4] = [0x39, 0x50, 0x93, 0x51];
@@ -39,13 +39,13 @@ const SET_APPROVAL_FOR_ALL: [u8; 4] = [0xa2, 0x2c, 0xb4, 0x65];
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
 const TRANSFER_FROM: [u8; 4] = [0x23, 0xb8, 0x72, 0xdd];
 
-/// Permit2, as its own library has it (Uniswap/permit2, `src/libraries/Permit2Lib.sol`).
+/// The address of Permit2 (Uniswap/permit2, `src/libraries/Permit2Lib.sol`).
 pub(crate) const PERMIT2: [u8; 20] = [
     0x00, 0x00, 0x00, 0x00, 0x00, 0x22, 0xd4, 0x73, 0x03, 0x0f, 0x11, 0x6d, 0xde, 0xe9, 0xf6, 0xb4,
     0x3a, 0xc7, 0x8b, 0xa3,
 ];
 
-/// The functions that ERC-721 has as well. There the last argument is the number of one token.
+/// The functions that ERC-721 shares with ERC-20. There the last argument is a token id.
 const ALSO_ERC721: [[u8; 4]; 2] = [APPROVE, TRANSFER_FROM];
 
 impl Call {
@@ -61,7 +61,8 @@ impl Call {
             INCREASE_ALLOWANCE => Self::approve("increaseAllowance", arguments),
             INCREASE_APPROVAL => Self::approve("increaseApproval", arguments),
             DAI_PERMIT | PERMIT => Self::permit(*selector, arguments),
-            // It names a token other than the contract that is called, which only Permit2 can be believed about.
+            // The call names a token other than the called contract. Only Permit2 is trusted with
+            // that.
             PERMIT2_APPROVE if contract == PERMIT2 => Self::permit2(arguments),
             SET_APPROVAL_FOR_ALL => {
                 let function = "setApprovalForAll";
@@ -107,7 +108,7 @@ impl Call {
         })
     }
 
-    /// An allowance that the owner signed elsewhere, of a number or of everything.
+    /// Decodes `permit`: an allowance that the owner signed off-chain, for an amount or unlimited.
     fn permit(selector: [u8; 4], arguments: &[u8]) -> Result<Self, Refusal> {
         let function = "permit";
         let (owner, spender, amount, v) = if selector == DAI_PERMIT {
@@ -122,7 +123,7 @@ impl Call {
         Ok(Self::Approve { function, token: None, spender: account(function, spender)?, amount })
     }
 
-    /// `approve` of Permit2, which passes the allowance of any token on.
+    /// Decodes Permit2's `approve`, which grants an allowance for any token.
     fn permit2(arguments: &[u8]) -> Result<Self, Refusal> {
         let function = "approve of Permit2";
         let [token, spender, amount, expiration] = words(function, arguments)?;
@@ -137,28 +138,29 @@ impl Call {
     }
 }
 
-/// Whether calls of a function of a contract are understood, so that none is ever one of unknown effect.
+/// Returns whether the decoder knows this function of this contract, so that it is never an unknown
+/// call.
 pub(crate) fn is_understood(contract: [u8; 20], selector: [u8; 4]) -> bool {
     !matches!(Call::read(contract, &selector), Ok(Call::Unknown { .. }))
 }
 
-/// Whether a call adds to an allowance, where the others replace it.
+/// Returns whether a call adds to an allowance instead of replacing it.
 pub(crate) fn raises_allowance(data: &[u8]) -> bool {
     matches!(data.first_chunk::<4>(), Some(&(INCREASE_ALLOWANCE | INCREASE_APPROVAL)))
 }
 
-/// Whether a call would also be understood by a collection of single tokens.
+/// Returns whether an ERC-721 contract would also accept the call.
 pub(super) fn may_be_erc721(data: &[u8]) -> bool {
     data.first_chunk().is_some_and(|selector| ALSO_ERC721.contains(selector))
 }
 
-/// What Permit2 lets go for an allowance of 160 bits: all of them ones are never used up.
+/// Converts a 160-bit Permit2 allowance, in which the maximum means unlimited.
 pub(crate) fn permit2_allowance(amount: Amount) -> Amount {
     let bytes = amount.to_be_bytes();
     if bytes.starts_with(&[0; 12]) && bytes.ends_with(&[0xff; 20]) { Amount::MAX } else { amount }
 }
 
-/// Exactly so many words of 32 bytes.
+/// Splits the arguments into exactly `N` words of 32 bytes.
 fn words<'d, const N: usize>(
     function: &'static str,
     arguments: &'d [u8],
@@ -171,7 +173,7 @@ fn words<'d, const N: usize>(
     }
 }
 
-/// A number of so many bytes; those above are zero.
+/// Returns the low `N` bytes of a word whose other bytes are zero.
 fn narrow<const N: usize>(function: &'static str, word: &[u8; 32]) -> Result<[u8; N], Refusal> {
     let (padding, low) = word.split_at(32_usize.saturating_sub(N));
     match low.try_into() {
@@ -184,7 +186,7 @@ fn account(function: &'static str, word: &[u8; 32]) -> Result<[u8; 20], Refusal>
     narrow(function, word)
 }
 
-/// What an allowance without a number counts as.
+/// Converts a boolean allowance to zero or the maximum amount.
 fn all_or_nothing(function: &'static str, word: &[u8; 32]) -> Result<Amount, Refusal> {
     match narrow(function, word)? {
         [0] => Ok(Amount::ZERO),

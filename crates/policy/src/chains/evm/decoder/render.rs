@@ -1,4 +1,5 @@
-//! A transaction in plain words. Every side renders for itself and compares, so the words are part of the format.
+//! Renders the transaction summary. Every party renders it and compares the result, so the wording
+//! must not change.
 
 use super::call::may_be_erc721;
 use crate::amount::Amount;
@@ -7,14 +8,15 @@ use crate::transaction::{Transfer, decimal};
 
 /// Decimals of the coin.
 const ETHER: u8 = 18;
-/// Decimals of a price of gas as people say it.
+/// Decimals of a gas price in gwei.
 const GWEI: u8 = 9;
-/// How many bytes of data stand in one line.
+/// The bytes of calldata in one line.
 const DATA_PER_LINE: usize = 64;
 
 pub(super) fn transfer(transfer: &Transfer, called: &Address, data: &[u8]) -> Vec<String> {
     let Transfer { kind, asset, from, to, amount, .. } = transfer;
-    // The two standards share functions, and the contract alone knows which one it follows.
+    // ERC-20 and ERC-721 share selectors, and the call does not show which one the contract
+    // implements.
     let or_single = if may_be_erc721(data) {
         format!(" (or number {amount}, if it is a collection of single tokens)")
     } else {
@@ -23,7 +25,7 @@ pub(super) fn transfer(transfer: &Transfer, called: &Address, data: &[u8]) -> Ve
     match (kind, asset) {
         (Kind::Erc20Approve, Asset::Erc20(token)) => vec![format!(
             "approve: {to} may take {} of token {}{or_single} at any time, by a call of {called} from {from}; counted as spent",
-            all_or(*amount),
+            allowance_text(*amount),
             Address::Ethereum(*token)
         )],
         (Kind::Erc20Transfer, Asset::Erc20(_)) => vec![format!(
@@ -51,8 +53,8 @@ pub(super) fn transfer(transfer: &Transfer, called: &Address, data: &[u8]) -> Ve
     }
 }
 
-/// An allowance in words.
-pub(crate) fn all_or(amount: Amount) -> String {
+/// Renders an allowance.
+pub(crate) fn allowance_text(amount: Amount) -> String {
     if amount == Amount::MAX { "everything".to_owned() } else { format!("{amount} base units") }
 }
 

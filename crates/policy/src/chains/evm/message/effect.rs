@@ -1,14 +1,15 @@
-//! What typed data brings about, where that is known. It is shown, matched and counted like the same thing done by a transaction.
+//! The effect of well-known typed data. It is shown, matched and counted like a transaction with
+//! the same effect.
 //!
 //! | typed data | becomes |
 //! |---|---|
-//! | `SafeTx` of a Safe | what the Safe would do, alone or in a batch: transfers, approvals and calls, from the Safe |
+//! | `SafeTx` of a Safe | the transfers, approvals and calls that the Safe would make, alone or in a batch |
 //! | `Permit` of ERC-2612 and of DAI; all permits of Permit2 | [`Kind::Erc20Approve`] of the whole amount |
 //! | `TransferWithAuthorization`, `ReceiveWithAuthorization` (ERC-3009) | [`Kind::Erc20Transfer`] |
 //! | anything else | [`Kind::TypedData`], for which a rule must name contract and type |
 //!
-//! A contract takes a signature for the one type that it knows, to the letter. So a type that is not exactly one of these has no such
-//! effect, whatever it is called.
+//! A contract accepts signatures only for its exact type string. So a type that differs from these
+//! in any way has no such effect, whatever its name.
 
 use super::safe;
 use super::typed::{Struct, TypedData, Value};
@@ -27,22 +28,23 @@ const DAI_PERMIT: &str =
 const TRANSFER: &str = "TransferWithAuthorization(address from,address to,uint256 value,uint256 validAfter,uint256 validBefore,bytes32 nonce)";
 const RECEIVE: &str = "ReceiveWithAuthorization(address from,address to,uint256 value,uint256 validAfter,uint256 validBefore,bytes32 nonce)";
 
-/// The permits that Permit2 takes: types to the letter, and beginnings of types that name one field more, of any type.
+/// The types that Permit2 accepts: complete ones, then prefixes of those that add a witness field
+/// of any type.
 const PERMIT2_TYPES: [&str; 4] = [
     "PermitSingle(PermitDetails details,address spender,uint256 sigDeadline)PermitDetails(address token,uint160 amount,uint48 expiration,uint48 nonce)",
     "PermitBatch(PermitDetails[] details,address spender,uint256 sigDeadline)PermitDetails(address token,uint160 amount,uint48 expiration,uint48 nonce)",
     "PermitTransferFrom(TokenPermissions permitted,address spender,uint256 nonce,uint256 deadline)TokenPermissions(address token,uint256 amount)",
     "PermitBatchTransferFrom(TokenPermissions[] permitted,address spender,uint256 nonce,uint256 deadline)TokenPermissions(address token,uint256 amount)",
 ];
-const PERMIT2_BEGINNINGS: [&str; 2] = [
+const PERMIT2_PREFIXES: [&str; 2] = [
     "PermitWitnessTransferFrom(TokenPermissions permitted,address spender,uint256 nonce,uint256 deadline,",
     "PermitBatchWitnessTransferFrom(TokenPermissions[] permitted,address spender,uint256 nonce,uint256 deadline,",
 ];
 
-/// What moves, and the lines for people.
+/// The transfers and the summary lines.
 pub(super) type Effect = (Vec<Transfer>, Vec<String>);
 
-/// What a signature of the wallet brings about.
+/// Returns the effect of the wallet's signature over `data`.
 pub(super) fn of(
     data: &TypedData,
     wallet: Address,
@@ -58,22 +60,27 @@ pub(super) fn of(
         _ if data.contract == PERMIT2 => permit2(data, wallet, caveats),
         _ => {
             let transfer =
-                movement(Kind::TypedData, Asset::Native, (wallet, contract), Amount::ZERO);
+                new_transfer(Kind::TypedData, Asset::Native, (wallet, contract), Amount::ZERO);
             return Ok((vec![transfer], [data.heading(), data.fields()].concat()));
         }
     };
-    // What moves nothing would need no rule.
+    // A permit without transfers would need no rule.
     let (transfers, lines) = known
         .filter(|(transfers, _)| !transfers.is_empty())
         .ok_or_else(|| Refusal::Permit { name: data.name.clone() })?;
     Ok((transfers, [lines, data.heading(), data.fields()].concat()))
 }
 
-const fn movement(kind: Kind, asset: Asset, ends: (Address, Address), amount: Amount) -> Transfer {
+const fn new_transfer(
+    kind: Kind,
+    asset: Asset,
+    ends: (Address, Address),
+    amount: Amount,
+) -> Transfer {
     Transfer { kind, asset, from: ends.0, to: ends.1, amount, instruction: 0, selector: None }
 }
 
-/// An instant in seconds, as contracts have it.
+/// Renders a Unix time in seconds.
 fn instant(seconds: Amount) -> String {
     let ms = seconds.to_u64().and_then(|seconds| seconds.checked_mul(1000));
     match ms.filter(|ms| *ms <= MAX_INSTANT_MS) {
@@ -82,18 +89,19 @@ fn instant(seconds: Amount) -> String {
     }
 }
 
-/// Leave for somebody to take tokens: `used` says until when, `lasts` for how long once it is used.
-fn leave(
+/// Builds an allowance. `used` is the deadline of the permit, `lasts` the duration of the
+/// allowance.
+fn allowance(
     token: [u8; 20],
     (owner, spender): (Address, Address),
     amount: Amount,
     (used, lasts): (&str, &str),
 ) -> (Transfer, String) {
     let asset = Asset::Erc20(token);
-    let transfer = movement(Kind::Erc20Approve, asset, (owner, spender), amount);
+    let transfer = new_transfer(Kind::Erc20Approve, asset, (owner, spender), amount);
     let line = format!(
         "permit: {spender} may take {} of token {} from {owner} {lasts}; it can be used until {used}, and counts as spent",
-        decoder::all_or(amount),
+        decoder::allowance_text(amount),
         Address::Ethereum(token)
     );
     (transfer, line)
@@ -104,7 +112,7 @@ fn permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     let ends = (account("owner")?, account("spender")?);
     let used = instant(message.amount("deadline")?);
     let (transfer, line) =
-        leave(token, ends, message.amount("value")?, (&used, "at any time after"));
+        allowance(token, ends, message.amount("value")?, (&used, "at any time after"));
     Some((vec![transfer], vec![line]))
 }
 
@@ -115,19 +123,19 @@ fn dai_permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
         Value::Bool(true) => Amount::MAX,
         _ => Amount::ZERO,
     };
-    // DAI takes 0 for no end.
+    // For DAI, 0 means no expiry.
     let expiry = message.amount("expiry")?;
     let expiry = if expiry.is_zero() { Amount::MAX } else { expiry };
-    let (transfer, line) = leave(token, ends, amount, (&instant(expiry), "at any time after"));
+    let (transfer, line) = allowance(token, ends, amount, (&instant(expiry), "at any time after"));
     Some((vec![transfer], vec![line]))
 }
 
-/// A transfer that anybody, or its recipient alone, may send to the token.
+/// Decodes an ERC-3009 transfer, which anybody, or only its recipient, may submit to the token.
 fn authorization(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     let account = |name| message.account(name).map(Address::Ethereum);
     let (from, to) = (account("from")?, account("to")?);
     let amount = message.amount("value")?;
-    let transfer = movement(Kind::Erc20Transfer, Asset::Erc20(token), (from, to), amount);
+    let transfer = new_transfer(Kind::Erc20Transfer, Asset::Erc20(token), (from, to), amount);
     let line = format!(
         "transfer {amount} base units of token {} from {from} to {to}, which can be sent from {} until {}",
         Address::Ethereum(token),
@@ -137,15 +145,15 @@ fn authorization(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     Some((vec![transfer], vec![line]))
 }
 
-/// Whatever Permit2 takes is a permit. `None` for anything else at its address.
+/// Decodes a Permit2 permit. Returns `None` for any other type at that address.
 fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<Effect> {
     let text = data.type_text.as_str();
     let begins = |beginning: &&str| text.starts_with(*beginning);
-    let with_witness = PERMIT2_BEGINNINGS.iter().any(begins);
+    let with_witness = PERMIT2_PREFIXES.iter().any(begins);
     (PERMIT2_TYPES.contains(&text) || with_witness).then_some(())?;
     let message = &data.message;
     let spender = Address::Ethereum(message.account("spender")?);
-    // By the type and not by what is there: the name of a witness is for the spender to choose.
+    // Decide by type, not by field names: the spender chooses the name of a witness field.
     let is_lasting = matches!(data.name.as_str(), "PermitSingle" | "PermitBatch");
     caveats.is_one_time = !is_lasting;
     let (permitted, deadline) =
@@ -161,7 +169,7 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
             None => "once".to_owned(),
         };
         let amount = if is_lasting { decoder::permit2_allowance(amount) } else { amount };
-        Some(leave(details.account("token")?, (wallet, spender), amount, (&used, &lasts)))
+        Some(allowance(details.account("token")?, (wallet, spender), amount, (&used, &lasts)))
     };
     let all: Option<Vec<(Transfer, String)>> = match message.get(permitted)? {
         Value::List(items) => items.iter().map(one).collect(),
@@ -181,7 +189,8 @@ mod tests {
 
     use super::*;
 
-    /// As the contracts themselves have them: Safe 1.3 (`SAFE_TX_TYPEHASH`), the reference of ERC-2612, DAI, and USDC's constants for ERC-3009.
+    /// The type hashes in the contracts: Safe 1.3 (`SAFE_TX_TYPEHASH`), the ERC-2612 reference,
+    /// DAI, and USDC for ERC-3009.
     #[test]
     fn types_are_those_of_the_contracts() {
         for (text, hash) in [

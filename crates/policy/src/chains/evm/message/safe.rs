@@ -1,7 +1,8 @@
-//! Transactions of a Safe: the calls that it makes when enough of its owners have confirmed them.
+//! Safe transactions: the calls that a Safe makes once enough owners have confirmed them.
 //!
-//! A batch is a call of `MultiSendCallOnly` with the Safe's own rights (`operation` 1), which makes the calls in its data one after the other
-//! and nothing else. Its code has known addresses. With any other code the Safe could do anything.
+//! A batch is a delegate call (`operation` 1) of `MultiSendCallOnly`, which only makes the listed
+//! calls in order. Its addresses are known. A delegate call of any other code could do anything,
+//! and is refused.
 
 use super::effect::Effect;
 use super::typed::{TypedData, Value};
@@ -11,7 +12,8 @@ use crate::chains::evm::decoder;
 use crate::message::Refusal;
 use crate::transaction::{self, Caveats, Transfer};
 
-/// `MultiSendCallOnly` of the versions 1.3.0 (two addresses), 1.4.1 and 1.5.0 (safe-global/safe-deployments, `src/assets`).
+/// `MultiSendCallOnly` of the versions 1.3.0 (two addresses), 1.4.1 and 1.5.0
+/// (safe-global/safe-deployments, `src/assets`).
 const BATCHES: [[u8; 20]; 4] = [
     [
         0x40, 0xa2, 0xac, 0xcb, 0xd9, 0x2b, 0xca, 0x93, 0x8b, 0x02, 0x01, 0x0e, 0x17, 0xa5, 0xb8,
@@ -34,14 +36,14 @@ const BATCHES: [[u8; 20]; 4] = [
 const MULTI_SEND: [u8; 4] = [0x8d, 0x80, 0xff, 0x0a];
 const WORD: usize = 32;
 
-/// A call to be made.
+/// One call that the Safe makes.
 struct Call<'d> {
     to: Address,
     value: Amount,
     data: &'d [u8],
 }
 
-/// One owner's confirmation. The type of the message is that of a Safe.
+/// Decodes one owner's confirmation. `data` must have the type `SafeTx`.
 pub(super) fn confirmation(
     data: &TypedData,
     caveats: &mut Caveats,
@@ -91,10 +93,10 @@ pub(super) fn confirmation(
     Ok((transfers, lines))
 }
 
-/// The calls in the data of a batch.
+/// Decodes the calls of a batch.
 fn batch(data: &[u8]) -> Option<Vec<Call<'_>>> {
     let mut rest = data.strip_prefix(&MULTI_SEND)?;
-    // One argument of any length: where it begins, how long it is, its bytes up to a whole word.
+    // One dynamic argument: its offset, its length, and its bytes padded to a whole word.
     (number(&mut rest)? == WORD).then_some(())?;
     let len = number(&mut rest)?;
     let mut packed = take(&mut rest, len)?;
@@ -102,7 +104,8 @@ fn batch(data: &[u8]) -> Option<Vec<Call<'_>>> {
     (rest.len() == padding && rest.iter().all(|byte| *byte == 0)).then_some(())?;
     let mut calls = Vec::new();
     while !packed.is_empty() {
-        // Version 1.5.0 takes nobody for the Safe itself, earlier ones do not.
+        // Version 1.5.0 reads the zero address as the Safe itself and earlier versions do not, so
+        // it is refused.
         let operation = take(&mut packed, 1)?;
         let to = <[u8; 20]>::try_from(take(&mut packed, 20)?).ok()?;
         (operation == [0] && to != [0; 20]).then_some(())?;
@@ -123,7 +126,7 @@ fn take<'d>(bytes: &mut &'d [u8], len: usize) -> Option<&'d [u8]> {
     Some(taken)
 }
 
-/// A word that says how many bytes.
+/// Reads a word that holds a length or offset.
 fn number(bytes: &mut &[u8]) -> Option<usize> {
     let word = take(bytes, WORD)?.try_into().ok()?;
     usize::try_from(Amount::from_be_bytes(word).to_u64()?).ok()

@@ -13,11 +13,11 @@ use crate::message::text::quoted;
 use crate::message::typed::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
 use crate::message::{Field, Refusal, Typed};
 
-/// How many bytes of a value stand in one line.
+/// The bytes of a value in one line.
 const BYTES_PER_LINE: usize = 64;
-/// In how many strings of JSON the typed data may lie: a wallet's API takes it as a string.
+/// The most levels of JSON strings around the typed data. Wallet APIs take it as a string.
 const MAX_STRINGS: u8 = 2;
-/// What typed data consists of.
+/// The top-level keys of typed data.
 const PARTS: [&str; 4] = ["types", "primaryType", "domain", "message"];
 
 /// Typed data for one contract on one chain.
@@ -26,14 +26,14 @@ pub(super) struct TypedData {
     pub(super) contract: [u8; 20],
     /// The name of the primary type.
     pub(super) name: String,
-    /// The primary type with all that it consists of, as EIP-712 writes it.
+    /// The `encodeType` string of the primary type.
     pub(super) type_text: String,
     pub(super) message: Struct,
     domain: Struct,
 }
 
 impl TypedData {
-    /// Reads the JSON of typed data for a chain; total on any bytes.
+    /// Parses the JSON of typed data for a chain. Does not panic on any input.
     pub(super) fn read(raw: &[u8], chain_id: u64) -> Result<Self, Refusal> {
         if raw.len() > MAX_JSON {
             return Err(Refusal::TooMuch);
@@ -53,7 +53,7 @@ impl TypedData {
         let read =
             |json, name: &str, at| Value::read(json, &Type::Struct(name.to_owned()), &types, at, 0);
         let Value::Struct(domain) = read(domain, DOMAIN, "domain")? else {
-            return Err(Refusal::Domain("is no object"));
+            return Err(Refusal::Domain("is not an object"));
         };
         let Value::Struct(message) = read(message, name, "message")? else {
             return Err(Refusal::Json("message must be an object".to_owned()));
@@ -64,7 +64,7 @@ impl TypedData {
         match domain.amount("chainId") {
             None => {
                 return Err(Refusal::Domain(
-                    "names no chain id, so the signature would be good on every chain",
+                    "names no chain id, so the signature would be valid on every chain",
                 ));
             }
             Some(got) if got != Amount::from_u64(chain_id) => {
@@ -72,18 +72,18 @@ impl TypedData {
             }
             Some(_) => {}
         }
-        let contract = domain.account("verifyingContract").ok_or(Refusal::Domain(
-            "names no verifying contract, by which a rule could let it through",
-        ))?;
+        let contract = domain
+            .account("verifyingContract")
+            .ok_or(Refusal::Domain("names no verifying contract, so no rule could allow it"))?;
         Ok(Self { contract, name: name.to_owned(), type_text: types.text(name)?, message, domain })
     }
 
-    /// What is hashed and signed.
+    /// Returns the bytes that are hashed and signed.
     pub(super) fn preimage(&self) -> Vec<u8> {
         [&[0x19, 1][..], &self.domain.hash(), &self.message.hash()].concat()
     }
 
-    /// What it is for, in words.
+    /// Renders the type, the contract and the domain.
     pub(super) fn heading(&self) -> Vec<String> {
         let mut lines = vec![format!(
             "signs typed data {} for contract {}, and no transaction",
@@ -94,14 +94,14 @@ impl TypedData {
         lines
     }
 
-    /// Every value of the message.
+    /// Renders every value of the message.
     pub(super) fn fields(&self) -> Vec<String> {
         shown("field", &self.message)
     }
 
     pub(super) fn for_rules(&self) -> Typed {
         let field = |(at, value): (String, &Value)| Field {
-            path: without_numbers(&at),
+            path: without_indices(&at),
             text: value.to_string(),
             amount: value.amount(),
             is_bytes: value.is_bytes(),
@@ -131,8 +131,8 @@ fn shown(label: &str, all: &Struct) -> Vec<String> {
     lines
 }
 
-/// `orders[3].amount` as rules name it: `orders.amount`.
-fn without_numbers(at: &str) -> String {
+/// Removes list indices, as rules do: `orders[3].amount` becomes `orders.amount`.
+fn without_indices(at: &str) -> String {
     let mut inside = false;
     let keep = |c: &char| {
         let outside = !inside && *c != '[';
@@ -142,9 +142,12 @@ fn without_numbers(at: &str) -> String {
     at.chars().filter(keep).collect()
 }
 
-/// The typed data in a text, as libraries and wallets write it: the JSON itself, or one string or object of JSON that holds it and nothing
-/// like it beside. Given back without white space and in one order, as a request holds it. What does not parse is given back as it is, so
-/// that the decoder says why. `None` for any other text.
+/// Extracts typed data from text as libraries and wallets write it: the JSON itself, or a JSON
+/// string or object that contains exactly one.
+///
+/// Returns the canonical form that a request holds, with sorted keys and no white space. JSON that
+/// does not parse is returned unchanged, so that the decoder reports why. Returns `None` for any
+/// other text.
 #[must_use]
 pub fn find(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();

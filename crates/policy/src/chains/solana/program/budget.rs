@@ -1,4 +1,4 @@
-//! What the fee depends on.
+//! ComputeBudget instructions, which determine the priority fee.
 
 use super::{Action, Context};
 use crate::chains::solana::{MAX_COMPUTE_UNITS, Refusal};

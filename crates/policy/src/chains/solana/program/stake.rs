@@ -1,9 +1,9 @@
-//! Stakes: made for the wallet alone, delegated, taken back.
+//! Stake instructions: initialise, delegate, deactivate and withdraw.
 //!
-//! The program once read the clock and other things from accounts that it was handed. It no longer does, so tools differ in whether
-//! they name them; either form is taken, a mixture is not.
+//! The program no longer needs sysvar accounts, so some tools list them and others do not. Both
+//! forms are accepted, but not a mixture.
 
-use super::{Action, Context, Purpose, address, number};
+use super::{AccountType, Action, Context, address, number};
 use crate::chains::solana::Refusal;
 use crate::chains::solana::known::{CLOCK, RENT, STAKE_CONFIG, STAKE_HISTORY, SYSTEM};
 
@@ -31,14 +31,14 @@ fn initialize(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     };
     context.check_authority(staker)?;
     context.check_authority(withdrawer)?;
-    // Who may lift a lock may hold the coins back, also where none is set yet.
+    // A custodian can lock the funds, even if no lockup is set yet.
     if custodian != SYSTEM {
         context.check_authority(custodian)?;
     }
     if (until, epoch) != (0, 0) {
         return Err(context.bad_data());
     }
-    Ok(Action::Initialize { account: *account, purpose: Purpose::Stake })
+    Ok(Action::Initialize { account: *account, purpose: AccountType::Stake })
 }
 
 fn delegate(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
@@ -73,5 +73,5 @@ fn withdraw(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
         );
     };
     context.check_authority(*authority)?;
-    Ok(Action::Withdraw { account: *stake, purpose: Purpose::Stake, to: *to, lamports })
+    Ok(Action::Withdraw { account: *stake, purpose: AccountType::Stake, to: *to, lamports })
 }

@@ -1,6 +1,6 @@
-//! Coins, and the accounts that hold a nonce or a stake.
+//! System instructions: transfers, account creation and durable nonces.
 
-use super::{Action, Context, Purpose, address, number};
+use super::{AccountType, Action, Context, address, number};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
 use crate::chains::solana::Refusal;
@@ -54,9 +54,9 @@ fn transfer(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     })
 }
 
-/// What an account is for, by its size and the program that gets it.
-fn purpose(context: &Context<'_>, space: u64, owner: Address) -> Result<Purpose, Refusal> {
-    Purpose::ALL
+/// Identifies a new account as a nonce or stake account by its size and owning program.
+fn purpose(context: &Context<'_>, space: u64, owner: Address) -> Result<AccountType, Refusal> {
+    AccountType::ALL
         .into_iter()
         .find(|it| it.space() == space && it.program().address() == owner)
         .ok_or(Refusal::NewAccount { instruction: context.instruction })
@@ -80,7 +80,7 @@ fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
         let seed = data.take("seed", len)?;
         Ok((base, seed, number(data)?, number(data)?, address(data)?))
     })?;
-    // The base signs. Where it is the source too, most tools do not name it twice.
+    // The base must sign. If it is also the source, most tools do not list it twice.
     let (from, account) = match context.accounts.as_slice() {
         [from, account] => (*from, *account),
         [from, account, third] if *third == base => (*from, *account),
@@ -98,7 +98,7 @@ fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
 }
 
 fn advance_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
-    // Anywhere else the chain does not take it for the transaction's own nonce.
+    // The chain treats it as the transaction's nonce only in the first position.
     if context.instruction != 0 {
         return Err(Refusal::DurableNonce { instruction: context.instruction });
     }
@@ -117,7 +117,7 @@ fn initialize_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
     match context.accounts.as_slice() {
         [account, RECENT_BLOCKHASHES, RENT] => {
             context.check_authority(authority)?;
-            Ok(Action::Initialize { account: *account, purpose: Purpose::Nonce })
+            Ok(Action::Initialize { account: *account, purpose: AccountType::Nonce })
         }
         _ => Err(context.bad_accounts("nonce account, recent blockhashes, rent")),
     }
@@ -128,7 +128,12 @@ fn withdraw_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal>
     match context.accounts.as_slice() {
         [account, to, RECENT_BLOCKHASHES, RENT, authority] => {
             context.check_authority(*authority)?;
-            Ok(Action::Withdraw { account: *account, purpose: Purpose::Nonce, to: *to, lamports })
+            Ok(Action::Withdraw {
+                account: *account,
+                purpose: AccountType::Nonce,
+                to: *to,
+                lamports,
+            })
         }
         _ => {
             Err(context

@@ -1,6 +1,6 @@
-//! Tokens of both programs, and the accounts that they are received in.
+//! Instructions of the Token, Token-2022 and Associated Token Account programs.
 
-use super::{Action, Context, Opening, Token, number};
+use super::{Action, Context, NewTokenAccount, Token, number};
 use crate::amount::Amount;
 use crate::chain::{Asset, Kind};
 use crate::chains::solana::derive::{TokenProgram, associated_token_account};
@@ -10,7 +10,8 @@ use crate::transaction::Transfer;
 
 /// The size of a token account.
 const TOKEN_ACCOUNT: u64 = 165;
-/// More than a mint of Token-2022 can make an account have from the start: all extensions that it can ask for come to 195 bytes.
+/// An upper bound on the initial size of a Token-2022 account. With all extensions that a mint can
+/// require, it has 195 bytes.
 const TOKEN_2022_ACCOUNT: u64 = 256;
 
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
@@ -27,7 +28,7 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     }
 }
 
-/// `TransferChecked` that says what the mint keeps of the amount, which the chain holds against the mint.
+/// Decodes `TransferCheckedWithFee`. The chain verifies the stated fee against the mint.
 fn transfer_with_fee(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     const TRANSFER_CHECKED: u8 = 1;
     match rest.split_first() {
@@ -39,8 +40,9 @@ fn transfer_with_fee(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refus
     }
 }
 
-/// The mint may keep a part of the amount for itself; more than the amount never leaves the wallet. A mint with a transfer hook
-/// needs more accounts than these four, so that no other program is ever called.
+/// Decodes `TransferChecked`. A transfer fee comes out of the amount, so no more than the amount
+/// leaves the wallet. Requiring exactly four accounts excludes transfer hooks, so no other program
+/// is called.
 fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result<Action, Refusal> {
     let (amount, [decimals]) =
         context.read(rest, |data| Ok((number(data)?, data.array::<1>("decimals")?)))?;
@@ -67,9 +69,9 @@ fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result
     })
 }
 
-/// Makes the token account that follows from an owner.
+/// Decodes the creation of an associated token account.
 pub(super) fn open(context: &Context<'_>) -> Result<Action, Refusal> {
-    // Tools that do not mind whether the account is there say 1, others 0 or nothing.
+    // `Create` is 0 or empty data; `CreateIdempotent` is 1.
     let is_optional = match context.data {
         [] | [0] => false,
         [1] => true,
@@ -95,7 +97,7 @@ pub(super) fn open(context: &Context<'_>) -> Result<Action, Refusal> {
             "payer, the token account that follows from owner and mint, owner, mint, system program, token program",
         ));
     }
-    Ok(Action::OpenTokenAccount(Opening {
+    Ok(Action::OpenTokenAccount(NewTokenAccount {
         account: *account,
         owner: *owner,
         mint: *mint,

@@ -1,4 +1,4 @@
-//! The maps that a PSBT consists of.
+//! The key-value maps of a PSBT.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use bitcoin::consensus::{self, Decodable as _};
 
 use super::super::Refusal;
 
-/// One map: its keys, each with the type of the field first, and their values.
+/// One map. The first byte of each key is the field type.
 #[derive(Clone, Debug)]
 pub(super) struct Fields<'b>(BTreeMap<&'b [u8], &'b [u8]>);
 
@@ -20,12 +20,12 @@ impl<'b> Fields<'b> {
                 return Ok(Self(fields));
             }
             if fields.insert(key, bytes(rest)?).is_some() {
-                return Err(Refusal::Malformed("a field twice"));
+                return Err(Refusal::Malformed("a duplicate field"));
             }
         }
     }
 
-    /// All fields of a type: what follows the type in the key, and the value.
+    /// Returns the key data and value of all fields of a type.
     pub(super) fn all(&self, kind: u8) -> impl Iterator<Item = (&'b [u8], &'b [u8])> + '_ {
         self.0.iter().filter_map(move |(key, value)| {
             let (first, rest) = key.split_first()?;
@@ -33,24 +33,24 @@ impl<'b> Fields<'b> {
         })
     }
 
-    /// The value of a field whose key is its type alone.
+    /// Returns the value of a field that must have no key data.
     pub(super) fn one(&self, kind: u8) -> Result<Option<&'b [u8]>, Refusal> {
         let mut found = self.all(kind);
         match (found.next(), found.next()) {
             (None, _) => Ok(None),
             (Some(([], value)), None) => Ok(Some(value)),
-            _ => Err(Refusal::Malformed("a key with more than its type")),
+            _ => Err(Refusal::Malformed("unexpected key data in a field")),
         }
     }
 
-    /// The same for a number of four bytes.
+    /// Like [`one`](Self::one), for a 4-byte number.
     pub(super) fn number(&self, kind: u8, what: &'static str) -> Result<Option<u32>, Refusal> {
         let bytes = self.one(kind)?.map(<[u8; 4]>::try_from).transpose();
         let bytes = bytes.map_err(|_| Refusal::Malformed(what))?;
         Ok(bytes.map(u32::from_le_bytes))
     }
 
-    /// The fields of these types: whole keys, and values.
+    /// Returns the full keys and values of the fields of these types.
     pub(super) fn of(&self, kinds: &[u8]) -> impl Iterator<Item = (&'b [u8], &'b [u8])> {
         let fields = self.0.iter().map(|(key, value)| (*key, *value));
         fields.filter(|(key, _)| key.first().is_some_and(|kind| kinds.contains(kind)))
@@ -73,10 +73,10 @@ fn bytes<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Refusal> {
     Ok(bytes)
 }
 
-/// A length in its shortest form.
+/// Reads a minimally encoded compact size.
 pub(super) fn compact(rest: &mut &[u8]) -> Result<usize, Refusal> {
     let wrong = Refusal::Malformed("a length");
-    // The shortest form is what the library insists on too.
+    // The library rejects non-minimal encodings.
     let value = consensus::encode::VarInt::consensus_decode(rest).map_err(|_| wrong.clone())?;
     usize::try_from(value.0).map_err(|_| wrong)
 }

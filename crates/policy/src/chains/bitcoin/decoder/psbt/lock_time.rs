@@ -1,18 +1,18 @@
-//! Which lock time a transaction has whose inputs may ask for one (BIP 370).
+//! Determines the lock time of a version 2 PSBT from its inputs (BIP 370).
 
 use bitcoin::absolute::LOCK_TIME_THRESHOLD;
 
 use super::super::Refusal;
 use super::fields::Fields;
 
-/// The earliest lock time that an input can be spent with: by height, by time, by either or by any.
+/// The minimum lock time that an input requires: by height, by time, either, or none.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Earliest {
+pub(super) struct RequiredLockTime {
     height: Option<u32>,
     time: Option<u32>,
 }
 
-impl Earliest {
+impl RequiredLockTime {
     pub(super) fn read(input: &Fields<'_>) -> Result<Self, Refusal> {
         let wrong = "the lock time that an input asks for";
         let (time, height) = (input.number(0x11, wrong)?, input.number(0x12, wrong)?);
@@ -25,8 +25,9 @@ impl Earliest {
     }
 }
 
-/// The latest of a kind that all inputs take which ask for any, heights before times; the fallback where none asks.
-pub(super) fn determine(fallback: u32, inputs: &[Earliest]) -> Result<u32, Refusal> {
+/// Returns the highest lock time of a type that all constraining inputs accept, preferring heights.
+/// Returns `fallback` if no input has a constraint.
+pub(super) fn determine(fallback: u32, inputs: &[RequiredLockTime]) -> Result<u32, Refusal> {
     let asking = || {
         let all = inputs.iter();
         all.filter(|one| one.height.is_some() || one.time.is_some())
@@ -34,7 +35,7 @@ pub(super) fn determine(fallback: u32, inputs: &[Earliest]) -> Result<u32, Refus
     if asking().next().is_none() {
         return Ok(fallback);
     }
-    let latest = |of: fn(&Earliest) -> Option<u32>| {
+    let latest = |of: fn(&RequiredLockTime) -> Option<u32>| {
         asking().try_fold(0, |latest: u32, one| Some(latest.max(of(one)?)))
     };
     latest(|one| one.height)

@@ -1,4 +1,4 @@
-//! A PSBT without what only other software reads.
+//! Removes the parts of a PSBT that the decoder ignores.
 
 use bitcoin::{Transaction, VarInt, Witness, consensus};
 
@@ -6,11 +6,13 @@ use super::super::Refusal;
 use super::fields::Fields;
 use super::{MAGIC, Psbt};
 
-/// What decides of a PSBT, for an intent that goes to every node: without the witnesses of previous transactions, which have no
-/// part in their names and are most of a large one, and without fields that are passed over. It decodes to the same transaction.
+/// Shrinks a PSBT before it is sent to every node. The result decodes to the same transaction.
+///
+/// Removes skipped fields and the witnesses of previous transactions. Witnesses do not affect the
+/// transaction id and make up most of a large transaction.
 ///
 /// # Errors
-/// [`Refusal`] for what no wallet would sign.
+/// [`Refusal`] if the PSBT does not parse.
 pub fn slim(raw: &[u8]) -> Result<Vec<u8>, Refusal> {
     let parsed = Psbt::parse(raw)?;
     let mut rest = raw.get(MAGIC.len()..).unwrap_or_default();
@@ -35,7 +37,7 @@ fn without_witnesses(transaction: &Transaction) -> Vec<u8> {
     consensus::serialize(&bare)
 }
 
-/// Writes a map with the fields of these types, behind the previous transaction if there is one.
+/// Writes a map with the previous transaction, if given, and then the fields of these types.
 fn write(out: &mut Vec<u8>, fields: &Fields<'_>, kinds: &[u8], previous: Option<&[u8]>) {
     if let Some(previous) = previous {
         string(out, &[0]);

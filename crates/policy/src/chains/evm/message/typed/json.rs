@@ -1,4 +1,4 @@
-//! JSON in which nothing is said twice, and no number that some program would round.
+//! Strict JSON: no duplicate keys, and no numbers that other programs would round.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -11,10 +11,10 @@ use crate::message::text::escaped;
 
 /// The largest number that JavaScript reads exactly.
 const MAX_EXACT: u64 = (1 << 53) - 1;
-/// The name under which `serde_json` hands numbers over where a program is built with its feature `arbitrary_precision`.
+/// The key under which `serde_json` passes numbers if its feature `arbitrary_precision` is on.
 const NUMBER: &str = "$serde_json::private::Number";
 
-/// A value of JSON.
+/// A JSON value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Json {
     Bool(bool),
@@ -121,7 +121,7 @@ impl<'de> Visitor<'de> for Reader {
     }
 }
 
-/// Without white space, names in their order.
+/// Writes canonical JSON: sorted keys and no white space.
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = |text: &str| serde_json::Value::from(text);

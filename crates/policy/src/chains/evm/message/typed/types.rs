@@ -1,4 +1,4 @@
-//! The types of typed data, and how EIP-712 writes and hashes them.
+//! EIP-712 types, their encoding and their hashes.
 
 use core::iter;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ const DOMAIN_FIELDS: [(&str, &str); 5] = [
 ];
 /// The longest name of a type or field.
 const MAX_NAME: usize = 128;
-/// What Solidity's own types begin with, or are called. Libraries do not agree on what they are without their size.
+/// The stems of Solidity's built-in types. Libraries disagree on their meaning without a size.
 const RESERVED: [&str; 10] =
     ["address", "bool", "byte", "bytes", "fixed", "function", "int", "string", "ufixed", "uint"];
 
@@ -31,14 +31,14 @@ pub(super) enum Type {
     Address,
     Bool,
     Bytes,
-    /// So many bytes.
+    /// With its length in bytes.
     FixedBytes(usize),
-    /// So many bits.
+    /// With its width in bits.
     Int(usize),
     List(Box<Self>, Option<usize>),
     Struct(String),
     Text,
-    /// So many bits.
+    /// With its width in bits.
     Uint(usize),
 }
 
@@ -51,14 +51,14 @@ pub(super) struct Member {
     written: String,
 }
 
-/// The structs that a message and its domain consist of.
+/// The struct types of a message and its domain.
 #[derive(Clone, Debug)]
 pub(super) struct Types {
     structs: BTreeMap<String, Vec<Member>>,
     hashes: BTreeMap<String, [u8; 32]>,
 }
 
-/// Whether no library reads anything else into a name.
+/// Returns whether all libraries read this text as a plain identifier.
 fn is_name(text: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     text.len() <= MAX_NAME
@@ -66,7 +66,7 @@ fn is_name(text: &str) -> bool {
         && text.starts_with(|c: char| !c.is_ascii_digit())
 }
 
-/// A number in its one form.
+/// Parses a canonical decimal number.
 fn size(digits: &str) -> Option<usize> {
     let size: usize = digits.parse().ok()?;
     (size.to_string() == digits).then_some(size)
@@ -103,13 +103,13 @@ impl Type {
         if let Some(bits) = text.strip_prefix("int").and_then(bits) {
             return Some(Self::Int(bits));
         }
-        // Some protocols put what a message is for in front of its name, with a colon.
+        // Some protocols prefix type names with a namespace and a colon.
         let stem = text.trim_end_matches(|c: char| c.is_ascii_digit() || c == 'x');
         let is_own = text.split(':').all(is_name) && !RESERVED.contains(&stem);
         is_own.then(|| Self::Struct(text.to_owned()))
     }
 
-    /// The struct that it is, or that is in its lists.
+    /// Returns the name of the struct, or of a list's struct elements.
     fn named(&self) -> Option<&str> {
         match self {
             Self::List(item, _) => item.named(),
@@ -120,7 +120,8 @@ impl Type {
 }
 
 impl Types {
-    /// Reads the types that a message of the type `primary` is made of. Those that nothing uses are not looked at further.
+    /// Parses the types and hashes those that `primary` or the domain uses. References of unused
+    /// types are not resolved.
     pub(super) fn read(types: &Json, domain: &Json, primary: &str) -> Result<Self, Refusal> {
         let types =
             types.object().ok_or_else(|| Refusal::Json("types must be an object".to_owned()))?;
@@ -161,12 +162,12 @@ impl Types {
         self.structs.get(name).map(Vec::as_slice)
     }
 
-    /// The hash of a type that the message or the domain is made of.
+    /// Returns the hash of a type that the message or the domain uses.
     pub(super) fn hash(&self, name: &str) -> Option<[u8; 32]> {
         self.hashes.get(name).copied()
     }
 
-    /// A struct and all that it is made of.
+    /// Returns a struct and all structs that it refers to.
     fn needed<'t>(&'t self, name: &'t str) -> Result<BTreeSet<&'t str>, Refusal> {
         let mut needed = BTreeSet::new();
         let mut open = vec![name];
@@ -174,7 +175,7 @@ impl Types {
             let members = self
                 .structs
                 .get(name)
-                .ok_or_else(|| Refusal::Type { name: shown(name), why: "is none of the types" })?;
+                .ok_or_else(|| Refusal::Type { name: shown(name), why: "is not defined" })?;
             if needed.insert(name) {
                 open.extend(members.iter().filter_map(|member| member.kind.named()));
             }
@@ -182,7 +183,7 @@ impl Types {
         Ok(needed)
     }
 
-    /// A struct as EIP-712 writes it (`encodeType`): itself first, then all that it is made of by their names.
+    /// Returns `encodeType`: the struct itself, then the structs that it refers to, sorted by name.
     pub(super) fn text(&self, name: &str) -> Result<String, Refusal> {
         let mut others = self.needed(name)?;
         others.remove(name);
@@ -214,9 +215,9 @@ fn read_members(members: &Json) -> Option<Vec<Member>> {
     members.filter(|members| !members.is_empty())
 }
 
-/// The fields that a domain has.
+/// Infers the domain's type from the fields that it has.
 fn domain_members(domain: &Json) -> Result<Vec<Member>, Refusal> {
-    let domain = domain.object().ok_or(Refusal::Domain("is no object"))?;
+    let domain = domain.object().ok_or(Refusal::Domain("is not an object"))?;
     let there = DOMAIN_FIELDS.into_iter().filter(|(name, _)| domain.contains_key(*name));
     let members = there.filter_map(|(name, written)| {
         Some(Member {
@@ -233,7 +234,7 @@ mod tests {
     use super::Type;
 
     #[test]
-    fn a_type_has_one_reading() {
+    fn type_names_are_unambiguous() {
         for (text, kind) in [
             ("uint8", Type::Uint(8)),
             ("int256", Type::Int(256)),

@@ -1,4 +1,4 @@
-//! The values of typed data: each read in one way, hashed and shown from the same place.
+//! Values of typed data. Each is parsed once, and both hashed and rendered from that result.
 
 use core::fmt;
 
@@ -18,10 +18,10 @@ pub(crate) enum Value {
     Address([u8; 20]),
     Bool(bool),
     Bytes(Vec<u8>),
-    /// At most 32.
+    /// At most 32 bytes.
     FixedBytes(Vec<u8>),
     List(Vec<Self>),
-    /// Below zero by so much.
+    /// The magnitude of a negative number.
     Negative(Amount),
     Struct(Struct),
     Text(String),
@@ -36,7 +36,7 @@ pub(crate) struct Struct {
 }
 
 impl Value {
-    /// Reads a value of a type that lies `depth` deep at a place.
+    /// Parses a value of type `kind` at path `at` and nesting level `depth`.
     pub(super) fn read(
         json: &Json,
         kind: &Type,
@@ -86,7 +86,7 @@ impl Value {
             Type::Struct(name) => {
                 let (Some(members), Some(type_hash)) = (types.members(name), types.hash(name))
                 else {
-                    return Err(wrong("of a type that is there"));
+                    return Err(wrong("of a defined type"));
                 };
                 let object = json.object().ok_or_else(|| wrong("an object"))?;
                 let is_known = |name: &str| members.iter().any(|member| member.name == name);
@@ -114,11 +114,11 @@ impl Value {
         }
     }
 
-    /// The 32 bytes that stand for it in what it is a part of (`encodeData`).
+    /// Returns the value's 32-byte `encodeData` word.
     fn word(&self) -> [u8; 32] {
         match self {
-            Self::Address(address) => right(address),
-            Self::Bool(value) => right(&[u8::from(*value)]),
+            Self::Address(address) => right_aligned(address),
+            Self::Bool(value) => right_aligned(&[u8::from(*value)]),
             Self::Bytes(bytes) => keccak256(bytes).0,
             Self::FixedBytes(bytes) => {
                 let mut word = [0; 32];
@@ -136,7 +136,7 @@ impl Value {
         }
     }
 
-    /// The value of a number that is not below zero.
+    /// Returns the value of a non-negative number.
     pub(super) const fn amount(&self) -> Option<Amount> {
         match self {
             Self::Uint(value) => Some(*value),
@@ -148,7 +148,7 @@ impl Value {
         matches!(self, Self::Address(_) | Self::Bytes(_) | Self::FixedBytes(_))
     }
 
-    /// How many values there are that have no others in them.
+    /// Counts the leaf values.
     fn count(&self) -> usize {
         match self {
             Self::List(items) if !items.is_empty() => {
@@ -159,7 +159,7 @@ impl Value {
         }
     }
 
-    /// Every value that has no others in it, with its place.
+    /// Collects the leaf values with their paths.
     fn leaves<'v>(&'v self, at: String, found: &mut Vec<(String, &'v Self)>) {
         match self {
             Self::List(items) if !items.is_empty() => {
@@ -218,7 +218,7 @@ impl Struct {
     }
 }
 
-/// As rules name it and people read it.
+/// Writes the value as rules match it and approvers see it.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -234,8 +234,8 @@ impl fmt::Display for Value {
     }
 }
 
-/// At most 32 bytes at the end of a word.
-fn right(bytes: &[u8]) -> [u8; 32] {
+/// Right-aligns at most 32 bytes in a word.
+fn right_aligned(bytes: &[u8]) -> [u8; 32] {
     let mut word = [0; 32];
     let both = word.iter_mut().rev().zip(bytes.iter().rev());
     both.for_each(|(to, from)| *to = *from);
@@ -270,7 +270,7 @@ fn integer(json: &Json, bits: usize, signed: bool) -> Option<Value> {
         (false, false) => (len(size) <= bits).then_some(Value::Uint(size)),
         (false, true) => (len(size) < bits).then_some(Value::Uint(size)),
         (true, true) => {
-            // There is one more number below zero than above it.
+            // Two's complement has one more negative number than positive ones.
             let less = size.checked_sub(Amount::from_u64(1))?;
             (len(less) < bits).then_some(Value::Negative(size))
         }
