@@ -7,34 +7,29 @@
 //! | `bitcoin:*` | `bip340` | P2TR spent by key alone, bech32m (BIP 350); the tweak of BIP 341 is applied here |
 //! | `solana:*` | `ed25519` | the 32 bytes in base58 |
 
-#[cfg(feature = "bitcoin")]
-mod secp256k1;
-
-#[cfg(feature = "bitcoin")]
-pub(crate) use self::secp256k1::{output, point};
-use crate::chain::{Address, Chain, Family};
+use crate::chain::{Address, Chain};
 use crate::transaction::Scheme;
 
-/// Why a key has no address on a chain.
+/// Error of deriving an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// The chain's name is none that is known here.
+    /// The chain is unknown, or its feature is off.
     #[error(
         "no such chain; use ethereum:<chain id>, bitcoin:mainnet|testnet|signet|regtest or solana:mainnet|devnet|localnet"
     )]
     Chain,
-    /// The bytes are no key of the scheme.
-    #[error("the public key is not one of this scheme")]
+    /// The bytes are not a key of the scheme.
+    #[error("the public key is not valid for this scheme")]
     Key,
-    /// The chain takes no signatures of this scheme.
+    /// The chain does not use this scheme.
     #[error(
         "this chain takes no signatures of this scheme; ethereum takes ecdsa, bitcoin ecdsa or bip340, solana ed25519"
     )]
     Scheme,
 }
 
-/// The text of the address of a key on a chain, both by their names. The key is SEC1 compressed (33 bytes) for `ecdsa` and
-/// `bip340`, 32 bytes for `ed25519`.
+/// Returns the address of a key as text, given the names of chain and scheme. The key is SEC1
+/// compressed (33 bytes) for `ecdsa` and `bip340`, and 32 bytes for `ed25519`.
 ///
 /// # Errors
 /// [`AddressError`].
@@ -44,32 +39,13 @@ pub fn of(chain: &str, scheme: &str, public_key: &[u8]) -> Result<String, Addres
     at(chain, scheme, public_key).map(|address| address.to_string())
 }
 
-/// The address of a key on a chain.
+/// Returns the address of a key on a chain.
 ///
 /// # Errors
-/// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature of the chain.
+/// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature
+/// of the chain.
 pub fn at(chain: Chain, scheme: Scheme, public_key: &[u8]) -> Result<Address, AddressError> {
-    match (chain.family(), scheme, chain) {
-        #[cfg(feature = "bitcoin")]
-        (Family::Bitcoin, Scheme::Bip340 | Scheme::Ecdsa, Chain::Bitcoin(network)) => {
-            let script = output(scheme, public_key)?;
-            Ok(Address::Bitcoin(crate::chain::BitcoinAddress::new(network, script)))
-        }
-        #[cfg(feature = "ethereum")]
-        (Family::Ethereum, Scheme::Ecdsa, _) => {
-            let point = point(public_key)?.serialize_uncompressed();
-            let raw = point.get(1..).ok_or(AddressError::Key)?;
-            let address = alloy_primitives::Address::from_raw_public_key(raw);
-            Ok(Address::Ethereum(address.into_array()))
-        }
-        (Family::Solana, Scheme::Ed25519, _) => {
-            let key = <[u8; 32]>::try_from(public_key).map_err(|_| AddressError::Key)?;
-            Ok(Address::Solana(key))
-        }
-        (Family::Bitcoin, ..) if cfg!(not(feature = "bitcoin")) => Err(AddressError::Chain),
-        (Family::Ethereum, ..) if cfg!(not(feature = "ethereum")) => Err(AddressError::Chain),
-        _ => Err(AddressError::Scheme),
-    }
+    chain.implementation().address_of(chain, scheme, public_key)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A key that lies in one place: what signers do together, alone.
+//! A local secp256k1 key that stands in for threshold signing.
 
 use bitcoin::bip32::{ChildNumber, Xpriv};
 use bitcoin::hashes::{Hash as _, sha256d};
@@ -38,6 +38,12 @@ impl Local {
                 let digest = sha256d::Hash::hash(&task.message).to_byte_array();
                 let signature = self.secp.sign_ecdsa(&Message::from_digest(digest), &secret);
                 signature.serialize_compact().to_vec()
+            }
+            (Scheme::Ecdsa, Hash::Keccak256, Tweak::None) => {
+                let message = Message::from_digest(alloy_primitives::keccak256(&task.message).0);
+                let (id, both) =
+                    self.secp.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
+                [&both[..], &[u8::try_from(id.to_i32()).unwrap()]].concat()
             }
             (Scheme::Bip340, Hash::None, Tweak::TaprootKeyPath) => {
                 let digest = <[u8; 32]>::try_from(task.message.as_slice()).unwrap();

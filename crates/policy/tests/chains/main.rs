@@ -1,5 +1,6 @@
-//! Ethereum and Bitcoin: published numbers, other implementations beside ours, signed transactions put before the code that
-//! decides on each chain, and every refusal. Names starting with `a` and a number follow the catalogue of attacks.
+//! Chain families: the conformance suite, published vectors, comparisons with other
+//! implementations, consensus checks and every refusal. Names starting with `a` and a number follow
+//! the catalogue of attacks.
 
 #![expect(
     clippy::arithmetic_side_effects,
@@ -17,7 +18,10 @@ mod bitcoin_rules;
 mod bitcoin_signed;
 mod bitcoin_sizes;
 mod bitcoin_wallets;
+mod boundary;
+mod conformance;
 mod ethereum;
 mod keys;
 mod messages;
+mod pinned;
 mod psbt;

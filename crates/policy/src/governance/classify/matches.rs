@@ -1,13 +1,14 @@
-//! Which transfers one rule's match takes in, compared with another's.
+//! Compares the sets of transfers that two rules match.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Address, Kind};
+use crate::chains::family_of_address;
+use crate::chains::hooks::TokenAccounts;
 use crate::document::{Destinations, Match};
-use crate::solana::is_possible_key;
 
-/// Absence is everything.
+/// An absent set matches everything.
 fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
     match (wide, narrow) {
         (None, _) => true,
@@ -20,25 +21,26 @@ fn set_disjoint<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) 
     matches!((one, other), (Some(one), Some(other)) if one.is_disjoint(other))
 }
 
-/// Everything but the destination.
+/// Like [`contains`], ignoring destinations.
 fn rest_contains(wide: &Match, narrow: &Match) -> bool {
     let amounts = match (wide.amount_over, narrow.amount_over) {
         (None, _) => true,
         (Some(_), None) => false,
         (Some(wide), Some(narrow)) => wide <= narrow,
     };
-    // A rule that names functions is about calls of unknown effect, one that names types about typed data, one that names none is
-    // about everything else: none takes in what another does, so there the absence of names is not everything.
-    let same_business = wide.contracts.is_some() == narrow.contracts.is_some()
+    // A rule with selectors matches unknown calls, one with types matches typed data, and one with
+    // neither matches everything else. These sets are disjoint, so here an absent key does not
+    // match everything.
+    let same_category = wide.contracts.is_some() == narrow.contracts.is_some()
         && wide.types.is_some() == narrow.types.is_some()
-        // Texts are let through only where the kind is named.
+        // Texts match only if their kind is named.
         && (names_messages(wide) || !names_messages(narrow));
     let fields = wide.fields.iter().all(|(path, wide)| {
         let narrow = narrow.fields.get(path);
         narrow.is_some_and(|narrow| wide.has_all_of(narrow))
     });
     amounts
-        && same_business
+        && same_category
         && fields
         && set_contains(wide.kinds.as_ref(), narrow.kinds.as_ref())
         && set_contains(wide.initiators.as_ref(), narrow.initiators.as_ref())
@@ -55,7 +57,7 @@ fn names_messages(matches: &Match) -> bool {
     kinds.is_some_and(|kinds| kinds.contains(&Kind::Message))
 }
 
-/// Whether, under one allow-list, every transfer that `narrow` matches is one that `wide` matches.
+/// Returns whether `wide` matches every transfer that `narrow` matches, under the same allow-list.
 pub(crate) fn contains(wide: &Match, narrow: &Match) -> bool {
     let destinations = match (&wide.to, &narrow.to) {
         (Destinations::Any, _) | (Destinations::Allowlist, Destinations::Allowlist) => true,
@@ -68,35 +70,40 @@ pub(crate) fn contains(wide: &Match, narrow: &Match) -> bool {
 /// A match that is compared with many others.
 pub(super) struct Selection<'m> {
     matches: &'m Match,
+    names_possible_owner: OnceCell<bool>,
     /// Cached, because it takes a curve operation for each address.
-    names_keyless_account: OnceCell<bool>,
+    names_possible_token_account: OnceCell<bool>,
 }
 
 impl<'m> Selection<'m> {
     pub(super) const fn new(matches: &'m Match) -> Self {
-        Self { matches, names_keyless_account: OnceCell::new() }
+        Self {
+            matches,
+            names_possible_owner: OnceCell::new(),
+            names_possible_token_account: OnceCell::new(),
+        }
     }
 
-    fn solana_addresses(&self) -> impl Iterator<Item = &Address> {
+    /// Returns the named destinations whose family has token accounts.
+    fn with_token_accounts(&self) -> impl Iterator<Item = (&Address, &'static dyn TokenAccounts)> {
         let named = match &self.matches.to {
-            Destinations::Addresses(named) => {
-                Some(named.range(Address::Solana([0; 32])..=Address::Solana([u8::MAX; 32])))
-            }
+            Destinations::Addresses(named) => Some(named),
             Destinations::Allowlist | Destinations::Any => None,
         };
-        named.into_iter().flatten()
+        let named = named.into_iter().flatten();
+        named.filter_map(|address| Some((address, family_of_address(address).token_accounts()?)))
     }
 
-    /// Whether the other could name a token account of an address that this one names, so that a transfer to it matches both. Such
-    /// accounts have no key; which mint one is for is not known here.
+    /// Returns whether `other` could name a token account of an owner that `self` names, so that
+    /// one transfer matches both. The mint is unknown here, so any possible token account counts.
     fn may_own(&self, other: &Selection<'_>) -> bool {
-        self.solana_addresses().next().is_some()
-            && *other
-                .names_keyless_account
-                .get_or_init(|| !other.solana_addresses().all(is_possible_key))
+        *self.names_possible_owner.get_or_init(|| self.with_token_accounts().next().is_some())
+            && *other.names_possible_token_account.get_or_init(|| {
+                other.with_token_accounts().any(|(address, hook)| hook.may_be_derived(address))
+            })
     }
 
-    /// Whether no transfer can match both.
+    /// Returns whether no transfer can match both.
     pub(super) fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
         let (one, other) = (self.matches, selection.matches);
         let destinations = || match (&one.to, &other.to) {
@@ -109,7 +116,8 @@ impl<'m> Selection<'m> {
             || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
             || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
             || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
-            // The contract that is called, or the one that verifies: one message can have both.
+            // A message can have both a called and a verifying contract, so only contracts of the
+            // same role are compared.
             || (one.types.is_some() == other.types.is_some()
                 && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
             || set_disjoint(one.types.as_ref(), other.types.as_ref())

@@ -1,0 +1,106 @@
+//! The registry of chain families.
+//!
+//! Everything that is specific to a family lives in its folder, behind [`ChainFamily`]. The rest of
+//! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
+
+pub mod bitcoin;
+pub mod evm;
+#[cfg(feature = "extension-chains")]
+pub(crate) mod extension;
+pub(crate) mod family;
+pub(crate) mod hooks;
+pub(crate) mod refusal;
+#[cfg(feature = "bitcoin")]
+mod secp256k1;
+pub mod solana;
+#[cfg(feature = "testchain")]
+mod testchain;
+pub(crate) mod types;
+
+use self::family::ChainFamily;
+use self::types::{Address, Asset, Chain, Coin, Family};
+
+/// Declares the registry. Each argument is an optional family: its cargo feature, which is also its
+/// chain prefix, and its implementation.
+macro_rules! registry {
+    ($($feature:literal => $family:expr,)*) => {
+        static FAMILIES: &[&dyn ChainFamily] = &[
+            &bitcoin::family::Bitcoin,
+            &evm::family::Evm,
+            &solana::family::Solana,
+            $(#[cfg(feature = $feature)] &$family,)*
+        ];
+        const OPTIONAL_FAMILIES: &[&str] = &[$($feature),*];
+    };
+}
+
+registry! {
+    "testchain" => testchain::TestChain,
+}
+
+/// Parses a chain name in a policy. If the family exists but is not in this build, the error names
+/// the feature that adds it.
+pub(crate) fn parse_in_policy(text: &str) -> Result<Chain, String> {
+    Chain::parse(text).map_err(|error| {
+        let prefix = text.split_once(':').map_or(text, |(prefix, _)| prefix);
+        let is_built = families().any(|family| family.info().prefix == prefix);
+        if is_built || !OPTIONAL_FAMILIES.contains(&prefix) {
+            return error.to_string();
+        }
+        format!(
+            "this build does not support {prefix} chains; use a build with the cargo feature `quorate-policy/{prefix}`"
+        )
+    })
+}
+
+/// Returns every family of this build.
+pub fn families() -> impl Iterator<Item = &'static dyn ChainFamily> {
+    FAMILIES.iter().copied()
+}
+
+/// Returns the implementation of a family.
+#[must_use]
+pub fn implementation(family: Family) -> &'static dyn ChainFamily {
+    match family {
+        Family::Bitcoin => &bitcoin::family::Bitcoin,
+        Family::Ethereum => &evm::family::Evm,
+        Family::Solana => &solana::family::Solana,
+        #[cfg(feature = "extension-chains")]
+        Family::Extension(id) => id.implementation(),
+    }
+}
+
+/// Returns the family that an address belongs to.
+#[must_use]
+pub fn family_of_address(address: &Address) -> &'static dyn ChainFamily {
+    implementation(address.family())
+}
+
+/// Returns the contract or mint of a token, or `None` for a native coin.
+#[must_use]
+pub const fn token_address(asset: Asset) -> Option<Address> {
+    match asset {
+        Asset::Erc20(contract) => Some(Address::Ethereum(contract)),
+        Asset::Native => None,
+        Asset::SplMint(mint) => Some(Address::Solana(mint)),
+    }
+}
+
+/// Derives the token accounts of `owner` for `mint`, one for each token program. Yields nothing if
+/// the family has no token accounts, or if the two addresses belong to different families.
+pub fn token_accounts(owner: Address, mint: Address) -> impl Iterator<Item = Address> {
+    let hook = family_of_address(&owner).token_accounts().into_iter();
+    hook.flat_map(move |hook| {
+        (0..hook.programs()).filter_map(move |program| hook.derive(&owner, &mint, program))
+    })
+}
+
+impl Chain {
+    pub(crate) fn implementation(self) -> &'static dyn ChainFamily {
+        implementation(self.family())
+    }
+
+    pub(crate) fn coin(self) -> Coin {
+        self.implementation().coin(self)
+    }
+}

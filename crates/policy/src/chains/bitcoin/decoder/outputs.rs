@@ -1,0 +1,160 @@
+//! Outputs: payments, change and data.
+
+use core::mem::discriminant;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bitcoin::hashes::Hash as _;
+
+use super::owner::{OwnedKey, Wallet};
+use super::psbt::{self, Psbt};
+use super::render::{Entry, Role};
+use super::spend::Spend;
+use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
+use crate::amount::Amount;
+use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network};
+use crate::digest::{self, Tag};
+use crate::transaction::{Remarks, Terms, Transfer, path_text};
+
+/// The classified outputs of a transaction.
+#[derive(Debug, Default)]
+pub(super) struct Outputs {
+    pub(super) transfers: Vec<Transfer>,
+    pub(super) entries: Vec<Entry>,
+    /// The total value in satoshi.
+    pub(super) sum: u64,
+    pub(super) remarks: Remarks,
+}
+
+impl Outputs {
+    pub(super) fn read(
+        parsed: &Psbt,
+        wallet: &Wallet<'_>,
+        spends: &[Spend],
+        (network, from): (Network, Address),
+    ) -> Result<Self, Refusal> {
+        let spent: BTreeMap<_, &[u32]> = spends
+            .iter()
+            .map(|spend| (spend.previous.script_pubkey.as_script(), spend.path.as_slice()))
+            .collect();
+        let (mut found, mut data, mut unhinted) = (Self::default(), 0_usize, BTreeSet::new());
+        let mut change_paths = BTreeSet::new();
+        let mut purpose: Vec<Vec<u8>> = Vec::new();
+        for (index, (outer, claims)) in parsed.tx.output.iter().zip(&parsed.outputs).enumerate() {
+            let satoshi = outer.value.to_sat();
+            found.sum = found.sum.checked_add(satoshi).ok_or(Refusal::Amounts)?;
+            let mut add_entry = |role, line| found.entries.push(Entry { role, satoshi, line });
+            let mut add_to_purpose = || purpose.push(bitcoin::consensus::serialize(outer));
+            let Some(script) = BitcoinScript::read(&outer.script_pubkey) else {
+                let line = data::render(&outer.script_pubkey).filter(|_| satoshi == 0);
+                let line = line.ok_or(Refusal::NotAnAddress { output: index })?;
+                data = data.saturating_add(line.len());
+                add_to_purpose();
+                add_entry(Role::Data, line);
+                continue;
+            };
+            let to = Address::Bitcoin(BitcoinAddress::new(network, script));
+            let path = match spent.get(outer.script_pubkey.as_script()) {
+                Some(path) => Some(path.to_vec()),
+                None => change(index, script, claims, wallet)?,
+            };
+            if let Some(path) = path {
+                add_entry(
+                    Role::Change,
+                    format!(
+                        "change {satoshi} satoshi ({} BTC) back to {to} at {}",
+                        coins(satoshi),
+                        path_text(&path)
+                    ),
+                );
+                change_paths.insert(path);
+                continue;
+            }
+            add_to_purpose();
+            add_entry(
+                Role::Payment,
+                format!("transfer {satoshi} satoshi ({} BTC) to {to}", coins(satoshi)),
+            );
+            if claims.keys.is_empty() && discriminant(&script) == discriminant(&wallet.own.script) {
+                unhinted.insert(found.transfers.len());
+            }
+            found.transfers.push(transfer(from, (to, satoshi), index));
+        }
+        if data > MAX_DATA {
+            return Err(Refusal::Malformed("its OP_RETURN data is too long to show to approvers"));
+        }
+        let back = !change_paths.is_empty();
+        if found.transfers.is_empty() && !back {
+            return Err(Refusal::NoTransfer);
+        }
+        // Wallets shuffle outputs.
+        purpose.sort_unstable();
+        found.remarks = Remarks {
+            purpose: (!purpose.is_empty()).then(|| digest::hash_list(Tag::PURPOSE, &purpose)),
+            terms: terms(&parsed.tx, spends, change_paths),
+            has_data: data > 0,
+            // A transaction with a single output is a sweep and has no change.
+            maybe_change: if back || parsed.outputs.len() == 1 {
+                BTreeSet::new()
+            } else {
+                unhinted
+            },
+            ..Remarks::default()
+        };
+        Ok(found)
+    }
+}
+
+fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec<u32>>) -> Terms {
+    let relative_lock = |input: &bitcoin::TxIn| {
+        let lock = input.sequence.to_relative_lock_time()?.to_consensus_u32();
+        let bitcoin::OutPoint { txid, vout } = input.previous_output;
+        // Version 1 has no relative locks, and a lock of zero blocks has no effect.
+        (tx.version.0 >= 2 && lock > 0).then(|| ((txid.to_byte_array(), vout), lock))
+    };
+    Terms {
+        version: tx.version.0,
+        lock_time: if tx.is_lock_time_enabled() { tx.lock_time.to_consensus_u32() } else { 0 },
+        relative_locks: tx.input.iter().filter_map(relative_lock).collect(),
+        input_paths: spends.iter().map(|spend| spend.path.clone()).collect(),
+        change_paths,
+    }
+}
+
+/// Returns the derivation path of an output if it is change.
+fn change(
+    output: usize,
+    script: BitcoinScript,
+    claims: &psbt::Output,
+    wallet: &Wallet<'_>,
+) -> Result<Option<Vec<u32>>, Refusal> {
+    let Some(OwnedKey { path, .. }) = wallet.owner(script, &claims.keys) else {
+        // Keys of other wallets are ignored, and so are scripts that combine our key with others.
+        return match claims.keys.as_slice() {
+            [only] if wallet.find(only).is_some() => Err(Refusal::ForeignChange { output }),
+            _ => Ok(None),
+        };
+    };
+    if path.strip_prefix(wallet.own.path.as_slice()).is_some_and(is_discoverable) {
+        Ok(Some(path))
+    } else {
+        let path = path_text(&path);
+        Err(Refusal::FarChange { output, path })
+    }
+}
+
+/// Returns whether wallet software would find change at this relative path.
+fn is_discoverable(below: &[u32]) -> bool {
+    matches!(below, [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER])
+}
+
+pub(super) fn transfer(from: Address, (to, satoshi): (Address, u64), output: usize) -> Transfer {
+    Transfer {
+        kind: Kind::Transfer,
+        asset: Asset::Native,
+        from,
+        to,
+        amount: Amount::from_u64(satoshi),
+        instruction: output,
+        selector: None,
+    }
+}

@@ -1,0 +1,231 @@
+//! Parser of partially signed transactions (BIP 174, BIP 370, BIP 371).
+//!
+//! Fields that determine the transaction or its cost are parsed strictly: a duplicate field, a
+//! non-minimal length, trailing bytes or a field of the other PSBT version refuse the PSBT. Fields
+//! for other software are skipped: global keys, scripts, proprietary and unknown fields.
+
+mod fields;
+mod lock_time;
+mod slim;
+
+use bitcoin::{
+    Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Txid, Witness, absolute,
+    consensus::{self, Decodable},
+    hashes::Hash as _,
+    transaction,
+};
+
+use self::fields::{Fields, compact};
+use self::lock_time::RequiredLockTime;
+pub use self::slim::slim;
+use super::Refusal;
+
+/// The first bytes of every PSBT.
+const MAGIC: &[u8; 5] = b"psbt\xff";
+
+/// A parsed PSBT.
+#[derive(Clone, Debug)]
+pub(super) struct Psbt {
+    /// 0 or 2.
+    pub(super) version: u32,
+    /// The transaction, without signatures.
+    pub(super) tx: Transaction,
+    pub(super) inputs: Vec<Input>,
+    pub(super) outputs: Vec<Output>,
+}
+
+/// The PSBT's claims about an input.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Input {
+    /// The full previous transaction (`PSBT_IN_NON_WITNESS_UTXO`).
+    pub(super) previous: Option<Transaction>,
+    /// The spent output (`PSBT_IN_WITNESS_UTXO`).
+    pub(super) witness: Option<TxOut>,
+    /// The requested sighash type.
+    pub(super) sighash: Option<u32>,
+    /// The keys that are claimed to own it.
+    pub(super) keys: Vec<KeyHint>,
+}
+
+/// The PSBT's claims about an output.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Output {
+    /// The keys that are claimed to own it.
+    pub(super) keys: Vec<KeyHint>,
+}
+
+/// A public key in the PSBT, with its derivation path from a root of the writer's choice.
+#[derive(Clone, Debug)]
+pub(super) struct KeyHint {
+    /// 33 bytes, or 32 for an x-only key.
+    pub(super) key: Vec<u8>,
+    pub(super) path: Vec<u32>,
+}
+
+impl Psbt {
+    pub(super) fn parse(raw: &[u8]) -> Result<Self, Refusal> {
+        let mut rest = raw
+            .strip_prefix(MAGIC)
+            .ok_or(Refusal::Malformed("it does not start with the PSBT magic bytes"))?;
+        let global = Fields::read(&mut rest)?;
+        let version = global.number(0xfb, "the version")?.unwrap_or(0);
+        let (tx, inputs, outputs) = match version {
+            0 => version0(&global, &mut rest)?,
+            2 => version2(&global, &mut rest)?,
+            _ => return Err(Refusal::Version(version)),
+        };
+        if !rest.is_empty() {
+            return Err(Refusal::Malformed("trailing bytes"));
+        }
+        Ok(Self { version, tx, inputs, outputs })
+    }
+}
+
+type Parts = (Transaction, Vec<Input>, Vec<Output>);
+
+fn version0(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
+    global.without(&[2, 3, 4, 5, 6])?;
+    let bytes = global.one(0)?.ok_or(Refusal::Malformed("the unsigned transaction"))?;
+    let tx: Transaction = exact(bytes, "the unsigned transaction")?;
+    let signed =
+        tx.input.iter().any(|input| !input.script_sig.is_empty() || !input.witness.is_empty());
+    if signed || consensus::serialize(&tx) != bytes {
+        return Err(Refusal::Malformed("the unsigned transaction"));
+    }
+    let mut inputs = Vec::new();
+    for _ in &tx.input {
+        let fields = Fields::read(rest)?;
+        fields.without(&[0x0e, 0x0f, 0x10, 0x11, 0x12])?;
+        inputs.push(input(&fields)?);
+    }
+    let mut outputs = Vec::new();
+    for _ in &tx.output {
+        let fields = Fields::read(rest)?;
+        fields.without(&[3, 4])?;
+        outputs.push(output(&fields));
+    }
+    Ok((tx, inputs, outputs))
+}
+
+fn version2(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
+    global.without(&[0])?;
+    let tx_version = global
+        .number(2, "the transaction's version")?
+        .ok_or(Refusal::Malformed("the transaction's version"))?;
+    let fallback = global.number(3, "the lock time")?.unwrap_or(0);
+    let count = |kind, what| {
+        let mut bytes = global.one(kind)?.ok_or(Refusal::Malformed(what))?;
+        let count = compact(&mut bytes)?;
+        if bytes.is_empty() && count <= super::MAX_ENDS {
+            Ok(count)
+        } else {
+            Err(Refusal::TooMany { max: super::MAX_ENDS })
+        }
+    };
+    let (ins, outs) = (count(4, "the input count")?, count(5, "the output count")?);
+    let (mut tx_ins, mut inputs, mut earliest) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..ins {
+        let fields = Fields::read(rest)?;
+        tx_ins.push(tx_in(&fields)?);
+        earliest.push(RequiredLockTime::read(&fields)?);
+        inputs.push(input(&fields)?);
+    }
+    let (mut tx_outs, mut outputs) = (Vec::new(), Vec::new());
+    for _ in 0..outs {
+        let fields = Fields::read(rest)?;
+        tx_outs.push(tx_out(&fields)?);
+        outputs.push(output(&fields));
+    }
+    let lock_time = lock_time::determine(fallback, &earliest)?;
+    let tx = Transaction {
+        version: transaction::Version(i32::from_le_bytes(tx_version.to_le_bytes())),
+        lock_time: absolute::LockTime::from_consensus(lock_time),
+        input: tx_ins,
+        output: tx_outs,
+    };
+    Ok((tx, inputs, outputs))
+}
+
+fn tx_in(fields: &Fields<'_>) -> Result<TxIn, Refusal> {
+    let missing = Refusal::Malformed("the spent output's transaction id");
+    let txid = fields.one(0x0e)?.ok_or_else(|| missing.clone())?;
+    let txid = <[u8; 32]>::try_from(txid).map_err(|_| missing.clone())?;
+    let vout = fields.number(0x0f, "the spent output's index")?;
+    let sequence = fields.number(0x10, "the sequence")?;
+    Ok(TxIn {
+        previous_output: OutPoint { txid: Txid::from_byte_array(txid), vout: vout.ok_or(missing)? },
+        script_sig: ScriptBuf::new(),
+        sequence: sequence.map_or(Sequence::MAX, Sequence),
+        witness: Witness::new(),
+    })
+}
+
+fn tx_out(fields: &Fields<'_>) -> Result<TxOut, Refusal> {
+    let amount = fields
+        .one(3)?
+        .and_then(|bytes| <[u8; 8]>::try_from(bytes).ok())
+        .ok_or(Refusal::Malformed("an output's amount"))?;
+    let script = fields.one(4)?.ok_or(Refusal::Malformed("an output's script"))?;
+    Ok(TxOut {
+        value: Amount::from_sat(u64::from_le_bytes(amount)),
+        script_pubkey: ScriptBuf::from_bytes(script.to_vec()),
+    })
+}
+
+fn input(fields: &Fields<'_>) -> Result<Input, Refusal> {
+    // Final scripts mean that the transaction is already signed.
+    fields.without(&[0x07, 0x08])?;
+    let previous = fields.one(0)?;
+    let witness = fields.one(1)?;
+    Ok(Input {
+        previous: previous.map(|bytes| exact(bytes, "a previous transaction")).transpose()?,
+        witness: witness.map(|bytes| exact(bytes, "a spent output")).transpose()?,
+        sighash: fields.number(3, "the sighash type")?,
+        keys: keys(fields, [0x06, 0x16, 0x17]),
+    })
+}
+
+fn output(fields: &Fields<'_>) -> Output {
+    Output { keys: keys(fields, [0x02, 0x07, 0x05]) }
+}
+
+/// Collects the key hints of an input or output, given the field types of the BIP 32 derivation,
+/// the taproot derivation and the internal key. Unreadable hints are skipped, which is safe because
+/// each is compared with a derived key before use.
+fn keys(fields: &Fields<'_>, [plain, taproot, internal]: [u8; 3]) -> Vec<KeyHint> {
+    let named = |(key, value): (&[u8], &[u8])| KeyHint {
+        key: key.to_vec(),
+        path: steps(value).unwrap_or_default(),
+    };
+    let plain = fields.all(plain).filter(|(key, _)| key.len() == 33);
+    let taproot = fields.all(taproot).filter(|(key, _)| key.len() == 32);
+    let taproot = taproot.map(|(key, value)| (key, after_leaf_hashes(value).unwrap_or_default()));
+    let mut keys: Vec<KeyHint> = plain.chain(taproot).map(named).collect();
+    let internal = fields.all(internal).filter(|(key, _)| key.is_empty());
+    for (_, key) in internal {
+        if key.len() == 32 && keys.iter().all(|known| known.key != key) {
+            keys.push(named((key, &[])));
+        }
+    }
+    keys
+}
+
+/// Skips the list of leaf hashes in a taproot derivation: a count, then 32 bytes each.
+fn after_leaf_hashes(value: &[u8]) -> Option<&[u8]> {
+    let mut rest = value;
+    let leaves = compact(&mut rest).ok()?;
+    rest.get(leaves.checked_mul(32)?..)
+}
+
+/// Parses the derivation path that follows the 4-byte root fingerprint.
+fn steps(value: &[u8]) -> Option<Vec<u32>> {
+    let (_, path) = value.split_first_chunk::<4>()?;
+    let (steps, rest) = path.as_chunks::<4>();
+    let steps = steps.iter().map(|step| u32::from_le_bytes(*step));
+    rest.is_empty().then(|| steps.collect())
+}
+
+/// Decodes a value that must span all of `bytes`.
+fn exact<T: Decodable>(bytes: &[u8], what: &'static str) -> Result<T, Refusal> {
+    consensus::deserialize(bytes).map_err(|_| Refusal::Malformed(what))
+}

@@ -1,0 +1,82 @@
+//! The key-value maps of a PSBT.
+
+use std::collections::BTreeMap;
+
+use bitcoin::consensus::{self, Decodable as _};
+
+use super::super::Refusal;
+
+/// One map. The first byte of each key is the field type.
+#[derive(Clone, Debug)]
+pub(super) struct Fields<'b>(BTreeMap<&'b [u8], &'b [u8]>);
+
+impl<'b> Fields<'b> {
+    /// Reads keys and values up to the zero that ends the map.
+    pub(super) fn read(rest: &mut &'b [u8]) -> Result<Self, Refusal> {
+        let mut fields = BTreeMap::new();
+        loop {
+            let key = bytes(rest)?;
+            if key.is_empty() {
+                return Ok(Self(fields));
+            }
+            if fields.insert(key, bytes(rest)?).is_some() {
+                return Err(Refusal::Malformed("a duplicate field"));
+            }
+        }
+    }
+
+    /// Returns the key data and value of all fields of a type.
+    pub(super) fn all(&self, kind: u8) -> impl Iterator<Item = (&'b [u8], &'b [u8])> + '_ {
+        self.0.iter().filter_map(move |(key, value)| {
+            let (first, rest) = key.split_first()?;
+            (*first == kind).then_some((rest, *value))
+        })
+    }
+
+    /// Returns the value of a field that must have no key data.
+    pub(super) fn one(&self, kind: u8) -> Result<Option<&'b [u8]>, Refusal> {
+        let mut found = self.all(kind);
+        match (found.next(), found.next()) {
+            (None, _) => Ok(None),
+            (Some(([], value)), None) => Ok(Some(value)),
+            _ => Err(Refusal::Malformed("unexpected key data in a field")),
+        }
+    }
+
+    /// Like [`one`](Self::one), for a 4-byte number.
+    pub(super) fn number(&self, kind: u8, what: &'static str) -> Result<Option<u32>, Refusal> {
+        let bytes = self.one(kind)?.map(<[u8; 4]>::try_from).transpose();
+        let bytes = bytes.map_err(|_| Refusal::Malformed(what))?;
+        Ok(bytes.map(u32::from_le_bytes))
+    }
+
+    /// Returns the full keys and values of the fields of these types.
+    pub(super) fn of(&self, kinds: &[u8]) -> impl Iterator<Item = (&'b [u8], &'b [u8])> {
+        let fields = self.0.iter().map(|(key, value)| (*key, *value));
+        fields.filter(|(key, _)| key.first().is_some_and(|kind| kinds.contains(kind)))
+    }
+
+    /// Refuses fields of these types.
+    pub(super) fn without(&self, kinds: &[u8]) -> Result<(), Refusal> {
+        let first = self.0.keys().filter_map(|key| key.first());
+        match first.copied().find(|kind| kinds.contains(kind)) {
+            None => Ok(()),
+            Some(kind) => Err(Refusal::Field(kind)),
+        }
+    }
+}
+
+fn bytes<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Refusal> {
+    let len = compact(rest)?;
+    let (bytes, after) = rest.split_at_checked(len).ok_or(Refusal::Malformed("a length"))?;
+    *rest = after;
+    Ok(bytes)
+}
+
+/// Reads a minimally encoded compact size.
+pub(super) fn compact(rest: &mut &[u8]) -> Result<usize, Refusal> {
+    let wrong = Refusal::Malformed("a length");
+    // The library rejects non-minimal encodings.
+    let value = consensus::encode::VarInt::consensus_decode(rest).map_err(|_| wrong.clone())?;
+    usize::try_from(value.0).map_err(|_| wrong)
+}

@@ -1,0 +1,44 @@
+//! Determines the lock time of a version 2 PSBT from its inputs (BIP 370).
+
+use bitcoin::absolute::LOCK_TIME_THRESHOLD;
+
+use super::super::Refusal;
+use super::fields::Fields;
+
+/// The minimum lock time that an input requires: by height, by time, either, or none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RequiredLockTime {
+    height: Option<u32>,
+    time: Option<u32>,
+}
+
+impl RequiredLockTime {
+    pub(super) fn read(input: &Fields<'_>) -> Result<Self, Refusal> {
+        let wrong = "the lock time that an input asks for";
+        let (time, height) = (input.number(0x11, wrong)?, input.number(0x12, wrong)?);
+        if time.is_some_and(|time| time < LOCK_TIME_THRESHOLD)
+            || height.is_some_and(|height| height == 0 || height >= LOCK_TIME_THRESHOLD)
+        {
+            return Err(Refusal::Malformed(wrong));
+        }
+        Ok(Self { height, time })
+    }
+}
+
+/// Returns the highest lock time of a type that all constraining inputs accept, preferring heights.
+/// Returns `fallback` if no input has a constraint.
+pub(super) fn determine(fallback: u32, inputs: &[RequiredLockTime]) -> Result<u32, Refusal> {
+    let asking = || {
+        let all = inputs.iter();
+        all.filter(|one| one.height.is_some() || one.time.is_some())
+    };
+    if asking().next().is_none() {
+        return Ok(fallback);
+    }
+    let latest = |of: fn(&RequiredLockTime) -> Option<u32>| {
+        asking().try_fold(0, |latest: u32, one| Some(latest.max(of(one)?)))
+    };
+    latest(|one| one.height)
+        .or_else(|| latest(|one| one.time))
+        .ok_or(Refusal::Malformed("one input asks for a lock time by height, another by time"))
+}

@@ -1,0 +1,97 @@
+//! Renders a transaction in lines that fit an approval, for any number of inputs and outputs.
+//!
+//! Up to about a hundred inputs and outputs each get a line. Beyond that, the largest payments are
+//! listed, and the rest are summed with their maximum, so that the sum cannot hide a larger
+//! payment.
+
+use core::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::coins;
+use crate::statement::MAX_BODY;
+
+/// The most bytes that the lines may take in an approval, leaving space for its other fields.
+const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);
+/// The overhead of one line in an approval.
+const LINE_OVERHEAD: usize = "line: \n".len();
+
+/// The role of an input or output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// An output to a third party.
+    Payment,
+    /// An output back to the wallet.
+    Change,
+    /// An `OP_RETURN` output.
+    Data,
+    /// An input.
+    Input,
+}
+
+/// An input or output with its line.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) role: Role,
+    pub(super) satoshi: u64,
+    pub(super) line: String,
+}
+
+/// Returns the lines of the inputs and outputs, followed by `whole`, the lines about the
+/// transaction itself.
+pub(super) fn lines(entries: &[Entry], whole: &[String]) -> Vec<String> {
+    let shown = |hidden: &[Role], largest: &BTreeSet<usize>| -> Vec<String> {
+        let stays = |(index, entry): &(usize, &Entry)| {
+            !hidden.contains(&entry.role) || largest.contains(index)
+        };
+        let each = entries.iter().enumerate().filter(stays);
+        let mut lines: Vec<String> = each.map(|(_, entry)| entry.line.clone()).collect();
+        lines.extend(hidden.iter().filter_map(|role| rest(entries, *role, largest)));
+        lines.extend(whole.iter().cloned());
+        lines
+    };
+    let none = BTreeSet::new();
+    for hidden in [&[][..], &[Role::Input], &[Role::Input, Role::Change]] {
+        let lines = shown(hidden, &none);
+        if size(&lines) <= MAX_LINES {
+            return lines;
+        }
+    }
+    let hidden = [Role::Payment, Role::Change, Role::Input];
+    let mut room = MAX_LINES.saturating_sub(size(&shown(&hidden, &none)));
+    let away = entries.iter().enumerate().filter(|(_, entry)| entry.role == Role::Payment);
+    let mut payments: Vec<(usize, &Entry)> = away.collect();
+    payments.sort_by_key(|(index, entry)| (Reverse(entry.satoshi), *index));
+    let mut largest = BTreeSet::new();
+    for (index, entry) in payments {
+        let needed = entry.line.len().saturating_add(LINE_OVERHEAD);
+        let Some(left) = room.checked_sub(needed) else {
+            break;
+        };
+        room = left;
+        largest.insert(index);
+    }
+    shown(&hidden, &largest)
+}
+
+fn size(lines: &[String]) -> usize {
+    let each = lines.iter().map(|line| line.len().saturating_add(LINE_OVERHEAD));
+    each.fold(0, usize::saturating_add)
+}
+
+/// Summarises the entries of one role that have no line of their own.
+fn rest(entries: &[Entry], role: Role, shown: &BTreeSet<usize>) -> Option<String> {
+    let each = entries.iter().enumerate();
+    let left = each.filter(|(index, entry)| entry.role == role && !shown.contains(index));
+    let left: Vec<u64> = left.map(|(_, entry)| entry.satoshi).collect();
+    let (count, most) = (left.len(), left.iter().max()?);
+    let sum = left.iter().copied().fold(0, u64::saturating_add);
+    let sum = format!("{sum} satoshi ({} BTC)", coins(sum));
+    Some(match role {
+        Role::Payment => {
+            format!("transfer {sum} in {count} more payments, none above {most} satoshi")
+        }
+        Role::Change => format!("change {sum} back to the wallet in {count} outputs"),
+        Role::Data => return None,
+        Role::Input => format!("spends {count} coins of the wallet, together {sum}"),
+    })
+}

@@ -1,0 +1,178 @@
+//! Inputs: the spent output, its key, and the signing task.
+
+use std::collections::BTreeSet;
+
+use bitcoin::{
+    Amount, EcdsaSighashType, OutPoint, TapSighashType, TxOut, Witness, ecdsa,
+    hashes::Hash as _,
+    secp256k1,
+    sighash::{Prevouts, SighashCache},
+};
+
+use super::Refusal;
+use super::owner::{OwnedKey, Wallet};
+use super::psbt::{self, Psbt};
+use crate::chain::BitcoinScript;
+use crate::transaction::{Hash, Scheme, Task, Tweak, path_text};
+
+/// One input.
+#[derive(Clone, Debug)]
+pub(super) struct Spend {
+    pub(super) previous: TxOut,
+    pub(super) path: Vec<u32>,
+    pub(super) key: Vec<u8>,
+    /// Whether `SIGHASH_ALL` was requested explicitly, which adds a byte to a taproot signature.
+    pub(super) all: bool,
+}
+
+impl Spend {
+    /// Builds the witness: the signature, and for P2WPKH the public key.
+    pub(super) fn witness(&self, signature: &[u8]) -> Result<Witness, &'static str> {
+        if self.previous.script_pubkey.is_p2tr() {
+            let signature: [u8; 64] =
+                signature.try_into().map_err(|_| "it does not have 64 bytes")?;
+            let mut element = signature.to_vec();
+            if self.all {
+                element.push(1);
+            }
+            return Ok(Witness::from_slice(&[element]));
+        }
+        let both = match signature.len() {
+            64 | 65 => signature.get(..64).unwrap_or_default(),
+            _ => return Err("it is not r and s"),
+        };
+        let parsed =
+            secp256k1::ecdsa::Signature::from_compact(both).map_err(|_| "it is not r and s")?;
+        let mut low = parsed;
+        low.normalize_s();
+        if low != parsed {
+            return Err("s is above half the order");
+        }
+        let element = ecdsa::Signature::sighash_all(parsed).serialize();
+        Ok(Witness::from_slice(&[element.as_ref(), self.key.as_slice()]))
+    }
+}
+
+pub(super) fn spends(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Spend>, Refusal> {
+    let mut seen: BTreeSet<OutPoint> = BTreeSet::new();
+    let mut spends = Vec::new();
+    for (index, (outer, claims)) in parsed.tx.input.iter().zip(&parsed.inputs).enumerate() {
+        let input = index;
+        if outer.previous_output.is_null() || !seen.insert(outer.previous_output) {
+            return Err(Refusal::DoubleSpend { input });
+        }
+        let all = match (wallet.scheme, claims.sighash) {
+            (Scheme::Bip340, None | Some(0)) | (Scheme::Ecdsa, None) => false,
+            (_, Some(1)) => true,
+            (_, got) => {
+                return Err(Refusal::Sighash { input, got: got.unwrap_or(0) });
+            }
+        };
+        let previous = previous(input, outer.previous_output, claims, wallet.scheme)?;
+        if previous.value == Amount::ZERO {
+            return Err(Refusal::Worthless { input });
+        }
+        let own = BitcoinScript::read(&previous.script_pubkey)
+            .and_then(|script| wallet.owner(script, &claims.keys));
+        let Some(OwnedKey { path, key, .. }) = own else {
+            return Err(not_ours(input, claims, wallet));
+        };
+        spends.push(Spend { previous, path, key, all });
+    }
+    Ok(spends)
+}
+
+/// Distinguishes a hinted key that is not in the wallet from a wallet key that does not match the
+/// spent output.
+fn not_ours(input: usize, claims: &psbt::Input, wallet: &Wallet<'_>) -> Refusal {
+    let own = match claims.keys.first() {
+        None => Some(wallet.own.clone()),
+        Some(named) => wallet.find(named),
+    };
+    match (own, claims.keys.first()) {
+        (None, Some(named)) => Refusal::Path { path: path_text(&named.path) },
+        (own, _) => {
+            Refusal::NotOurs { input, path: path_text(&own.map_or_else(Vec::new, |own| own.path)) }
+        }
+    }
+}
+
+/// Returns the output that an input spends, verified against the previous transaction.
+fn previous(
+    input: usize,
+    outpoint: OutPoint,
+    claims: &psbt::Input,
+    scheme: Scheme,
+) -> Result<TxOut, Refusal> {
+    let needs = |needed| Refusal::Previous { input, needed };
+    let Some(transaction) = &claims.previous else {
+        return match (&claims.witness, scheme) {
+            (Some(output), Scheme::Bip340) => Ok(output.clone()),
+            (None, Scheme::Bip340) => Err(needs("the output that it spends")),
+            _ => Err(needs(
+                "the whole previous transaction, because its amount is not in the digests of the other inputs",
+            )),
+        };
+    };
+    if transaction.compute_txid() != outpoint.txid {
+        return Err(needs("the previous transaction that it names, and has another one"));
+    }
+    let output = usize::try_from(outpoint.vout)
+        .ok()
+        .and_then(|vout| transaction.output.get(vout))
+        .ok_or_else(|| needs("a previous transaction with the output that it names"))?;
+    if claims.witness.as_ref().is_some_and(|claims| claims != output) {
+        return Err(needs("the spent output of its previous transaction, and says another one"));
+    }
+    Ok(output.clone())
+}
+
+/// Returns the signing task of every input.
+pub(super) fn tasks(
+    tx: &bitcoin::Transaction,
+    spends: &[Spend],
+    scheme: Scheme,
+) -> Result<Vec<Task>, Refusal> {
+    let previous: Vec<&TxOut> = spends.iter().map(|spend| &spend.previous).collect();
+    let mut cache = SighashCache::new(tx);
+    let each = spends.iter().enumerate();
+    each.map(|(input, spend)| task(&mut cache, &previous, input, spend, scheme)).collect()
+}
+
+/// Returns the signing task of one input. `previous` holds the spent outputs of all inputs.
+pub(super) fn task(
+    cache: &mut SighashCache<&bitcoin::Transaction>,
+    previous: &[&TxOut],
+    input: usize,
+    spend: &Spend,
+    scheme: Scheme,
+) -> Result<Task, Refusal> {
+    let digest = || Refusal::Malformed("the digest of an input");
+    let (hash, message, tweak) = match scheme {
+        Scheme::Bip340 => {
+            let kind = if spend.all { TapSighashType::All } else { TapSighashType::Default };
+            let message = cache
+                .taproot_key_spend_signature_hash(input, &Prevouts::All(previous), kind)
+                .map_err(|_| digest())?;
+            let message = message.to_byte_array().to_vec();
+            (Hash::None, message, Tweak::TaprootKeyPath)
+        }
+        Scheme::Ecdsa => {
+            let TxOut { value, script_pubkey } = &spend.previous;
+            let code = script_pubkey.p2wpkh_script_code().ok_or_else(digest)?;
+            let mut message = Vec::new();
+            cache
+                .segwit_v0_encode_signing_data_to(
+                    &mut message,
+                    input,
+                    &code,
+                    *value,
+                    EcdsaSighashType::All,
+                )
+                .map_err(|_| digest())?;
+            (Hash::DoubleSha256, message, Tweak::None)
+        }
+        Scheme::Ed25519 => return Err(digest()),
+    };
+    Ok(Task { scheme, path: spend.path.clone(), hash, message, tweak })
+}

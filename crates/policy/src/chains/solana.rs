@@ -1,0 +1,224 @@
+//! Solana: decodes a serialised message into transfers, or refuses it.
+//!
+//! The decoder accepts legacy and version 0 messages that the wallet signs, with these
+//! instructions:
+//!
+//! | program | instructions |
+//! |---|---|
+//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce and stake accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount` |
+//! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee` |
+//! | Associated Token Account | `Create`, `CreateIdempotent` |
+//! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw` |
+//! | Memo (versions 1 and 2), ComputeBudget | text; `SetComputeUnitLimit`, `SetComputeUnitPrice` |
+//!
+//! Everything else is refused with a reason that names the instruction and the program.
+//!
+//! The decoder is stricter than the chain:
+//! * SPL Token `Transfer` is refused. It does not name the mint, so no asset limit could apply to
+//!   it. Use `TransferChecked`, whose mint the chain verifies.
+//! * A Token-2022 transfer has exactly the four accounts of a plain one. This excludes transfer
+//!   hooks, which need more, so no unknown program is ever called. A transfer fee of the mint comes
+//!   out of the amount.
+//! * Nonce and stake accounts have the wallet as their only authority, and no lockup. A nonce
+//!   account with its own key decodes with any balance, so that old payments stay readable, but
+//!   [`evaluate`](crate::evaluate::evaluate) allows only its rent.
+//! * Address lookup tables are refused, because their contents are not in the signed bytes (attack
+//!   A103).
+//! * Unused accounts, needlessly writable accounts and surplus instruction accounts are refused,
+//!   and the message must fit one packet. So every byte has a checked meaning.
+//!
+//! A separate fee payer and new accounts with their own key may also sign. [`assemble_for`] leaves
+//! their signature slots empty.
+//!
+//! A message may leave its recent blockhash open; see [`OPEN`].
+//!
+//! The destination of an SPL transfer is a *token account*, not its owner. A policy may name
+//! either; see [`associated_token_account`].
+
+pub mod build;
+mod derive;
+mod draft;
+pub(super) mod family;
+mod known;
+mod message;
+mod nonce;
+mod open;
+mod program;
+mod refusal;
+mod render;
+mod wire;
+
+use std::collections::BTreeSet;
+
+use self::draft::Draft;
+use self::program::Context;
+use self::wire::Message;
+use crate::amount::Amount;
+use crate::chain::{Address, Asset};
+use crate::transaction::Transfer;
+
+pub use self::derive::{TokenProgram, associated_token_account};
+pub use self::nonce::{NonceAccount, NonceAccountError};
+pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
+pub use self::refusal::Refusal;
+
+/// The longest message that fits one packet next to one signature: 1232 - 1 - 64 bytes.
+pub const MAX_MESSAGE: usize = 1167;
+/// The most transfers in one transaction, so that an approver can read them.
+pub const MAX_TRANSFERS: usize = 32;
+/// The base fee for each signature, in lamports.
+pub const LAMPORTS_PER_SIGNATURE: u64 = 5_000;
+/// The most compute units one transaction may have.
+pub const MAX_COMPUTE_UNITS: u32 = 1_400_000;
+/// The most compute units one instruction gets where the transaction sets no limit.
+pub const DEFAULT_COMPUTE_UNITS: u32 = 200_000;
+
+/// The length of a signature in bytes.
+const SIGNATURE: usize = 64;
+
+/// Returns the rent-exempt balance of an account of this size, in lamports. Clusters may require
+/// less.
+const fn rent(space: u64) -> u64 {
+    /// The bytes that the chain adds to the size of each account.
+    const OVERHEAD: u64 = 128;
+    const LAMPORTS_PER_BYTE: u64 = 6_960;
+    space.saturating_add(OVERHEAD).saturating_mul(LAMPORTS_PER_BYTE)
+}
+
+/// The encoding of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Version {
+    /// Without a version byte.
+    Legacy,
+    /// With the prefix 0x80 and an empty list of lookup tables at the end.
+    V0,
+}
+
+/// A decoded message. Only [`decode`] constructs one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Transaction {
+    /// The encoding.
+    pub version: Version,
+    /// The transfers in instruction order; at least one.
+    pub transfers: Vec<Transfer>,
+    /// The highest fee that the wallet can be charged, in lamports; zero if another account pays.
+    /// It is 5000 for each signature plus the priority fee, rounded up. Without an explicit limit,
+    /// each instruction counts 200 000 compute units, up to 1 400 000 in total.
+    pub fee_max: Amount,
+    /// The most rent that the wallet deposits in new token accounts of its recipients, in lamports.
+    pub rent: Amount,
+    /// The memo, if there is one.
+    pub memo: Option<String>,
+    /// The fee payer: the wallet, or an account whose signature is still missing.
+    pub fee_payer: Address,
+    /// The recent blockhash, the value of the durable nonce, or [`OPEN`]. A blockhash expires after
+    /// 150 blocks, which leaves a backend little more than half a minute.
+    pub blockhash: [u8; 32],
+    /// The durable nonce account. The transaction stays valid until its nonce changes.
+    pub nonce_account: Option<Address>,
+    /// The transaction summary, in lines of printable ASCII.
+    pub rendering: Vec<String>,
+    /// The decimals that its transfers state for their tokens.
+    pub(crate) decimals: BTreeSet<(Asset, u8)>,
+    /// A new nonce account that has a key of its own and gets more than its rent.
+    pub(crate) overfunded_nonce: Option<Address>,
+}
+
+/// Decodes a serialised message for the wallet with this public key.
+///
+/// Does not panic on any input. An accepted message re-encodes to exactly the same bytes, and those
+/// bytes are signed, so no second parser is involved (attack A100).
+///
+/// # Errors
+/// [`Refusal`], the first reason found.
+pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
+    check_length(raw, 1)?;
+    let message = Message::parse(raw)?;
+    let address = Address::from_bytes(*wallet);
+    message.check(&address)?;
+    check_length(raw, message.signers().len())?;
+    if message.encode() != raw {
+        return Err(Refusal::NotCanonical);
+    }
+
+    let mut draft = Draft::new(address);
+    for (instruction, compiled) in message.instructions.iter().enumerate() {
+        let context = Context::new(instruction, &message, compiled, &address)?;
+        draft.add(program::interpret(&context)?, instruction)?;
+    }
+    message.check_every_account_is_used()?;
+    if draft.nonce_account.is_some() && message.blockhash == OPEN {
+        return Err(Refusal::OpenNonce);
+    }
+    let costs = draft.finish(&message)?;
+    let payer = message.signers().first().copied().unwrap_or(address);
+    let mut rendering = draft.lines;
+    rendering.push(render::fee(costs.fee, &payer));
+    rendering.push(render::envelope(message.version, raw.len(), &message.blockhash));
+    Ok(Transaction {
+        version: message.version,
+        transfers: draft.transfers,
+        fee_max: Amount::from_u64(if payer == address { costs.fee } else { 0 }),
+        rent: Amount::from_u64(costs.rent),
+        memo: draft.memo,
+        fee_payer: payer,
+        blockhash: message.blockhash,
+        nonce_account: draft.nonce_account,
+        rendering,
+        decimals: draft.decimals,
+        overfunded_nonce: draft.overfunded_nonce,
+    })
+}
+
+/// Builds the signed transaction of a message that only the wallet signs. Use [`assemble_for`] for
+/// all others.
+#[must_use]
+pub fn assemble(raw: &[u8], signature: &[u8; 64]) -> Vec<u8> {
+    let mut out = vec![1];
+    out.extend_from_slice(signature);
+    out.extend_from_slice(raw);
+    out
+}
+
+/// Builds the transaction with the wallet's signature in its slot. The slots of other signers are
+/// filled with zeros, as in Solana's own libraries.
+///
+/// # Errors
+/// [`Refusal`] if the bytes are not a message that the wallet signs.
+pub fn assemble_for(
+    raw: &[u8],
+    wallet: &[u8; 32],
+    signature: &[u8; 64],
+) -> Result<Vec<u8>, Refusal> {
+    let message = Message::parse(raw)?;
+    let wallet = Address::from_bytes(*wallet);
+    message.check(&wallet)?;
+    let mut out = vec![message.required_signatures];
+    for signer in message.signers() {
+        out.extend_from_slice(if *signer == wallet { signature } else { &[0; SIGNATURE] });
+    }
+    out.extend_from_slice(raw);
+    Ok(out)
+}
+
+/// Checks that the message and this many signatures fit one packet.
+fn check_length(raw: &[u8], signatures: usize) -> Result<(), Refusal> {
+    let others = signatures.saturating_sub(1).saturating_mul(SIGNATURE);
+    let (len, max) = (raw.len(), MAX_MESSAGE.saturating_sub(others));
+    if len > max { Err(Refusal::TooLong { len, max }) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::rent;
+
+    #[test]
+    fn rent_matches_the_solana_crate() {
+        let published = solana_rent::Rent::default();
+        for space in [0, 80, 165, 200, 256] {
+            let bytes = usize::try_from(space).unwrap();
+            assert_eq!(rent(space), published.minimum_balance(bytes));
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Renders the transaction summary. Every party renders it and compares the result, so the wording
+//! must not change.
+
+use super::program::{AccountType, NewTokenAccount, Token};
+use super::{OPEN, Version};
+use crate::amount::Amount;
+use crate::chain::{Address, Asset};
+use crate::transaction::{Transfer, decimal};
+
+/// Decimals of the native coin.
+const SOL_DECIMALS: u8 = 9;
+/// The most decimals that are written out; no real mint has more.
+const MAX_DECIMALS: u8 = 19;
+
+fn lamports(amount: Amount) -> String {
+    format!("{amount} lamports ({} SOL)", decimal(amount, SOL_DECIMALS))
+}
+
+pub(super) fn transfer(transfer: &Transfer, token: Option<Token>) -> String {
+    let Transfer { asset, from, to, amount, .. } = transfer;
+    match asset {
+        // The Solana decoder never produces an ERC-20 asset.
+        Asset::Erc20(_) | Asset::Native => {
+            format!("transfer {} from {from} to {to}", lamports(*amount))
+        }
+        Asset::SplMint(mint) => {
+            let places = token.map_or(0, |it| it.decimals);
+            let readable = if places > MAX_DECIMALS {
+                format!("{places} decimals")
+            } else {
+                format!("{} with {places} decimals", decimal(*amount, places))
+            };
+            let mint = Address::from_bytes(*mint);
+            let (program, less) = match token {
+                Some(Token { withheld: Some(fee), .. }) => {
+                    ("Token-2022 ", format!(", of which the mint keeps {fee}"))
+                }
+                Some(Token { is_2022: true, .. }) => {
+                    ("Token-2022 ", ", less any fee of the mint".to_owned())
+                }
+                _ => ("", String::new()),
+            };
+            format!(
+                "transfer {amount} base units ({readable}) of {program}token {mint} from token account {from} to token account {to}{less}"
+            )
+        }
+    }
+}
+
+pub(super) fn memo(text: &str) -> String {
+    format!("memo \"{}\"", text.escape_default())
+}
+
+pub(super) fn nonce(account: &Address) -> String {
+    format!("uses the nonce of account {account}: can be sent until that nonce changes")
+}
+
+pub(super) fn create(
+    purpose: AccountType,
+    account: &Address,
+    amount: u64,
+    wallet: &Address,
+) -> String {
+    format!(
+        "put {} from {wallet} into its new {} {account}",
+        lamports(Amount::from_u64(amount)),
+        purpose.name()
+    )
+}
+
+pub(super) fn withdraw(
+    purpose: AccountType,
+    account: &Address,
+    amount: u64,
+    to: &Address,
+) -> String {
+    format!(
+        "take {} out of {} {account} to {to}",
+        lamports(Amount::from_u64(amount)),
+        purpose.name()
+    )
+}
+
+pub(super) fn delegate(stake: &Address, vote: &Address) -> String {
+    format!("delegate stake account {stake} to the validator with vote account {vote}")
+}
+
+pub(super) fn deactivate(stake: &Address) -> String {
+    format!("deactivate stake account {stake}")
+}
+
+pub(super) fn open(opening: &NewTokenAccount) -> String {
+    let NewTokenAccount { account, owner, mint, payer, is_optional, rent } = opening;
+    let condition = if *is_optional { ", if there is none" } else { "" };
+    format!(
+        "open token account {account} of token {mint} for {owner}{condition}: at most {} stay in it, paid by {payer}",
+        lamports(Amount::from_u64(*rent))
+    )
+}
+
+pub(super) fn fee(amount: u64, payer: &Address) -> String {
+    let amount = lamports(Amount::from_u64(amount));
+    format!("fee at most {amount} paid by {payer}")
+}
+
+pub(super) fn envelope(version: Version, len: usize, blockhash: &[u8; 32]) -> String {
+    let version = match version {
+        Version::Legacy => "legacy",
+        Version::V0 => "version 0",
+    };
+    if *blockhash == OPEN {
+        return format!(
+            "{version} message of {len} bytes, a recent blockhash is put in when everything else holds"
+        );
+    }
+    format!("{version} message of {len} bytes, blockhash {}", Address::from_bytes(*blockhash))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a104_decimals_are_exact() {
+        for (amount, places, text) in [
+            (0, 9, "0"),
+            (1, 9, "0.000000001"),
+            (1_500_000_000, 9, "1.5"),
+            (1_000_000_000, 9, "1"),
+            (u64::MAX, 9, "18446744073.709551615"),
+            (u64::MAX, 0, "18446744073709551615"),
+            (u64::MAX, 19, "1.8446744073709551615"),
+            (10, 0, "10"),
+            (100, 1, "10"),
+        ] {
+            assert_eq!(decimal(Amount::from_u64(amount), places), text);
+        }
+    }
+
+    #[test]
+    fn a104_a_memo_cannot_forge_a_line() {
+        assert_eq!(memo("a\"\nline: b\u{202e}\u{7f}"), "memo \"a\\\"\\nline: b\\u{202e}\\u{7f}\"");
+    }
+}
