@@ -6,6 +6,7 @@
 
 use std::{future::Future, sync::Arc};
 
+use quorate_policy::{cluster::ClusterFile, governance::Installed};
 use quorate_proto::{
     channel::{
         acceptor::Monitor,
@@ -14,6 +15,7 @@ use quorate_proto::{
     limits,
     v1::{Failure, FailureCode},
 };
+use quorate_service::record::Recorder;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::Extensions;
@@ -22,14 +24,16 @@ pub(crate) use self::{
     calls::{Calls, OperatorCalls},
     signatures::SignatureAccess,
 };
+pub(crate) use crate::engine::is_over;
 use crate::{
-    config,
+    config::{self, Config},
     engine::Engine,
     intake::limit::{Account, CallLimit},
 };
 
 mod audit;
 mod calls;
+mod console;
 mod info;
 pub(crate) mod lists;
 mod operator;
@@ -74,7 +78,7 @@ fn other_role() -> Failure {
 /// All services over one engine.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
-    pub(crate) engine: Arc<Engine>,
+    engine: Arc<Engine>,
     connections: Monitor,
     calls: Arc<CallLimit>,
     watchers: Arc<Semaphore>,
@@ -100,6 +104,34 @@ impl Api {
         }
     }
 
+    pub(crate) fn config(&self) -> &Config {
+        &self.engine.config
+    }
+
+    pub(crate) fn cluster_file(&self) -> &Arc<ClusterFile> {
+        &self.engine.cluster
+    }
+
+    /// Returns the writer of the audit log.
+    pub(crate) fn recorder(&self) -> &Recorder {
+        self.engine.audit.recorder()
+    }
+
+    /// Returns the policy in force, against which callers are authenticated.
+    pub(crate) fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
+        self.engine.governance.policy()
+    }
+
+    /// Returns whether a payment from at least one wallet could be signed now.
+    pub(crate) fn accepts_payments(&self) -> bool {
+        self.engine.supervisor.accepts_payments()
+    }
+
+    /// Returns whether a freeze, an unfreeze or a policy could be stored now.
+    pub(crate) fn accepts_administration(&self) -> bool {
+        self.engine.supervisor.accepts_administration()
+    }
+
     /// Lets a client or an operator in, and counts the call.
     pub(crate) fn admit(&self, caller: &Caller) -> Result<Calls, Failure> {
         if !matches!(caller.role, RoleKind::Client | RoleKind::Operator) {
@@ -118,7 +150,7 @@ impl Api {
         match (caller.role, caller.account) {
             (RoleKind::Operator, _) => SignatureAccess::All,
             (_, Account::Certificate(_)) => {
-                let policy = self.engine.policy().ok();
+                let policy = self.engine.governance.policy().ok();
                 SignatureAccess::of_certificate(name, policy.as_ref().map(|one| one.document()))
             }
             _ => name.map_or(SignatureAccess::Denied, SignatureAccess::Initiator),
@@ -147,7 +179,7 @@ impl Api {
         call: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
         let ended = self.tasks.spawn(call).await;
-        let recorder = &self.engine.recorder;
+        let recorder = self.recorder();
         ended
             .map_err(|_| Failure::new(FailureCode::Internal, "the call ended badly; see the log"))?
             .inspect_err(|failure| recorder.note_folded(recorder.refusal(failure)))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_proto::v1::{operator_server, quorate_server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 
-use crate::engine::Engine;
+use crate::engine::Supervisor;
 
 /// The pause between two updates.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -26,15 +26,15 @@ impl GrpcHealth {
     }
 
     /// Publishes the engine's state if it has changed.
-    pub(crate) async fn update(&mut self, engine: &Engine) {
-        self.publish(engine.accepts_payments(), engine.accepts_administration()).await;
+    pub(crate) async fn update(&mut self, supervisor: &Supervisor) {
+        self.publish(supervisor.accepts_payments(), supervisor.accepts_administration()).await;
     }
 
     /// Keeps the statuses up to date; never returns.
-    pub(crate) async fn follow(&mut self, engine: &Engine) {
+    pub(crate) async fn follow(&mut self, supervisor: &Supervisor) {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            self.update(engine).await;
+            self.update(supervisor).await;
         }
     }
 

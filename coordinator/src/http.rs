@@ -12,16 +12,13 @@
 //! | `v1` | the operations and their JSON |
 //! | `openapi` | their description |
 
-use std::{
-    net::{IpAddr, Ipv6Addr},
-    sync::Arc,
-};
+use std::net::{IpAddr, Ipv6Addr};
 
 use axum::{Router, extract::Request};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::{listener::Listener, problem::Problem};
-use crate::{api::Api, config::Origin, engine::Engine, intake::limit::Account};
+use crate::{api::Api, config::Origin, intake::limit::Account};
 
 mod auth;
 mod budget;
@@ -39,7 +36,6 @@ mod v1;
 #[derive(Clone, Debug)]
 pub(crate) struct Site {
     pub(crate) api: Api,
-    pub(crate) engine: Arc<Engine>,
     pub(crate) origin: Origin,
     /// Whatever waits or streams ends with it.
     pub(crate) stopping: CancellationToken,

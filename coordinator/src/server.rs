@@ -111,17 +111,15 @@ async fn serve(
     let channel_events = monitor.events();
     let http = http::Listener::bind(&config, monitor.clone()).await?;
     let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
-    engine.start(reports);
-    tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
-    tasks.spawn(Arc::clone(&engine).probe_store());
-    engine.start_audit(channel_events);
+    let supervisor = &engine.supervisor;
+    supervisor.start(reports, channel_events, exporter);
 
     let api =
         Api::new(Arc::clone(&engine), monitor, &config.limits, tasks.clone(), stopping.clone());
     let link_service = LinkService::new(Arc::clone(&links), tasks.clone());
     let (reporter, health_service) = tonic_health::server::health_reporter();
     let mut health = GrpcHealth::new(reporter);
-    health.update(&engine).await;
+    health.update(supervisor).await;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .build_v1()
@@ -130,7 +128,7 @@ async fn serve(
         })?;
     let unread = Unread::new(&config.limits);
     if let Some(http) = http {
-        tasks.spawn(Arc::clone(&engine).index_payments());
+        tasks.spawn(Arc::clone(&engine.queries).index_payments());
         tasks.spawn(http.serve(api.clone(), Arc::clone(&unread), stopping.clone()));
     }
     let server = acceptor::server()
@@ -143,13 +141,13 @@ async fn serve(
         .add_service(reflection)
         .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
-            NodeWitnessServer::new(engine.audit.witnesses.clone())
+            NodeWitnessServer::new(engine.audit.witnesses())
                 .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
-            NodeReaderServer::new(engine.readers.clone())
+            NodeReaderServer::new(engine.requests.readers())
                 .max_decoding_message_size(limits::READING),
         )
         .add_service(
@@ -175,7 +173,7 @@ async fn serve(
         .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
     let mut server = tokio::spawn(server);
     tracing::info!(%address, "coordinator ready");
-    let watched = Arc::clone(&engine);
+    let watched = Arc::clone(supervisor);
     quorate_service::systemd::ready(move || Arc::clone(&watched).answers());
     // Nobody may be interested in the address.
     let _uninterested = ready.send(address);
@@ -184,7 +182,7 @@ async fn serve(
         () = shutdown => {
             tracing::info!("shutting down: no new requests, signatures under way are finished");
             health.shut_down().await;
-            if tokio::time::timeout(config.limits.drain, engine.drain()).await.is_err() {
+            if tokio::time::timeout(config.limits.drain, supervisor.drain()).await.is_err() {
                 tracing::warn!("some signatures did not come in time; they go on after the next start");
             }
             stopping.cancel();
@@ -192,7 +190,7 @@ async fn serve(
             tokio::time::timeout(CLOSING, &mut server).await.ok()
         }
         served = &mut server => Some(served),
-        () = health.follow(&engine) => None,
+        () = health.follow(supervisor) => None,
     };
     stopping.cancel();
     links.close();
@@ -201,7 +199,7 @@ async fn serve(
     if tokio::time::timeout(CLOSING, tasks.wait()).await.is_err() {
         tracing::warn!("background work did not end in time");
     }
-    engine.close_audit().await;
+    supervisor.close().await;
     match served {
         Some(Ok(Err(error))) => Err(RunError::Server(error)),
         _ => Ok(()),

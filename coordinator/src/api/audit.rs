@@ -12,7 +12,7 @@ impl Audit for Api {
         request: Request<v1::LogsQuery>,
     ) -> Result<Response<v1::LogList>, Status> {
         self.admit_caller(request.extensions())?;
-        let logs = self.engine.logs();
+        let logs = self.engine.audit.logs();
         Ok(Response::new(v1::LogList { logs }))
     }
 
@@ -22,6 +22,7 @@ impl Audit for Api {
     ) -> Result<Response<v1::RequestProof>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
-        Ok(Response::new(self.engine.prove(id, &calls.signatures).await?))
+        let proof = self.engine.audit.prove(id, |initiator| calls.signatures.allows(initiator));
+        Ok(Response::new(proof.await?))
     }
 }

@@ -53,7 +53,7 @@ impl Calls {
     }
 
     async fn present_all(&self, statuses: &mut [v1::RequestStatus]) -> Result<(), Failure> {
-        self.api.engine.warn_of_other_versions(statuses).await?;
+        self.api.engine.queries.warn_of_other_versions(statuses).await?;
         for status in statuses {
             self.signatures.redact(status);
         }
@@ -68,13 +68,13 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         match result {
             Ok(status) => self.present(status).await,
-            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+            Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
         }
     }
 
     pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.submit(intent).await };
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.submit(intent).await };
         match self.api.to_the_end(call).await {
             Ok(status) => self.present(status).await,
             Err(failure) => match holder_of_key(&failure) {
@@ -85,11 +85,11 @@ impl Calls {
     }
 
     pub(crate) async fn explain(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
-        self.api.engine.explain(intent).await
+        self.api.engine.requests.explain(intent).await
     }
 
     pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
-        self.answer(id, self.api.engine.status(id).await).await
+        self.answer(id, self.api.engine.requests.status(id).await).await
     }
 
     /// The changes of a request until it has ended, and the place among the watchers, to be held as long as they are.
@@ -99,24 +99,24 @@ impl Calls {
         id: RequestId,
     ) -> Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure> {
         let place = self.api.watcher()?;
-        match self.api.engine.follow(id).await {
+        match self.api.engine.requests.follow(id).await {
             Ok(changes) => Ok((changes, place)),
-            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+            Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
         }
     }
 
     pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
-        self.api.engine.readings(id).await
+        self.api.engine.requests.readings(id).await
     }
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
-        let mut page = self.api.engine.page(query).await?;
+        let mut page = self.api.engine.queries.page(query).await?;
         self.present_all(&mut page.requests).await?;
         Ok(page)
     }
 
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
-        let mut found = self.api.engine.search(search).await?;
+        let mut found = self.api.engine.queries.search(search).await?;
         for payment in &mut found.payments {
             self.signatures.redact_payment(payment);
         }
@@ -128,8 +128,8 @@ impl Calls {
         id: RequestId,
         statement: Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.cancel(id, statement).await };
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.cancel(id, statement).await };
         self.answer(id, self.api.to_the_end(call).await).await
     }
 
@@ -138,8 +138,8 @@ impl Calls {
         id: RequestId,
         statement: Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.approve(id, statement).await };
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.approve(id, statement).await };
         self.answer(id, self.api.to_the_end(call).await).await
     }
 
@@ -154,19 +154,19 @@ impl Calls {
         first: &str,
         most: usize,
     ) -> Result<Vec<v1::WalletInfo>, Failure> {
-        let policy = self.api.engine.policy()?;
+        let policy = self.api.engine.governance.policy()?;
         let wallets = policy.document().wallets().values();
         let wallets = wallets.filter(|wallet| wallet.id.as_str() >= first).take(most);
         Ok(wallets.map(|wallet| self.api.wallet_info(wallet)).collect())
     }
 
     pub(crate) fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
-        self.api.engine.policy()
+        self.api.engine.governance.policy()
     }
 
     /// A policy by version; 0 is the active one.
     pub(crate) fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
-        self.api.engine.policy_info(version)
+        self.api.engine.governance.policy_info(version)
     }
 
     pub(crate) fn cluster(&self) -> v1::ClusterInfo {
@@ -175,7 +175,7 @@ impl Calls {
 
     pub(crate) async fn freeze(&self, statements: Vec<Bytes>) -> Result<v1::FreezeState, Failure> {
         self.order(statements, &[StatementKind::Freeze]).await?;
-        Ok(self.api.engine.freeze_state())
+        Ok(self.api.engine.governance.freeze_state())
     }
 
     pub(crate) async fn unfreeze(
@@ -183,7 +183,7 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> Result<v1::FreezeState, Failure> {
         self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
-        Ok(self.api.engine.freeze_state())
+        Ok(self.api.engine.governance.freeze_state())
     }
 
     /// Gives all credentials that are suspended then.
@@ -192,7 +192,7 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> Result<Vec<v1::Suspended>, Failure> {
         self.order(statements, &[StatementKind::Suspend]).await?;
-        Ok(self.api.engine.suspended())
+        Ok(self.api.engine.governance.suspended())
     }
 
     async fn order(
@@ -201,8 +201,8 @@ impl Calls {
         kinds: &'static [StatementKind],
     ) -> Result<(), Failure> {
         at_most("statements", &statements, MAX_STATEMENTS)?;
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.order(statements, kinds).await };
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.order(statements, kinds).await };
         self.api.to_the_end(call).await
     }
 }
@@ -218,8 +218,8 @@ impl OperatorCalls {
         &self,
         signed: v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.install_policy(signed).await };
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.install_policy(signed).await };
         self.api.to_the_end(call).await
     }
 
@@ -227,7 +227,7 @@ impl OperatorCalls {
         &self,
         signed: &v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
-        self.api.engine.propose_policy(signed)
+        self.api.engine.governance.propose_policy(signed)
     }
 
     pub(crate) async fn submit_order(
@@ -235,8 +235,8 @@ impl OperatorCalls {
         order: v1::KeyOrderRequest,
     ) -> Result<v1::OrderStatus, Failure> {
         at_most("statements", &order.statements, MAX_STATEMENTS)?;
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.submit_order(order).await };
+        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+        let call = async move { key_lifecycle.submit_order(order).await };
         self.api.to_the_end(call).await
     }
 
@@ -245,7 +245,7 @@ impl OperatorCalls {
         &self,
         id: &[u8],
     ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
-        self.api.engine.follow_order(id)
+        self.api.engine.key_lifecycle.follow_order(id)
     }
 
     pub(crate) fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
@@ -254,12 +254,12 @@ impl OperatorCalls {
 
     /// Newest first; a limit of 0 is none.
     pub(crate) fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        self.api.engine.list_orders(ended, limit)
+        self.api.engine.key_lifecycle.list_orders(ended, limit)
     }
 
     pub(crate) async fn cancel_order(&self, id: Bytes) -> Result<v1::OrderStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.cancel_order(&id).await };
+        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+        let call = async move { key_lifecycle.cancel_order(&id).await };
         self.api.to_the_end(call).await
     }
 
@@ -268,13 +268,13 @@ impl OperatorCalls {
         index: u32,
         drained: bool,
     ) -> Result<v1::NodeInfo, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.drain_node(index, drained).await };
+        let supervisor = Arc::clone(&self.api.engine.supervisor);
+        let call = async move { supervisor.drain_node(index, drained).await };
         let index = self.api.to_the_end(call).await?;
         Ok(self.api.node_info(index))
     }
 
     pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
-        self.api.engine.events(after, limit).await
+        self.api.engine.queries.events(after, limit).await
     }
 }

@@ -22,7 +22,7 @@ impl Readiness for Api {
         request: Request<v1::ReadinessQuery>,
     ) -> Result<Response<v1::ReadinessReport>, Status> {
         self.admit_caller(request.extensions())?;
-        Ok(Response::new(self.engine.readiness()))
+        Ok(Response::new(self.engine.supervisor.readiness()))
     }
 }
 
@@ -39,13 +39,13 @@ impl Api {
                 .map(|(index, _)| self.node_info(index))
                 .collect(),
             clock_ms: clock::now_ms(),
-            freeze: Some(self.engine.freeze_state()),
-            policy: Some(self.engine.policy_state()),
+            freeze: Some(self.engine.governance.freeze_state()),
+            policy: Some(self.engine.governance.policy_state()),
             software: SOFTWARE.to_owned(),
-            stopped: self.engine.stopped_sets(),
-            convicted: self.engine.convicts(),
-            suspended: self.engine.suspended(),
-            records: self.engine.records_summary(),
+            stopped: self.engine.key_lifecycle.stopped_sets(),
+            convicted: self.engine.key_lifecycle.convicts(),
+            suspended: self.engine.governance.suspended(),
+            records: self.engine.governance.records_summary(),
             clock: self.clock_state(),
         }
     }
@@ -57,7 +57,7 @@ impl Api {
             key_id: Bytes::copy_from_slice(&wallet.key_id),
             ..Default::default()
         };
-        if let Some(key) = self.engine.keys.get(&wallet.key_id) {
+        if let Some(key) = self.engine.key_lifecycle.keys().get(&wallet.key_id) {
             info.scheme.clone_from(&key.row.scheme);
             info.public_key = Bytes::copy_from_slice(&key.public_key);
             let keys = PackageKeys(&key.package);
@@ -69,7 +69,7 @@ impl Api {
             info.path.clone_from(&wallet.path);
             info.public_package = key.package.encode().into();
             info.ready = !key.ended
-                && self.engine.active_on(&key).len()
+                && self.engine.key_lifecycle.active_on(&key).len()
                     >= usize::from(key.package.params().threshold());
         }
         info
@@ -79,7 +79,8 @@ impl Api {
     fn behind(&self, index: u16) -> Vec<String> {
         let links = &self.engine.links;
         let status = links.get(index).and_then(|link| link.status());
-        let mut behind = status.map_or_else(Vec::new, |status| self.engine.behind(&status));
+        let mut behind =
+            status.map_or_else(Vec::new, |status| self.engine.governance.behind(&status));
         if let Some((what, next)) = links.behind(index) {
             if behind.is_empty() {
                 behind.push(next);
@@ -114,7 +115,7 @@ impl Api {
             }),
             rtt_us: link.as_ref().map_or(0, |link| link.rtt_us()),
             clock_offset_ms: link.as_ref().map_or(0, |link| link.offset_ms()),
-            drained: self.engine.is_drained(index.get()),
+            drained: self.engine.supervisor.is_drained(index.get()),
             lowest_version: versions.map_or(0, Versions::lowest),
             highest_version: versions.map_or(0, Versions::highest),
             behind: self.behind(index.get()),

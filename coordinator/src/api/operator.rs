@@ -10,7 +10,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};
 
 use super::{Api, LIST_BYTES, OperatorCalls};
-use crate::engine::orders::is_over;
+use crate::engine::is_over;
 
 /// Changes of an order that come closer together than this are told as one.
 const COALESCE: Duration = Duration::from_millis(20);
@@ -113,8 +113,10 @@ impl Operator for Api {
         request: Request<v1::CreateKeyRequest>,
     ) -> Result<Response<ProgressStream>, Status> {
         self.operator(request.extensions())?;
-        let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
-        let progress = self.to_the_end(async move { engine.create_key(request).await }).await?;
+        let (key_lifecycle, request) =
+            (Arc::clone(&self.engine.key_lifecycle), request.into_inner());
+        let progress =
+            self.to_the_end(async move { key_lifecycle.create_key(request).await }).await?;
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = ReceiverStream::new(progress).map(Ok).take_until(stopping);
         Ok(Response::new(Box::pin(stream)))
@@ -125,7 +127,7 @@ impl Operator for Api {
         request: Request<v1::ImportMessage>,
     ) -> Result<Response<v1::ImportPassed>, Status> {
         self.operator(request.extensions())?;
-        self.engine.pass_import(&request.into_inner())?;
+        self.engine.key_lifecycle.pass_import(&request.into_inner())?;
         Ok(Response::new(v1::ImportPassed {}))
     }
 
@@ -134,7 +136,7 @@ impl Operator for Api {
         request: Request<v1::ListKeysQuery>,
     ) -> Result<Response<v1::KeyList>, Status> {
         self.operator(request.extensions())?;
-        Ok(Response::new(v1::KeyList { keys: self.engine.key_infos() }))
+        Ok(Response::new(v1::KeyList { keys: self.engine.key_lifecycle.key_infos() }))
     }
 
     async fn install_policy(
@@ -158,7 +160,7 @@ impl Operator for Api {
         request: Request<v1::RecordsQuery>,
     ) -> Result<Response<v1::Records>, Status> {
         self.operator(request.extensions())?;
-        let records = self.engine.export_records(&request.into_inner()).await?;
+        let records = self.engine.governance.export_records(&request.into_inner()).await?;
         Ok(Response::new(records))
     }
 
@@ -167,8 +169,8 @@ impl Operator for Api {
         request: Request<v1::Records>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
         self.operator(request.extensions())?;
-        let (engine, records) = (Arc::clone(&self.engine), request.into_inner());
-        let imported = self.to_the_end(async move { engine.import_records(records).await });
+        let (governance, records) = (Arc::clone(&self.engine.governance), request.into_inner());
+        let imported = self.to_the_end(async move { governance.import_records(records).await });
         Ok(Response::new(imported.await?))
     }
 }

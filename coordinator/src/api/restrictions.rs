@@ -9,21 +9,21 @@ use quorate_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Calls};
+use super::{Api, Calls, LIST_BYTES};
 
 impl Calls {
     pub(crate) async fn restrict(
         &self,
         signed: v1::InstallPolicy,
     ) -> Result<v1::RestrictionAdded, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.restrict(signed).await };
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.restrict(signed).await };
         self.api.to_the_end(call).await
     }
 
     /// Those in force but these, as many as fit an answer.
     fn restrictions(&self, have: &BTreeSet<RecordId>) -> Vec<v1::RestrictionInfo> {
-        self.api.engine.restrictions(have)
+        self.api.engine.governance.restrictions(have, LIST_BYTES)
     }
 }
 

@@ -52,7 +52,7 @@ impl Changes {
         let (t, old) = (visit.guest.t, visit.document());
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
-        let cautions = cautions(Some(old), new, Some(&visit.engine().cluster));
+        let cautions = cautions(Some(old), new, Some(visit.api().cluster_file()));
         let codes = cautions.new_keys.iter().map(|key| Fact::new(&key.name, &key.check_code));
         Self {
             verdict: if loosens {
@@ -71,7 +71,7 @@ impl Changes {
 
 /// What the list of differences makes look harmless.
 fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
-    let (t, suspended) = (visit.guest.t, visit.engine().suspended());
+    let (t, suspended) = (visit.guest.t, visit.calls.suspended());
     let reinstated = cautions.reinstated.iter().map(|record| {
         match suspended.iter().find(|one| one.record.as_ref() == record.as_bytes()) {
             Some(one) => t.fill("change.reinstates", &[&one.person, &one.credential, &one.by]),

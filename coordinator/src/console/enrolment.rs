@@ -1,7 +1,5 @@
 //! A new passkey on its way into the policy. Anybody gets its entry as text; only an invitation puts a proposal before people.
 
-use std::sync::Arc;
-
 use askama::Template;
 use quorate_policy::{
     credential::CredentialKey,
@@ -80,7 +78,7 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
 
 /// Who has invited. An invitation ends with the passkey that its host was signed in with.
 fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
-    let policy = guest.engine().policy()?;
+    let policy = guest.api().active_policy()?;
     let document = policy.document();
     let content = guest.console.tickets.open(&purpose(person), invitation, clock::now_ms());
     let content = content.filter(|_| !guest.console.sessions.is_redeemed(invitation));
@@ -143,7 +141,7 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
     let key = CredentialKey::from(&passkey.map_err(|error| unusable(&error))?);
     if let Some(invitation) = &new.invitation {
         let host = host(&guest, &person, invitation)?;
-        let policy = guest.engine().policy()?;
+        let policy = guest.api().active_policy()?;
         // The passkey exists by now, so a name that is taken is no reason to start over.
         for number in 2_u32.. {
             if policy.document().enrolled(person.as_str(), name.as_str()).is_none() {
@@ -154,15 +152,14 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
         if !guest.console.sessions.redeem(invitation, INVITATION_MS, clock::now_ms()) {
             return Err(ended());
         }
-        let (engine, entry) =
-            (Arc::clone(guest.engine()), (person.clone(), name.clone(), key.clone()));
+        let (api, entry) = (guest.api().clone(), (person.clone(), name.clone(), key.clone()));
         let text = aside(move || {
             let (person, name, key) = &entry;
-            draft::with_credential(&proposals::successor(&engine)?, person, name, key)
+            draft::with_credential(&proposals::successor(&api)?, person, name, key)
                 .map_err(|error| Problem::malformed("key", error.to_string()))
         })
         .await??;
-        proposals::keep(guest.engine(), text, host, Some(person.to_string())).await?;
+        proposals::keep(guest.api(), text, host, Some(person.to_string())).await?;
     }
     let entry = format!(
         "# under [[person]] id = \"{person}\"\n[[person.credential]]\nid = \"{name}\"\n{}\n",
@@ -180,7 +177,7 @@ pub(super) struct PublicKey {
 pub(super) async fn state(guest: Guest, asked: PublicKey) -> Outcome {
     let material = |passkey: &Passkey| CredentialKey::from(passkey).material();
     let wanted = material(&passkey(&guest, &asked.key)?);
-    let policy = guest.engine().policy();
+    let policy = guest.api().active_policy();
     let counts = policy.is_ok_and(|policy| {
         let document = policy.document();
         let mut all =

@@ -120,7 +120,7 @@ impl Export {
         let (visit, console) = (&self.visit, &self.visit.guest.console);
         let (me, policy) = (
             console.sessions.find(&visit.session, true, clock::now_ms()),
-            visit.engine().policy()?,
+            visit.api().active_policy()?,
         );
         if console.site.stopping.is_cancelled()
             || !me.is_some_and(|me| me.counts(policy.document()))

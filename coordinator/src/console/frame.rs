@@ -147,7 +147,7 @@ impl Visit {
         // A number in the menu is not worth the way to the freeze.
         let quorums = quorum::open(self).await.unwrap_or_default();
         let quorums = quorums.iter().filter(|quorum| quorum.asks_me).count();
-        let requests = self.engine().waiting();
+        let requests = self.calls.waiting_requests();
         let requests = requests.iter().filter(|record| self.is_asked(&record.status)).count();
         Frame {
             section,
@@ -156,7 +156,7 @@ impl Visit {
             maybe_copied: self.me.maybe_copied,
             suspended: self.me.suspended,
             waiting: requests.saturating_add(quorums),
-            freeze: self.engine().freeze_state(),
+            freeze: self.calls.freeze_state(),
         }
     }
 

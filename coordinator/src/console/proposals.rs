@@ -20,8 +20,8 @@ use super::{
     visit::{Nothing, Outcome, Visit, json},
 };
 use crate::{
+    api::Api,
     clock,
-    engine::Engine,
     http::Problem,
     store::proposals::{Proposal, Step},
 };
@@ -55,18 +55,19 @@ fn check_governs(visit: &Visit) -> Result<(), Problem> {
 }
 
 /// The policy in force as its own next version.
-pub(super) fn successor(engine: &Engine) -> Result<String, Problem> {
-    draft::successor(&engine.policy_info(0)?.document).map_err(internal)
+pub(super) fn successor(api: &Api) -> Result<String, Problem> {
+    draft::successor(&api.active_policy_info()?.document).map_err(internal)
 }
 
 /// Keeps a document that lacks nothing but signatures.
 pub(super) async fn keep(
-    engine: &Arc<Engine>,
+    api: &Api,
     text: String,
     author: &str,
     invitee: Option<String>,
 ) -> Result<PolicyHash, Problem> {
-    let (policy, cluster, now_ms) = (engine.policy()?, engine.cluster.clone(), clock::now_ms());
+    let (policy, cluster, now_ms) =
+        (api.active_policy()?, Arc::clone(api.cluster_file()), clock::now_ms());
     let (hash, base) = (PolicyHash::of(text.as_bytes()), *policy.hash().as_bytes());
     let unsigned = SignedDocument { document: text.clone().into_bytes(), signatures: Vec::new() };
     let judge = move || match install(Some(&policy), &cluster, &unsigned, now_ms) {
@@ -89,7 +90,7 @@ pub(super) async fn keep(
         loosens: change == Change::Loosen,
         expires_ms: now_ms.saturating_add(LIFE_MS),
     };
-    engine.gather_consent(Step::Propose(proposal, text)).await?;
+    api.add_proposal(proposal, text).await?;
     tracing::info!(policy = %hash, author, "policy proposed");
     Ok(hash)
 }
@@ -106,20 +107,20 @@ pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
     // A thief neither speaks in the owner's name nor fills the owner's places.
     let author =
         if me.suspended { format!("{}/{}", me.person, me.credential) } else { me.person.clone() };
-    let hash = keep(visit.engine(), upload.document, &author, None).await?;
+    let hash = keep(visit.api(), upload.document, &author, None).await?;
     Ok(json(&json!({"location": format!("/console/proposals/{hash}")})))
 }
 
 /// A version that changes nothing is a tightening, and so takes the place of a loosening that waits.
 pub(super) async fn withdraw(visit: Visit, _: Nothing) -> Outcome {
-    if visit.engine().policy_state().pending_version == 0 {
+    if visit.calls.policy_state().pending_version == 0 {
         return Err(refuse(
             FailureCode::Conflict,
             "no version waits any more",
             "look at the policy in force",
         ));
     }
-    let document = successor(visit.engine())?;
+    let document = successor(visit.api())?;
     propose(visit, Upload { document }).await
 }
 
@@ -128,7 +129,7 @@ pub(super) fn may_discard(visit: &Visit, quorum: &Quorum) -> bool {
     let (Matter::Policy(proposal), me) = (&quorum.matter, &visit.me.person) else {
         return false;
     };
-    let withdraws = !proposal.loosens && visit.engine().policy_state().pending_version > 0;
+    let withdraws = !proposal.loosens && visit.calls.policy_state().pending_version > 0;
     proposal.author == *me && !visit.me.suspended && !quorum.others_signed && !withdraws
 }
 
@@ -138,7 +139,7 @@ pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
         let message = "you can discard only your own proposal, if nobody else has signed it and it withdraws nothing";
         return Err(refuse(FailureCode::NotAuthorised, message, "let it lapse"));
     }
-    visit.engine().gather_consent(Step::Discard(id, visit.me.person.clone())).await?;
+    visit.calls.gather_consent(Step::Discard(id, visit.me.person.clone())).await?;
     if quorum::find(&visit, id).await?.is_some() {
         return Err(refuse(FailureCode::Conflict, "somebody has just signed it", "let it lapse"));
     }
@@ -151,7 +152,7 @@ fn as_file(text: String) -> Response {
 }
 
 pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
-    successor(visit.engine()).map(as_file)
+    successor(visit.api()).map(as_file)
 }
 
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
@@ -159,5 +160,5 @@ pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
         let found = quorum::find(&visit, visit.id()?).await?;
         found.ok_or_else(crate::error::unknown)?;
     }
-    Ok(as_file(visit.engine().proposed(visit.id()?).await?))
+    Ok(as_file(visit.calls.proposed(visit.id()?).await?))
 }

@@ -134,7 +134,7 @@ impl Quorum {
         if self.hand_in(visit).await? {
             return Ok(true);
         }
-        visit.engine().gather_consent(Step::Consent(consent)).await?;
+        visit.calls.gather_consent(Step::Consent(consent)).await?;
         // Somebody else may have signed at the same time.
         match find(visit, self.id).await? {
             Some(now) if now.statements.len() > self.statements.len() => {
@@ -149,7 +149,7 @@ impl Quorum {
         let outcome = match self.matter {
             Matter::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
             Matter::Policy(_) => {
-                let document = visit.engine().proposed(self.id).await?.into();
+                let document = visit.calls.proposed(self.id).await?.into();
                 let calls = visit.guest.console.site.api.admit_operator(
                     &Caller::client(Account::Session(visit.session), &visit.me.person)
                         .into_operator(),
@@ -158,7 +158,7 @@ impl Quorum {
             }
         };
         match outcome {
-            Ok(()) => visit.engine().gather_consent(Step::Drop(self.id)).await.map(|()| true),
+            Ok(()) => visit.calls.gather_consent(Step::Drop(self.id)).await.map(|()| true),
             Err(failure) if failure.code() == FailureCode::NotYet => Ok(false),
             Err(failure) => Err(failure),
         }
@@ -167,10 +167,10 @@ impl Quorum {
 
 /// Everything that gathers signatures now.
 pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
-    let (engine, authority) = (visit.engine(), visit.document().authority());
-    let (proposals, consents) = engine.proposals(visit.policy.hash(), clock::now_ms()).await?;
+    let (calls, authority) = (&visit.calls, visit.document().authority());
+    let (proposals, consents) = calls.proposals(visit.policy.hash(), clock::now_ms()).await?;
     let mut all = Vec::new();
-    let freeze = engine.freeze_state();
+    let freeze = calls.freeze_state();
     if freeze.frozen && freeze.lifts_ms == 0 {
         let names = freeze.standing.iter().filter_map(|one| one.record.as_ref().try_into().ok());
         let mut names: Vec<[u8; 32]> = names.collect();

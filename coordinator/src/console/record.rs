@@ -11,7 +11,7 @@ fn from(guest: &Guest, entry: Entry) -> Entry {
 
 /// `event` is `signed-in` or `signed-out`.
 pub(super) fn session(guest: &Guest, event: &str, holder: &Holder) {
-    let recorder = &guest.engine().recorder;
+    let recorder = guest.api().recorder();
     let entry = recorder
         .entry(Kind::SIGN_IN, event)
         .actor(holder.person.as_str())
@@ -22,7 +22,7 @@ pub(super) fn session(guest: &Guest, event: &str, holder: &Holder) {
 }
 
 pub(super) fn refused(guest: &Guest, problem: &Problem) {
-    let recorder = &guest.engine().recorder;
+    let recorder = guest.api().recorder();
     let entry = recorder.refused(Kind::SIGN_IN, problem.detail());
     recorder.note_folded(from(guest, entry));
 }

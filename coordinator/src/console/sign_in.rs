@@ -116,7 +116,7 @@ fn holders(document: &Document) -> impl Iterator<Item = Holder> {
 
 /// Whose answer it is. The policy need not give a passkey's id; those without one are all tried.
 fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holder, Problem> {
-    let policy = guest.engine().policy()?;
+    let policy = guest.api().active_policy()?;
     let with_id = |id: Option<&[u8]>| {
         Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
     };
@@ -159,7 +159,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
     }
-    match guest.engine().note_sign_count(&holder.passkey, &assertion).await {
+    match guest.api().note_sign_count(&holder.passkey, &assertion).await {
         Ok(()) => {}
         Err(failure) if failure.code() != FailureCode::Replayed => return Err(failure.into()),
         Err(_) if proof.despite_counter => holder.maybe_copied = true,

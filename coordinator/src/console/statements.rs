@@ -53,12 +53,12 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
     if !matches!(wish.action, Action::Lift | Action::Policy) {
         visit.check_not_suspended()?;
     }
-    let (engine, me) = (visit.engine(), &visit.me);
+    let (calls, me) = (&visit.calls, &visit.me);
     let subject = || hexadecimal::array("subject", &wish.subject);
     let vote = |id, decision| {
-        engine.vote_text(RequestId::from_bytes(id), &me.person, &me.credential, decision)
+        calls.vote_text(RequestId::from_bytes(id), &me.person, &me.credential, decision)
     };
-    let common = engine.common(&me.person, &me.credential)?;
+    let common = calls.common(&me.person, &me.credential)?;
     let rendered = |statement: Statement| String::from_utf8_lossy(&statement.render()).into_owned();
     let text = match wish.action {
         Action::Approve => vote(subject()?, Decision::Approve).await?,

@@ -24,9 +24,8 @@ use super::{
     text::Text,
 };
 use crate::{
-    api::{Caller, Calls},
+    api::{Api, Caller, Calls},
     clock,
-    engine::Engine,
     http::{Problem, Remote, SignedIn, hexadecimal, input},
     intake::limit::Account,
 };
@@ -84,8 +83,8 @@ impl Guest {
         }
     }
 
-    pub(super) fn engine(&self) -> &Arc<Engine> {
-        &self.console.site.engine
+    pub(super) fn api(&self) -> &Api {
+        &self.console.site.api
     }
 
     pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
@@ -106,7 +105,7 @@ impl Guest {
         let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
         let active = self.header("x-background").is_empty();
         let me = self.console.sessions.find(&session, active, clock::now_ms())?;
-        let policy = self.engine().policy().ok()?;
+        let policy = self.api().active_policy().ok()?;
         if !me.counts(policy.document()) {
             self.console.sessions.end(&session);
             return None;
@@ -135,8 +134,8 @@ impl Guest {
 }
 
 impl Visit {
-    pub(super) fn engine(&self) -> &Arc<Engine> {
-        self.guest.engine()
+    pub(super) fn api(&self) -> &Api {
+        self.guest.api()
     }
 
     pub(super) fn document(&self) -> &Document {
@@ -169,7 +168,7 @@ pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<Signe
     let guest = Guest::new(Arc::clone(console), request);
     let session = sessions::name(cookie(&guest.headers, guest.session_cookie().0)?);
     let holder = console.sessions.find(&session, false, clock::now_ms())?;
-    let policy = guest.engine().policy().ok()?;
+    let policy = guest.api().active_policy().ok()?;
     holder.counts(policy.document()).then(|| SignedIn {
         session: Account::Session(session),
         passkey: Account::Passkey(sessions::name(&CredentialKey::from(&holder.passkey).material())),

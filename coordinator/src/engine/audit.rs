@@ -1,10 +1,5 @@
 //! This coordinator's audit log: what goes into it, and having it and the logs of the nodes cosigned.
 
-mod entries;
-mod proofs;
-mod rounds;
-mod trail;
-
 use std::{io, sync::Arc, time::Duration};
 
 use quorate_audit::{Kind, LogKey, Trust};
@@ -20,33 +15,23 @@ use tokio::sync::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::Engine;
-use crate::{clock, config::Config, links::Witnesses};
+use super::resources::Resources;
+use crate::{
+    clock,
+    config::Config,
+    links::{Links, Witnesses},
+    store::Store,
+};
+
+mod cosigning;
+mod entries;
+mod event_copy;
+mod proofs;
 
 /// Between two looks at the trail and the clock.
 const LOOK: Duration = Duration::from_millis(500);
 /// How long the last rows of the trail may take at shutdown; the next start copies the rest.
 const CLOSING: Duration = Duration::from_secs(2);
-
-/// What the coordinator keeps in memory about logs.
-pub(crate) struct Audit {
-    pub(crate) witnesses: Witnesses,
-    /// Held while rows of the trail are copied.
-    copied: Mutex<trail::Copied>,
-    rounds: rounds::Rounds,
-    searches: proofs::Searches,
-}
-
-impl Audit {
-    pub(super) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
-        Self {
-            witnesses: Witnesses::new(tasks, stopping),
-            copied: Mutex::default(),
-            rounds: rounds::Rounds::default(),
-            searches: proofs::Searches::default(),
-        }
-    }
-}
 
 /// Opens the coordinator's log.
 pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, OpenError> {
@@ -71,25 +56,63 @@ pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, O
     Recorder::open(&start, Box::new(clock::now_ms))
 }
 
-impl Engine {
+/// Writes the coordinator's audit log and has all logs of the cluster cosigned.
+pub(crate) struct Audit {
+    cluster: Arc<ClusterFile>,
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    links: Arc<Links>,
+    tasks: TaskTracker,
+    stopping: CancellationToken,
+    recorder: Recorder,
+    witnesses: Witnesses,
+    /// Held while rows of the trail are copied.
+    copied: Mutex<event_copy::Copied>,
+    rounds: cosigning::Rounds,
+    searches: proofs::Searches,
+}
+
+impl Audit {
+    pub(super) fn new(resources: &Resources, recorder: Recorder) -> Self {
+        Self {
+            cluster: Arc::clone(&resources.cluster),
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            links: Arc::clone(&resources.links),
+            tasks: resources.tasks.clone(),
+            stopping: resources.stopping.clone(),
+            recorder,
+            witnesses: Witnesses::new(resources.tasks.clone(), resources.stopping.clone()),
+            copied: Mutex::default(),
+            rounds: cosigning::Rounds::default(),
+            searches: proofs::Searches::default(),
+        }
+    }
+
+    /// Returns the writer of the audit log.
+    pub(crate) const fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// Returns the gRPC service through which nodes cosign logs.
+    pub(crate) fn witnesses(&self) -> Witnesses {
+        self.witnesses.clone()
+    }
+
     /// Starts the tasks that fill the log and have all logs cosigned.
-    pub(crate) fn start_audit(self: &Arc<Self>, channel: broadcast::Receiver<Event>) {
+    pub(super) fn start(self: &Arc<Self>, channel: broadcast::Receiver<Event>) {
         self.note_certificate();
-        let engine = Arc::clone(self);
+        let audit = Arc::clone(self);
         self.tasks.spawn(async move {
             let work = async {
-                tokio::join!(
-                    engine.keep_log(),
-                    engine.follow_channel(channel),
-                    engine.keep_cosigned()
-                )
+                tokio::join!(audit.keep_log(), audit.follow_channel(channel), audit.keep_cosigned())
             };
-            engine.stopping.run_until_cancelled(work).await;
+            audit.stopping.run_until_cancelled(work).await;
         });
     }
 
     /// Writes the last entries, once nothing else is at work.
-    pub(crate) async fn close_audit(&self) {
+    pub(super) async fn close(&self) {
         let _late = tokio::time::timeout(CLOSING, self.copy_trail()).await;
         self.recorder.close().await;
     }

@@ -46,16 +46,16 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
         parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).ok_or_else(nobody)?;
     let token: Token = text.trim_start().parse().map_err(bad_token)?;
     let call = Call {
-        cluster_id: site.engine.cluster.cluster_id.as_str(),
+        cluster_id: site.api.cluster_file().cluster_id.as_str(),
         method: request.method().as_str(),
         target: request.uri().path_and_query().map_or("", |target| target.as_str()),
     };
     let policy =
-        site.engine.policy().map_err(|failure| refuse(failure.message).hint(failure.hint))?;
+        site.api.active_policy().map_err(|failure| refuse(failure.message).hint(failure.hint))?;
     let mut keys = policy.document().initiator_keys(token.name());
     keys.extend(policy.document().guardian_key(token.name()));
     let key = token.verify(&call, &keys, clock::now_ms()).map_err(bad_token)?;
-    let mut operators = site.engine.config.http.iter().flat_map(|http| &http.operators);
+    let mut operators = site.api.config().http.iter().flat_map(|http| &http.operators);
     let mut caller = Caller::client(Account::Key(key), token.name());
     if operators.any(|name| name == token.name()) {
         caller = caller.into_operator();

@@ -155,7 +155,7 @@ impl Guard {
     }
 
     async fn run(&self, router: &Router, request: Request) -> Result<Response, Problem> {
-        let patience = self.site.engine.config.limits.call_timeout;
+        let patience = self.site.api.config().limits.call_timeout;
         let Ok(answer) =
             timeout(patience, router.clone().oneshot(request)).await.map_err(|_| {
                 Failure::new(

@@ -98,12 +98,7 @@ impl Listener {
     /// Serves until `stopping`, then finishes the calls under way.
     pub(crate) async fn serve(self, api: Api, unread: Arc<Unread>, stopping: CancellationToken) {
         let Self { socket, tls, config } = self;
-        let site = Site {
-            engine: Arc::clone(&api.engine),
-            api,
-            origin: config.origin.clone(),
-            stopping: stopping.clone(),
-        };
+        let site = Site { api, origin: config.origin.clone(), stopping: stopping.clone() };
         let guard = Arc::new(Guard::new(site, config, &unread));
         let (mut tasks, mut open) = (JoinSet::new(), Open::default());
         if let Some(tls) = &tls {

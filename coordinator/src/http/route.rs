@@ -236,7 +236,7 @@ impl Call {
 
     /// Ends when a long poll has to answer: after its time, before that of the call is over, or at shutdown.
     pub(super) async fn patience(&self, wait_ms: u64) {
-        let longest = self.site.engine.config.limits.call_timeout.mul_f32(0.9);
+        let longest = self.site.api.config().limits.call_timeout.mul_f32(0.9);
         let time = Duration::from_millis(wait_ms).min(longest);
         let _either = tokio::time::timeout(time, self.site.stopping.cancelled()).await;
     }
@@ -257,11 +257,11 @@ fn health(is_healthy: bool, otherwise: &str) -> Answer {
 }
 
 fn payment_health(site: &Site) -> Answer {
-    health(site.engine.accepts_payments(), "payments are unavailable")
+    health(site.api.accepts_payments(), "payments are unavailable")
 }
 
 fn admin_health(site: &Site) -> Answer {
-    let is_healthy = site.engine.accepts_administration();
+    let is_healthy = site.api.accepts_administration();
     health(is_healthy, "this coordinator is unavailable")
 }
 

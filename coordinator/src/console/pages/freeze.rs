@@ -44,7 +44,7 @@ fn may_freeze(visit: &Visit) -> bool {
 }
 
 pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
-    let (t, suspended) = (visit.guest.t, visit.engine().suspended());
+    let (t, suspended) = (visit.guest.t, visit.calls.suspended());
     if suspended.is_empty() {
         return Vec::new();
     }
@@ -68,7 +68,7 @@ pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
             is_allowed,
         })
     };
-    visit.engine().waiting_changes().into_iter().filter_map(veto).collect()
+    visit.calls.waiting_changes().into_iter().filter_map(veto).collect()
 }
 
 /// Those that count, as `holder/credential`.
@@ -93,7 +93,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, authority) = (visit.guest.t, visit.document().authority());
     let page = Page {
         t,
-        state: visit.engine().freeze_state(),
+        state: visit.calls.freeze_state(),
         lifting: quorum::lifting(&visit).await?,
         suspended: visit.me.suspended,
         may_freeze: may_freeze(&visit),

@@ -100,7 +100,7 @@ impl Item {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, document, waiting) = (visit.guest.t, visit.document(), visit.engine().waiting());
+    let (t, document, waiting) = (visit.guest.t, visit.document(), visit.calls.waiting_requests());
     let (mut mine, mut others): (Vec<_>, Vec<_>) =
         waiting.iter().partition(|record| visit.is_asked(&record.status));
     let more = mine.len() > MINE || others.len() > OTHERS;

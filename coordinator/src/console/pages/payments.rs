@@ -72,7 +72,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             .iter()
             .filter(|entry| entry.label.eq_ignore_ascii_case(filter.get("text")))
             .collect(),
-        retention: words::period(t, Period::from_ms(visit.engine().config.retention.requests_ms)),
+        retention: words::period(t, Period::from_ms(visit.api().config().retention.requests_ms)),
         filter,
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
         states: State::ALL.map(|state| Fact::new(words::state(t, state).text, state)).into(),

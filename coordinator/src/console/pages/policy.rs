@@ -65,7 +65,7 @@ struct Person {
 }
 
 fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
-    let version = visit.engine().policy_state().pending_version;
+    let version = visit.calls.policy_state().pending_version;
     if version == 0 {
         return Ok(None);
     }
@@ -115,7 +115,7 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
 
 /// With the records by which a document reinstates them.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
-    let all = visit.engine().suspended().into_iter();
+    let all = visit.calls.suspended().into_iter();
     all.map(|one| Fact::new(format!("{}/{}", one.person, one.credential), hex::encode(&one.record)))
         .collect()
 }

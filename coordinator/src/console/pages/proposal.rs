@@ -45,7 +45,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         return Ok(Redirect::to("/console/policy").into_response());
     };
     let (t, asking) = (visit.guest.t, Arc::clone(&visit));
-    let text = visit.engine().proposed(proposal.id).await?;
+    let text = visit.calls.proposed(proposal.id).await?;
     let compare = move || {
         Document::parse(text.as_bytes())
             .map(|new| (new.version(), Changes::new(&asking, &new), text))
@@ -55,7 +55,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         t,
         version,
         author: author(t, proposal),
-        withdraws: !changes.loosens && visit.engine().policy_state().pending_version > 0,
+        withdraws: !changes.loosens && visit.calls.policy_state().pending_version > 0,
         changes,
         text,
         quorum,

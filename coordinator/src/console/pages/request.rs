@@ -228,20 +228,16 @@ fn limits(
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
-    let (t, engine, document) = (visit.guest.t, visit.engine(), visit.document());
+    let (t, calls, document) = (visit.guest.t, &visit.calls, visit.document());
     let id = RequestId::from_bytes(visit.id()?);
-    let mut record = match engine.record(id).await {
-        Ok(record) => Arc::unwrap_or_clone(record),
-        Err(failure) => return Err(engine.warn_in_failure(id, failure).await.into()),
-    };
-    record.status = visit.calls.present(record.status).await?;
+    let record = calls.record(id).await?;
     let (status, waits) = (&record.status, record.state == State::Announced);
-    let reading = match engine.readings(id).await {
+    let reading = match calls.readings(id).await {
         Ok(readings) => Reading::new(t, &readings),
         // It does not decode, or today's policy has its wallet or initiator no more.
         Err(_) => Reading { details: status.intent_lines.clone(), ..Reading::default() },
     };
-    let used = if waits { engine.limits_used(&record).await? } else { Vec::new() };
+    let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
     let payment = visit.payment(id, status).await?;
     let payment = payment.as_ref();
     let mut why = why(t, &record);

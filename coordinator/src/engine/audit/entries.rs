@@ -8,11 +8,11 @@ use quorate_policy::{intent::SignedIntent, statement::SignedStatement};
 use quorate_proto::v1::RequestStatus;
 use sha2::{Digest as _, Sha256};
 
-use super::{
-    super::{Engine, versions},
-    trail::short_hash,
+use super::event_copy::short_hash;
+use crate::{
+    engine::conflicts,
+    store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
 };
-use crate::store::{EventRow, Record, RequestId, StoreError, versions::ConflictQuery};
 
 /// What kind of entry the trail's word for a step makes.
 fn kind(word: &str) -> Kind {
@@ -34,14 +34,14 @@ fn kind(word: &str) -> Kind {
 
 /// Reads what one batch of rows is about, each request once.
 pub(super) struct Sources<'e> {
-    engine: &'e Engine,
+    store: &'e dyn Store,
     /// `None` for one that the store has archived or forgotten.
     requests: BTreeMap<RequestId, Option<Arc<Record>>>,
 }
 
 impl<'e> Sources<'e> {
-    pub(super) const fn new(engine: &'e Engine) -> Self {
-        Self { engine, requests: BTreeMap::new() }
+    pub(super) const fn new(store: &'e dyn Store) -> Self {
+        Self { store, requests: BTreeMap::new() }
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
@@ -64,7 +64,7 @@ impl<'e> Sources<'e> {
             .with("outcome", outcome)
             .with("trail", row.seq)
             .with("trail_hash", short_hash(row));
-        let store = &self.engine.store;
+        let store = self.store;
         Ok(match (word, row.request) {
             ("submit" | "release", Some(id)) => match self.request(id).await? {
                 Some(record) => about_request(entry, word, &record),
@@ -101,10 +101,10 @@ impl<'e> Sources<'e> {
     /// Adds the warning about another version to the entry of a request that ended unsigned.
     async fn with_other_version(&self, entry: Entry, record: &Record) -> Result<Entry, StoreError> {
         let query = ConflictQuery::Stored(record.id);
-        let conflicts = self.engine.conflicting(query).await?;
-        let replaces = versions::replaced(&record.status, &conflicts);
+        let conflicts = conflicts::find(self.store, query).await?;
+        let replaces = conflicts::replaced(&record.status, &conflicts);
         let entry = entry.with("replaces", (!replaces.is_empty()).then(|| hex::encode(replaces)));
-        let Some(warning) = versions::warning(&conflicts) else {
+        let Some(warning) = conflicts::warning(&conflicts) else {
             return Ok(entry);
         };
         let reasons = entry.text("reason").into_iter().chain([warning.message.as_str()]);
@@ -118,7 +118,7 @@ impl<'e> Sources<'e> {
             return Ok(known.clone());
         }
         // From the store: what is in memory may be older than the row.
-        let record = match self.engine.store.request(id).await {
+        let record = match self.store.request(id).await {
             Ok(record) => Some(Arc::new(record)),
             Err(error @ StoreError::Unavailable(_)) => return Err(error),
             Err(_) => None,

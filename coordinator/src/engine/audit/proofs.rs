@@ -14,9 +14,8 @@ use quorate_proto::{
 };
 use tokio::sync::Semaphore;
 
-use super::{super::Engine, rounds::COORDINATOR};
+use super::{Audit, cosigning::COORDINATOR};
 use crate::{
-    api::SignatureAccess,
     error::{from_store, unknown},
     store::{Record, RequestId, StoreError},
 };
@@ -49,16 +48,16 @@ impl Searches {
     }
 }
 
-impl Engine {
+impl Audit {
     /// Has the logs cosigned, and asks each party for its proofs. The coordinator's log contains the
-    /// signature, so it is left out unless `access` allows that.
+    /// signature, so it is left out unless `may_see_signatures` accepts the initiator.
     ///
     /// # Errors
     /// `UNKNOWN` if neither the store nor a log has heard of the request; `UNAVAILABLE` for the store.
     pub(crate) async fn prove(
         &self,
         id: RequestId,
-        access: &SignatureAccess,
+        may_see_signatures: impl FnOnce(Option<&str>) -> bool,
     ) -> Result<v1::RequestProof, Failure> {
         let fresh = async {
             self.copy_trail().await;
@@ -88,7 +87,7 @@ impl Engine {
         let mut searches = Vec::new();
         for number in self.parties() {
             let search = self.ask_party(number, call.clone());
-            searches.push(self.audit.searches.run(number, search));
+            searches.push(self.searches.run(number, search));
         }
         let answers = join_all(searches).await;
         let mut answers: BTreeMap<_, _> = answers.into_iter().flatten().collect();
@@ -104,7 +103,7 @@ impl Engine {
         if record.is_none() && proof.logs.iter().all(|log| log.proofs.is_empty()) {
             return Err(unknown());
         }
-        if !access.allows(record.as_ref().map(|record| record.initiator.as_str())) {
+        if !may_see_signatures(record.as_ref().map(|record| record.initiator.as_str())) {
             proof.logs.retain(|log| log.node != u32::from(COORDINATOR));
         }
         Ok(proof)

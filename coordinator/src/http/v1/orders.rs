@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::{
     CURSOR, Call, Failure, Hex, ID, LIMIT, Problem, Route, SignedStatements, WAIT, each, present,
 };
-use crate::{api::LIST_BYTES, engine::orders::is_over};
+use crate::api::{LIST_BYTES, is_over};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [

@@ -1,0 +1,128 @@
+//! Calls that only the web console makes.
+
+use std::sync::Arc;
+
+use quorate_policy::{
+    amount::Amount,
+    approval::Decision,
+    document::PolicyHash,
+    meter::Metered,
+    passkey::{Assertion, Passkey},
+    statement::Common,
+};
+use quorate_proto::{
+    convert::waiting::WaitingChange,
+    v1::{self, Failure},
+};
+
+use super::{Api, Calls};
+use crate::store::{
+    Record, RequestId,
+    proposals::{Consent, Proposal, Step},
+};
+
+/// Calls that need no session, because sign-in and passkey enrolment use them.
+impl Api {
+    /// Records the signature counter of a verified sign-in assertion.
+    pub(crate) async fn note_sign_count(
+        &self,
+        passkey: &Passkey,
+        assertion: &Assertion,
+    ) -> Result<(), Failure> {
+        self.engine.governance.note_sign_count(passkey, assertion).await
+    }
+
+    /// Returns the text and signatures of the policy in force.
+    pub(crate) fn active_policy_info(&self) -> Result<v1::PolicyInfo, Failure> {
+        self.engine.governance.policy_info(0)
+    }
+
+    /// Stores a policy proposal with its text.
+    pub(crate) async fn add_proposal(
+        &self,
+        proposal: Proposal,
+        text: String,
+    ) -> Result<(), Failure> {
+        self.engine.governance.gather_consent(Step::Propose(proposal, text)).await
+    }
+}
+
+impl Calls {
+    /// Returns a stored request, [presented](Self::present) for this caller.
+    pub(crate) async fn record(&self, id: RequestId) -> Result<Record, Failure> {
+        let mut record = match self.api.engine.requests.record(id).await {
+            Ok(record) => Arc::unwrap_or_clone(record),
+            Err(failure) => return Err(self.api.engine.queries.warn_in_failure(id, failure).await),
+        };
+        record.status = self.present(record.status).await?;
+        Ok(record)
+    }
+
+    /// Returns the requests that wait for approvals or a delay.
+    pub(crate) fn waiting_requests(&self) -> Vec<Arc<Record>> {
+        self.api.engine.requests.waiting()
+    }
+
+    /// Returns the limits that a waiting request would count against, with their remaining quota.
+    pub(crate) async fn limits_used(
+        &self,
+        record: &Record,
+    ) -> Result<Vec<(Metered, Amount)>, Failure> {
+        self.api.engine.queries.limits_used(record).await
+    }
+
+    /// Returns the text that an approver signs to vote on a request.
+    pub(crate) async fn vote_text(
+        &self,
+        id: RequestId,
+        person: &str,
+        credential: &str,
+        decision: Decision,
+    ) -> Result<String, Failure> {
+        self.api.engine.requests.vote_text(id, person, credential, decision).await
+    }
+
+    /// Returns the common fields of a new statement.
+    pub(crate) fn common(&self, person: &str, credential: &str) -> Result<Common, Failure> {
+        self.api.engine.governance.common(person, credential)
+    }
+
+    /// Returns the active and the pending policy version.
+    pub(crate) fn policy_state(&self) -> v1::PolicyState {
+        self.api.engine.governance.policy_state()
+    }
+
+    /// Returns whether signing is frozen, and by whom.
+    pub(crate) fn freeze_state(&self) -> v1::FreezeState {
+        self.api.engine.governance.freeze_state()
+    }
+
+    /// Returns the suspended credentials.
+    pub(crate) fn suspended(&self) -> Vec<v1::Suspended> {
+        self.api.engine.governance.suspended()
+    }
+
+    /// Returns the pending governance changes that can still be vetoed.
+    pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
+        self.api.engine.governance.waiting_changes()
+    }
+
+    /// Returns the proposals based on a policy, and all signatures collected so far.
+    pub(crate) async fn proposals(
+        &self,
+        base: &PolicyHash,
+        now_ms: u64,
+    ) -> Result<(Vec<Proposal>, Vec<Consent>), Failure> {
+        self.api.engine.governance.proposals(base, now_ms).await
+    }
+
+    /// Returns the text of a proposal.
+    pub(crate) async fn proposed(&self, id: [u8; 32]) -> Result<String, Failure> {
+        self.api.engine.governance.proposed(id).await
+    }
+
+    /// Adds a signature to a proposal, or removes a proposal.
+    pub(crate) async fn gather_consent(&self, step: Step) -> Result<(), Failure> {
+        self.api.engine.governance.gather_consent(step).await
+    }
+}

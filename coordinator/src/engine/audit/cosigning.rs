@@ -1,0 +1,327 @@
+//! Rounds of cosigning: each log's latest checkpoint goes to every other party, and their cosignatures go back.
+//!
+//! The coordinator only carries signed texts. What it keeps here saves calls; a witness that holds something else says so.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use futures_util::future::join_all;
+use quorate_audit::{Checkpoint, Cosignature, Offer, Party};
+use quorate_proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
+
+use super::Audit;
+
+/// The coordinator among the numbers of the nodes.
+pub(super) const COORDINATOR: u16 = 0;
+/// Between two rounds that nobody has asked for.
+const PAUSE: Duration = Duration::from_secs(5);
+/// Between the beginnings of two rounds that callers have asked for: a receipt for every payment must not make a round for each.
+const SPACING: Duration = Duration::from_millis(250);
+/// A party that takes longer over one call is left out of the round.
+const CALL: Duration = Duration::from_secs(3);
+/// How often a round is gone through while witnesses hold other checkpoints than was thought: other coordinators have rounds too.
+const PASSES: usize = 3;
+
+/// What a witness has last said of a log.
+#[derive(Default)]
+struct Word {
+    /// The checkpoint that it holds; empty for none.
+    held: String,
+    cosignature: Option<Cosignature>,
+    refusal: WitnessRefusal,
+    /// The root of the checkpoint about which nothing is left to be done with this witness.
+    settled: Option<[u8; 32]>,
+}
+
+struct Known {
+    checkpoint: Checkpoint,
+    words: BTreeMap<u16, Word>,
+}
+
+#[derive(Default)]
+pub(super) struct Rounds {
+    /// Held during a round. When the last one began that had everything published first.
+    fresh: tokio::sync::Mutex<Option<Instant>>,
+    logs: Mutex<BTreeMap<u16, Known>>,
+}
+
+/// An offer on its way to a witness: whose log, and the offer.
+type Offered = (u16, Offer);
+
+fn party(number: u16) -> Party {
+    match number {
+        COORDINATOR => Party::Coordinator,
+        node => Party::Node(node),
+    }
+}
+
+impl Rounds {
+    fn logs(&self) -> MutexGuard<'_, BTreeMap<u16, Known>> {
+        self.logs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes a party's word for its latest checkpoint. A node must not pass a log off as another's, least of all as a coordinator's, which
+    /// no cluster file vouches for.
+    fn look(&self, number: u16, text: &str) -> Option<()> {
+        let checkpoint: Checkpoint = text.parse().ok()?;
+        if checkpoint.origin().party() != party(number) {
+            return None;
+        }
+        let mut logs = self.logs();
+        let before = logs.remove(&number);
+        let before = before.filter(|known| known.checkpoint.origin() == checkpoint.origin());
+        let words = before.map(|known| known.words).unwrap_or_default();
+        logs.insert(number, Known { checkpoint, words });
+        Some(())
+    }
+
+    /// The witnesses that have not seen a log as it is, each with what it holds.
+    fn due(&self, log: u16, present: &[u16]) -> Vec<(u16, String)> {
+        let logs = self.logs();
+        let Some(known) = logs.get(&log) else {
+            return Vec::new();
+        };
+        let others = present.iter().filter(|witness| **witness != log);
+        let due = others.filter_map(|witness| match known.words.get(witness) {
+            Some(word) if word.settled.as_ref() == Some(known.checkpoint.root()) => None,
+            word => Some((*witness, word.map(|it| it.held.clone()).unwrap_or_default())),
+        });
+        due.collect()
+    }
+
+    fn offer(&self, log: u16, text: &str) -> Option<Offer> {
+        let offer: Offer = text.parse().ok()?;
+        let is_own = self.logs().get(&log)?.checkpoint.origin() == offer.checkpoint().origin();
+        is_own.then_some(offer)
+    }
+
+    fn change(&self, log: u16, witness: u16, change: impl FnOnce(&mut Word)) {
+        if let Some(known) = self.logs().get_mut(&log) {
+            change(known.words.entry(witness).or_default());
+        }
+    }
+
+    /// Takes a verdict in. The cosignature, if there is one for the log to keep.
+    fn hear(
+        &self,
+        witness: u16,
+        (log, offer): &Offered,
+        verdict: &WitnessVerdict,
+    ) -> Option<Cosignature> {
+        let (checkpoint, refusal) = (offer.checkpoint(), verdict.refusal());
+        let cosignature = verdict.cosignature.parse::<Cosignature>().ok();
+        let cosignature = cosignature.filter(|it| {
+            it.witness() == party(witness) && it.checkpoint().root() == checkpoint.root()
+        });
+        // Nobody could tell a coordinator's cosignature from anybody's.
+        let passed_on = cosignature.clone().filter(|_| witness != COORDINATOR);
+        self.change(*log, witness, |word| {
+            word.refusal = refusal;
+            match refusal {
+                WitnessRefusal::Stale => {
+                    let held = verdict.held.parse::<Checkpoint>();
+                    word.held = held.map(|held| held.to_string()).unwrap_or_default();
+                }
+                WitnessRefusal::Fork | WitnessRefusal::Shrunk => {
+                    word.settled = Some(*checkpoint.root());
+                }
+                _ if cosignature.is_some() => {
+                    word.held = checkpoint.to_string();
+                    word.settled = (witness == COORDINATOR).then(|| *checkpoint.root());
+                    word.cosignature = cosignature;
+                }
+                _ => word.refusal = WitnessRefusal::Other,
+            }
+        });
+        passed_on
+    }
+
+    fn list(&self) -> Vec<v1::LogInfo> {
+        let witness = |(node, word): (&u16, &Word)| {
+            let cosignature = word.cosignature.as_ref();
+            v1::LogWitness {
+                node: (*node).into(),
+                size: cosignature.map_or(0, |it| it.checkpoint().size()),
+                cosignature: cosignature.map(ToString::to_string).unwrap_or_default(),
+                refusal: word.refusal.into(),
+            }
+        };
+        let log = |(node, known): (&u16, &Known)| {
+            let nodes = known.words.iter().filter(|(by, _)| **by != COORDINATOR);
+            v1::LogInfo {
+                node: (*node).into(),
+                origin: known.checkpoint.origin().to_string(),
+                size: known.checkpoint.size(),
+                checkpoint: known.checkpoint.to_string(),
+                witnesses: nodes.map(witness).collect(),
+            }
+        };
+        self.logs().iter().map(log).collect()
+    }
+}
+
+impl Audit {
+    /// The logs as the last round has left them.
+    pub(crate) fn logs(&self) -> Vec<v1::LogInfo> {
+        self.rounds.list()
+    }
+
+    pub(super) async fn keep_cosigned(&self) {
+        loop {
+            tokio::time::sleep(PAUSE).await;
+            let _turn = self.rounds.fresh.lock().await;
+            self.round(false).await;
+        }
+    }
+
+    /// Has everything cosigned that any party has appended by now. Callers that wait together share a round.
+    pub(super) async fn cosign_now(&self) {
+        let asked = Instant::now();
+        let mut fresh = self.rounds.fresh.lock().await;
+        if fresh.is_none_or(|begun| begun <= asked) {
+            let since = fresh.map_or(SPACING, |begun| begun.elapsed());
+            tokio::time::sleep(SPACING.saturating_sub(since)).await;
+            let begun = Instant::now();
+            self.round(true).await;
+            *fresh = Some(begun);
+        }
+    }
+
+    /// This coordinator and every node of its cluster file.
+    pub(super) fn parties(&self) -> impl Iterator<Item = u16> {
+        let nodes = self.cluster.nodes.iter().map(|node| node.index);
+        core::iter::once(COORDINATOR).chain(nodes)
+    }
+
+    /// Makes calls side by side. The answers of those that have given one in time.
+    async fn ask_parties(&self, calls: Vec<(u16, WitnessCall)>) -> BTreeMap<u16, WitnessAnswer> {
+        let mut asked = Vec::new();
+        for (number, call) in calls {
+            asked.push(tokio::time::timeout(CALL, self.ask_party(number, call)));
+        }
+        let answers = join_all(asked).await.into_iter();
+        answers.flatten().flatten().collect()
+    }
+
+    pub(super) async fn ask_party(
+        &self,
+        number: u16,
+        call: WitnessCall,
+    ) -> Option<(u16, WitnessAnswer)> {
+        let answer = if number == COORDINATOR {
+            self.recorder.answer(call).await
+        } else {
+            let link = self.links.get(number)?;
+            self.witnesses.ask(&link, call).await
+        };
+        Some((number, answer?))
+    }
+
+    async fn round(&self, publish: bool) {
+        let look = WitnessCall { publish, ..WitnessCall::default() };
+        let calls = self.parties().map(|number| (number, look.clone()));
+        let answers = self.ask_parties(calls.collect()).await;
+        let mut present: Vec<u16> = answers
+            .iter()
+            .filter_map(|(number, answer)| {
+                let looked = self.rounds.look(*number, &answer.checkpoint);
+                looked.map(|()| *number)
+            })
+            .collect();
+        for _ in 0..PASSES {
+            let offers = self.gather_offers(&mut present).await;
+            if !self.have_cosigned(offers, &mut present).await {
+                return;
+            }
+        }
+    }
+
+    /// As [`Self::ask_parties`]. Who does not answer is not waited for again in this round.
+    async fn ask_present(
+        &self,
+        calls: Vec<(u16, WitnessCall)>,
+        present: &mut Vec<u16>,
+    ) -> BTreeMap<u16, WitnessAnswer> {
+        let calls: Vec<_> =
+            calls.into_iter().filter(|(number, _)| present.contains(number)).collect();
+        let asked: Vec<u16> = calls.iter().map(|(number, _)| *number).collect();
+        let answers = self.ask_parties(calls).await;
+        present.retain(|number| !asked.contains(number) || answers.contains_key(number));
+        answers
+    }
+
+    /// The offers that are due, by witness.
+    async fn gather_offers(&self, present: &mut Vec<u16>) -> BTreeMap<u16, Vec<Offered>> {
+        let rounds = &self.rounds;
+        let (mut calls, mut due) = (Vec::new(), BTreeMap::new());
+        for log in present.iter() {
+            let (witnesses, held): (Vec<u16>, _) = rounds.due(*log, present).into_iter().unzip();
+            if !witnesses.is_empty() {
+                let call = WitnessCall { held, ..WitnessCall::default() };
+                calls.push((*log, call));
+                due.insert(*log, witnesses);
+            }
+        }
+        let mut offers: BTreeMap<u16, Vec<Offered>> = BTreeMap::new();
+        for (log, answer) in self.ask_present(calls, present).await {
+            // It may have grown since.
+            rounds.look(log, &answer.checkpoint);
+            let witnesses = due.remove(&log).unwrap_or_default();
+            for (witness, text) in witnesses.into_iter().zip(&answer.offers) {
+                match rounds.offer(log, text) {
+                    Some(offer) => offers.entry(witness).or_default().push((log, offer)),
+                    // What the witness said that it holds may be the reason; it is asked again.
+                    None => rounds.change(log, witness, |word| word.held.clear()),
+                }
+            }
+        }
+        offers
+    }
+
+    /// Takes offers to their witnesses, and cosignatures back. Whether some witness wants an offer from another checkpoint.
+    async fn have_cosigned(
+        &self,
+        mut offers: BTreeMap<u16, Vec<Offered>>,
+        present: &mut Vec<u16>,
+    ) -> bool {
+        let rounds = &self.rounds;
+        let calls = offers.iter().map(|(witness, offers)| {
+            let call = WitnessCall {
+                offers: offers.iter().map(|(_, offer)| offer.to_string()).collect(),
+                ..WitnessCall::default()
+            };
+            (*witness, call)
+        });
+        let calls = calls.collect();
+        let mut given: BTreeMap<u16, Vec<(u16, Cosignature)>> = BTreeMap::new();
+        let mut is_stale = false;
+        for (witness, answer) in self.ask_present(calls, present).await {
+            let offers = offers.remove(&witness).unwrap_or_default();
+            for (offered, verdict) in offers.iter().zip(&answer.verdicts) {
+                is_stale |= verdict.refusal() == WitnessRefusal::Stale;
+                if let Some(cosignature) = rounds.hear(witness, offered, verdict) {
+                    let of_log = given.entry(offered.0).or_default();
+                    of_log.push((witness, cosignature));
+                }
+            }
+        }
+        let calls = given.iter().map(|(log, given)| {
+            let call = WitnessCall {
+                cosignatures: given.iter().map(|(_, it)| it.to_string()).collect(),
+                ..WitnessCall::default()
+            };
+            (*log, call)
+        });
+        let calls = calls.collect();
+        for log in self.ask_present(calls, present).await.into_keys() {
+            for (witness, cosignature) in given.remove(&log).unwrap_or_default() {
+                let root = *cosignature.checkpoint().root();
+                rounds.change(log, witness, |word| word.settled = Some(root));
+            }
+        }
+        is_stale
+    }
+}

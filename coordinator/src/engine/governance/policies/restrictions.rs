@@ -1,0 +1,143 @@
+//! Restrictions: accepting one, and listing those in force. They are stored among the policies, as version 0.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
+    document::restriction::{self, Restriction},
+    governance::SignedDocument,
+    records::{Moment, RecordId, RestrictionError, Room},
+};
+use quorate_proto::{
+    v1::{self, Failure, FailureCode},
+    versions,
+};
+use quorate_service::metrics::{Figure, Scrape};
+
+use super::{off_runtime, refused, signed_document};
+use crate::{
+    clock,
+    engine::{deadlines::Wake, governance::Governance},
+};
+
+const IN_FORCE: Figure = Figure::gauge(
+    "restrictions",
+    "Denies, limits, delays and parts of block lists that hold beside the policy",
+);
+const LISTED: Figure = Figure::gauge("block_list_addresses", "Addresses on all block lists");
+
+fn not_taken(error: &RestrictionError) -> Failure {
+    let (code, hint) = match error {
+        RestrictionError::Record(error) => {
+            return refused(error).hint(
+                "nothing is restricted by it; a guardian signs one alone, people as for a tightening",
+            );
+        }
+        RestrictionError::Full { .. } => (
+            FailureCode::Denied,
+            "`quorate tighten lift` drafts the policy that makes room; a freeze needs none",
+        ),
+        RestrictionError::Lifted => (FailureCode::Conflict, "give it another `issued`"),
+        RestrictionError::Unknown(_) => {
+            (FailureCode::Unknown, "`quorate policy show` has the names")
+        }
+        _ => (FailureCode::NotAuthorised, "or tighten the policy itself"),
+    };
+    Failure::new(code, error.to_string()).hint(hint)
+}
+
+impl Governance {
+    /// Takes a restriction in, durably, and gives it to every connected node.
+    ///
+    /// # Errors
+    /// What the records refuse; `VERSION` while a node could not follow it. One that is in force is handed on again and is no error.
+    pub(crate) async fn restrict(
+        self: &Arc<Self>,
+        request: v1::InstallPolicy,
+    ) -> Result<v1::RestrictionAdded, Failure> {
+        if !Restriction::is_one(&request.document) {
+            let message = format!("a restriction begins with `{}`", restriction::FIRST_LINE);
+            return Err(Failure::new(FailureCode::Malformed, message)
+                .hint("save it as UTF-8 without a byte-order mark"));
+        }
+        let signed = signed_document(&request.document, &request.signatures)?;
+        let record = RecordId::of_text(&signed.document);
+        self.keep_restriction(&record, &signed).await?;
+        // Without the turn for orders: a node that hangs must not let restrictions keep a freeze or a suspension waiting.
+        Ok(v1::RestrictionAdded {
+            record: Bytes::copy_from_slice(record.as_bytes()),
+            nodes: self.give_policy(&request).await,
+        })
+    }
+
+    async fn keep_restriction(
+        self: &Arc<Self>,
+        id: &RecordId,
+        signed: &SignedDocument,
+    ) -> Result<(), Failure> {
+        let _one_at_a_time = self.lock_administration().await;
+        let now_ms = clock::now_ms();
+        let before = self.policies.records();
+        let (is_known, document) = (before.follows(id), signed.clone());
+        let after = off_runtime(move || {
+            let after = before.with_restriction(&document, Moment::of_wall(now_ms));
+            after.map_err(|error| not_taken(&error))
+        });
+        let after = after.await?;
+        if is_known {
+            return Ok(());
+        }
+        if !self.has_defence(now_ms) {
+            self.check_links(versions::DEFENCE, "restrictions")?;
+        }
+        self.note_sign_counts(&signed.signatures).await?;
+        self.keep_records(after, &[*id]).await?;
+        let by = signed.signatures.first().map(|first| first.person());
+        tracing::warn!(record = %id, by, "restriction taken in");
+        self.deadlines.add(now_ms, Wake::Everything);
+        Ok(())
+    }
+
+    /// Whether something is in force that only builds with restrictions know.
+    pub(super) fn has_defence(&self, now_ms: u64) -> bool {
+        let (records, now) = (&self.policies.pages().records, Moment::of_wall(now_ms));
+        let policy = records.in_force(&now);
+        policy.is_some_and(|policy| policy.document().needs_defence_support())
+            || records.restrictions(&now).next().is_some()
+    }
+
+    pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {
+        let (pages, now) = (self.policies.pages(), Moment::of_wall(clock::now_ms()));
+        let all = pages.records.restrictions(&now).map(|one| one.takes);
+        let all = all.fold(Room::default(), Room::and);
+        scrape.put(&IN_FORCE, &[], all.restrictions);
+        scrape.put(&LISTED, &[], all.addresses);
+    }
+
+    /// The restrictions in force but these, as many as fit an answer.
+    pub(crate) fn restrictions(
+        &self,
+        have: &BTreeSet<RecordId>,
+        max_bytes: usize,
+    ) -> Vec<v1::RestrictionInfo> {
+        let pages = self.policies.pages();
+        let now = Moment::of_wall(clock::now_ms());
+        let all = pages.records.restrictions(&now);
+        let infos = all.filter_map(|one| {
+            let record = Some(one.restriction.record).filter(|record| !have.contains(record))?;
+            let mut rows = pages.rows.iter();
+            let row = rows.find(|row| row.hash.as_ref() == record.as_bytes())?;
+            Some(v1::RestrictionInfo {
+                document: row.document.clone(),
+                guardian: one.guardian.clone().unwrap_or_default(),
+                since_ms: one.since_ms,
+            })
+        });
+        let mut size = 0_usize;
+        let fits = |info: &v1::RestrictionInfo| {
+            size = size.saturating_add(info.encoded_len());
+            size <= max_bytes
+        };
+        infos.take_while(fits).collect()
+    }
+}

@@ -1,0 +1,33 @@
+//! Key metrics.
+
+use quorate_core::id::Purpose;
+use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+
+use super::KeyLifecycle;
+use crate::clock;
+
+const KEYS: Figure = Figure::gauge("keys", "Keys in use");
+const OVERDUE: Figure = Figure::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
+const OLDEST: Figure = Figure::gauge(
+    "oldest_sharing_timestamp_seconds",
+    "Since when the oldest shares of any key in use are active",
+);
+pub(in crate::engine) const SCHEMES: [Purpose; 3] =
+    [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecdsa];
+
+impl KeyLifecycle {
+    pub(in crate::engine) fn report_keys(&self, scrape: &mut Scrape) {
+        let now_ms = clock::now_ms();
+        let mut keys = self.keys.all();
+        keys.retain(|key| !key.ended);
+        for scheme in SCHEMES {
+            let of_scheme = keys.iter().filter(|key| key.package.purpose() == scheme);
+            scrape.put(&KEYS, &[("scheme", scheme.as_str())], of_scheme.count());
+        }
+        let dues = keys.iter().filter_map(|key| self.due(key, now_ms));
+        scrape.put(&OVERDUE, &[], dues.filter(|due| due.overdue).count());
+        if let Some(since_ms) = keys.iter().map(|key| key.since_ms).min() {
+            scrape.put(&OLDEST, &[], Milliseconds(since_ms));
+        }
+    }
+}

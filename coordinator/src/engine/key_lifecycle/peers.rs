@@ -1,0 +1,68 @@
+//! Loads keys, key operations and evidence that other coordinators have stored.
+
+use std::sync::Arc;
+
+use quorate_proto::v1::Failure;
+
+use super::{KeyLifecycle, operations};
+use crate::{
+    error::from_store,
+    keys::{Key, Keys},
+    store::{Store, StoreError},
+};
+
+/// Every key of a store that can be used, and each generation as `note` is told of it.
+///
+/// # Errors
+/// Those of the store.
+pub(super) async fn read_keys(
+    store: &dyn Store,
+    mut note: impl FnMut(crate::store::KeyRow),
+) -> Result<Keys, StoreError> {
+    let keys = Keys::default();
+    for row in store.keys().await? {
+        if let Some(key) = Key::read(&row)? {
+            keys.insert(Arc::new(key));
+        }
+        note(row);
+    }
+    for row in store.sharings().await? {
+        keys.follow(&row)?;
+    }
+    Ok(keys)
+}
+
+impl KeyLifecycle {
+    pub(in crate::engine) async fn follow_keys(&self) -> Result<(), Failure> {
+        let read = read_keys(&*self.store, |row| self.ceremonies.note(row));
+        for key in read.await.map_err(from_store)?.all() {
+            // What is stored here meanwhile may be newer than what was read.
+            let known = self.keys.get(&key.id());
+            if known.is_none_or(|known| known.place() < key.place()) {
+                self.keys.insert(key);
+            }
+        }
+        self.end_keys();
+        Ok(())
+    }
+
+    pub(in crate::engine) async fn follow_alerts(&self) -> Result<(), Failure> {
+        for row in self.store.evidence().await.map_err(from_store)? {
+            self.signing.convict(row.node);
+        }
+        for set in self.store.failed_sets().await.map_err(from_store)? {
+            if set.at_ms >= self.config.signing.forgive_failures_before_ms {
+                self.signing.remember_failures(set);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reloads the key operations.
+    pub(in crate::engine) async fn follow_operations(&self) -> Result<(), Failure> {
+        let rows = self.store.key_orders(operations::KEPT).await;
+        self.orders.follow(rows.map_err(from_store)?);
+        self.end_keys();
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+//! Lists, search and retention of stored requests and events.
+
+use std::sync::Arc;
+
+use quorate_proto::v1::Failure;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    audit::Audit, governance::Governance, key_lifecycle::KeyLifecycle, requests::Requests,
+    resources::Resources,
+};
+use crate::{
+    config::Config,
+    error::from_store,
+    store::{
+        EventRow, Store,
+        lists::{Page, Query},
+    },
+};
+
+mod conflict_warnings;
+mod limits;
+mod retention;
+mod search;
+
+/// Answers queries over the store, and maintains its search index and archive.
+pub(crate) struct Queries {
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    stopping: CancellationToken,
+    audit: Arc<Audit>,
+    governance: Arc<Governance>,
+    key_lifecycle: Arc<KeyLifecycle>,
+    requests: Arc<Requests>,
+    /// One batch for the index of payments at a time.
+    indexing: tokio::sync::Mutex<()>,
+}
+
+impl Queries {
+    pub(super) fn new(
+        resources: &Resources,
+        audit: Arc<Audit>,
+        governance: Arc<Governance>,
+        key_lifecycle: Arc<KeyLifecycle>,
+        requests: Arc<Requests>,
+    ) -> Self {
+        Self {
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            stopping: resources.stopping.clone(),
+            audit,
+            governance,
+            key_lifecycle,
+            requests,
+            indexing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// One page of requests, newest first.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
+        self.store.page(query).await.map_err(from_store)
+    }
+
+    /// Rows of the audit trail that follow this one, oldest first.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`; `INTERNAL` if they do not chain.
+    pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
+        self.store.events(after, limit).await.map_err(from_store)
+    }
+}

@@ -1,0 +1,94 @@
+//! What waits for people: requests with the limits that they would use, and proposals.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, mpsc},
+};
+
+use quorate_policy::{
+    amount::Amount,
+    conflict::ConflictKey,
+    evaluate::{Facts, Fraction, explain},
+    ledger::{LedgerView, ScopeKey},
+    meter::{Metered, Weighed},
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{self, Failure},
+};
+
+use super::Queries;
+use crate::{
+    clock,
+    division::Weigher,
+    error::from_store,
+    store::{Case, Decision, Judgement, Record},
+};
+
+/// A ledger that tells which limits a decision asks about, and what each has left.
+struct Overheard<'a> {
+    weigher: Weigher<'a>,
+    listener: &'a mpsc::Sender<(Metered, Amount)>,
+}
+
+impl LedgerView for Overheard<'_> {
+    fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
+        self.weigher.sum(scope, since_ms)
+    }
+
+    fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
+        self.weigher.count(scope, since_ms)
+    }
+
+    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
+        self.weigher.conflict(raw_digest)
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.weigher.duplicate(raw_digest, uses)
+    }
+
+    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        self.weigher.holder(key, now_ms)
+    }
+
+    fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
+        // Whoever asked may have gone away.
+        let _gone = self.listener.send((asked.clone(), self.weigher.left(asked, uses)));
+        Some(Weighed::Fits)
+    }
+}
+
+impl Queries {
+    /// The limits over time that a waiting request would count in, each with what it has left now.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(crate) async fn limits_used(
+        &self,
+        record: &Record,
+    ) -> Result<Vec<(Metered, Amount)>, Failure> {
+        let Ok((intake, policy)) = self.requests.reread(record) else {
+            return Ok(Vec::new());
+        };
+        let nodes = self.requests.nodes(&intake);
+        let (listener, heard) = mpsc::channel();
+        let judge = Arc::new(move |case: &Case<'_>| {
+            let facts = Facts {
+                now_ms: case.now_ms,
+                first_seen_ms: Some(case.first_seen_ms),
+                frozen: false,
+                ledger: &Overheard { weigher: Weigher::new(case, &nodes), listener: &listener },
+                share_of_limit: Fraction::WHOLE,
+            };
+            let keys = PackageKeys(&intake.key.package);
+            let _verdict =
+                explain(policy.document(), policy.hash(), &keys, &intake.signed, &[], &facts);
+            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
+        });
+        self.store.weigh(record.id, judge, clock::now_ms()).await.map_err(from_store)?;
+        // Several rules may have the same limit.
+        let distinct = heard.try_iter().map(|it| ((it.0.meter.clone(), it.0.limit), it));
+        Ok(BTreeMap::from_iter(distinct).into_values().collect())
+    }
+}

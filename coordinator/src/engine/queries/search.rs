@@ -1,0 +1,95 @@
+//! Search over payments, and the task that keeps its index.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use quorate_policy::{
+    chain::Asset,
+    document::Document,
+    transaction::{Scheme, WalletKeys},
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{Failure, FailureCode},
+};
+
+use super::Queries;
+use crate::{
+    error::from_store,
+    keys::Key,
+    store::{
+        StoreError,
+        search::{Found, Indexed, KeyFinder, Search},
+    },
+};
+
+/// How often the index is brought up to date, and so how much of that is left to a search.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The pause after a failure.
+const SETBACK: Duration = Duration::from_secs(30);
+
+impl WalletKeys for Key {
+    fn scheme(&self) -> Option<Scheme> {
+        PackageKeys(&self.package).scheme()
+    }
+
+    fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>> {
+        PackageKeys(&self.package).public_key_at(path)
+    }
+}
+
+/// All that a document gives a name, allows at an address or has a rule for.
+fn assets(document: &Document) -> BTreeSet<Asset> {
+    let named = document.assets().iter().map(|entry| &entry.asset);
+    let listed = document.addresses().iter().flat_map(|entry| &entry.assets);
+    let ruled = document.rules().iter().flat_map(|rule| rule.matches.assets.iter().flatten());
+    named.chain(listed).chain(ruled).copied().collect()
+}
+
+impl Queries {
+    /// One page of payments, among all that were submitted before this call.
+    ///
+    /// # Errors
+    /// `MALFORMED` for what [`Search::check`] refuses, and where the asset is needed; `UNAVAILABLE`.
+    pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
+        search.check().map_err(|bad| {
+            Failure::new(FailureCode::Malformed, bad.to_string())
+                .hint("correct it, or leave it out")
+        })?;
+        while self.index_some().await.map_err(from_store)? == Indexed::Behind {}
+        let known = self.governance.policy().map(|policy| assets(policy.document()));
+        self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
+    }
+
+    /// Keeps the index of payments up to date until shutdown.
+    pub(crate) async fn index_payments(self: Arc<Self>) {
+        loop {
+            let began = Instant::now();
+            let pause = match self.index_some().await {
+                Ok(Indexed::Behind) => Duration::ZERO,
+                // Payments of today come first.
+                Ok(Indexed::Newest) => began.elapsed(),
+                Ok(Indexed::All) => PAUSE,
+                Err(error) => {
+                    tracing::warn!(%error, "the index of payments stays behind for now");
+                    SETBACK
+                }
+            };
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                () = self.stopping.cancelled() => return,
+            }
+        }
+    }
+
+    async fn index_some(&self) -> Result<Indexed, StoreError> {
+        let _turn = self.indexing.lock().await;
+        let all = self.key_lifecycle.keys().all();
+        let keys: KeyFinder =
+            Arc::new(move |id| Some(all.iter().find(|key| key.id() == *id).cloned()?));
+        self.store.index_payments(keys).await
+    }
+}

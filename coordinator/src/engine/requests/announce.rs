@@ -1,0 +1,138 @@
+//! Telling the nodes of a request, collecting their first-seen receipts, and taking it back.
+
+use std::{sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_proto::{
+    link::Receipt,
+    v1::{self, coordinator_frame, node_frame},
+};
+
+use super::Requests;
+use crate::{
+    clock,
+    keys::Key,
+    links::{CallError, Link},
+    store::{Record, RequestId},
+};
+
+/// How long a node may take to store an announcement.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Requests {
+    /// Tells every connected node; the others hear of it when they connect.
+    pub(super) fn announce(self: &Arc<Self>, record: &Record) {
+        for link in self.links.all() {
+            self.announce_to(&link, record);
+        }
+    }
+
+    /// Tells one node, unless it has already said that it knows.
+    pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Record) {
+        if record.receipts.contains_key(&link.index()) {
+            return;
+        }
+        let (requests, link, id) = (Arc::clone(self), Arc::clone(link), record.id);
+        let intent = record.status.signed_intent.clone();
+        self.tasks.spawn(async move { requests.ask_receipt(&link, id, intent).await });
+    }
+
+    async fn ask_receipt(&self, link: &Link, id: RequestId, signed_intent: Bytes) {
+        let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
+        let call = link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT);
+        match call.await {
+            Ok(node_frame::Body::Receipt(receipt)) => self.take_receipt(link, id, receipt).await,
+            Ok(_) => tracing::warn!(
+                node = link.index(),
+                "an announcement was answered by something else"
+            ),
+            Err(CallError::Gone) => {}
+            Err(error) => {
+                tracing::warn!(request = %id, node = link.index(), %error, "not announced");
+            }
+        }
+    }
+
+    /// Has more than half of the nodes that keep the limits note the request's name, where those who sign are fewer.
+    pub(super) async fn have_noted(&self, record: &Arc<Record>, key: &Key) -> Arc<Record> {
+        let keepers = self.governance.keepers();
+        let Some(keepers) = keepers.at(clock::now_ms()) else {
+            return Arc::clone(record);
+        };
+        let members = key.package.nodes().values();
+        let members = members.filter_map(|node| self.links.roster().index(node));
+        let others = members.filter(|index| !keepers.contains(&index.get()));
+        let threshold = usize::from(key.package.params().threshold());
+        let signers = threshold.saturating_sub(others.count());
+        let receipts = record.receipts.keys().filter(|node| keepers.contains(node));
+        let noted = signers.max(receipts.count());
+        if noted.saturating_mul(2) > keepers.len() {
+            return Arc::clone(record);
+        }
+        let links = self.links.all().into_iter();
+        let silent = links.filter(|link| {
+            keepers.contains(&link.index()) && !record.receipts.contains_key(&link.index())
+        });
+        let asked = silent.map(|link| async move {
+            let intent = record.status.signed_intent.clone();
+            self.ask_receipt(&link, record.id, intent).await;
+        });
+        futures_util::future::join_all(asked).await;
+        self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
+    }
+
+    /// Keeps a receipt that is this node's, about this request, and signed.
+    async fn take_receipt(&self, link: &Link, id: RequestId, receipt: v1::Receipt) {
+        let bytes = receipt.signed_receipt;
+        let cluster = self.cluster.cluster_id.as_str();
+        let member = self.links.roster().get(&link.node());
+        let receipt =
+            member.and_then(|member| Receipt::decode_time(&bytes, cluster, &member.identity));
+        let valid = receipt.is_some_and(|receipt| {
+            receipt.intent == *id.as_bytes() && receipt.node_id == *link.node().as_bytes()
+        });
+        if !valid {
+            tracing::warn!(request = %id, node = link.index(), "dropped a receipt that does not verify");
+            return;
+        }
+        if let Err(error) =
+            self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
+        {
+            tracing::warn!(request = %id, node = link.index(), %error, "a receipt was not stored");
+            return;
+        }
+        if let Some(live) = self.live().get_mut(&id) {
+            let mut record = Record::clone(&live.record);
+            record.receipts.entry(link.index()).or_insert(bytes);
+            live.record = Arc::new(record);
+        }
+    }
+
+    /// Tells the nodes that a request will not be signed.
+    pub(super) fn withdraw(&self, record: &Record, reason: &str) {
+        for link in self.links.all() {
+            let withdraw = v1::Withdraw {
+                intent_digest: record.status.request_id.clone(),
+                reason: reason.to_owned(),
+            };
+            // A node that does not hear of it drops the request when it expires.
+            let _unheard = link.tell(coordinator_frame::Body::Withdraw(withdraw));
+        }
+    }
+
+    /// Handles a first-seen acknowledgement that a node sends unasked.
+    pub(in crate::engine) fn on_acknowledgement(
+        self: &Arc<Self>,
+        link: &Arc<Link>,
+        receipt: v1::Receipt,
+    ) {
+        let Some((_, intent)) = Receipt::about(&receipt.signed_receipt) else {
+            return;
+        };
+        let (requests, link) = (Arc::clone(self), Arc::clone(link));
+        let id = RequestId::from_bytes(intent);
+        if self.peek(id).is_some() {
+            self.tasks.spawn(async move { requests.take_receipt(&link, id, receipt).await });
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Request and signing metrics.
+
+use std::{collections::BTreeMap, time::Instant};
+
+use quorate_core::id::Purpose;
+use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally, Timings};
+
+use super::Requests;
+use crate::{clock, engine::key_lifecycle::SCHEMES, signing::Outcome, state::State, store::Record};
+
+const ENDED: Figure =
+    Figure::counter("requests_ended", "Requests that this process took in, by how they ended");
+const LIVE: Figure = Figure::gauge("requests_live", "Requests that have not ended");
+const LIVE_LIMIT: Figure = Figure::gauge(
+    "requests_live_limit",
+    "With so many requests that have not ended no more are taken in",
+);
+const STUCK: Figure = Figure::gauge(
+    "signature_wait_seconds",
+    "How long the request has waited that was allowed first and has no signature yet",
+);
+const WAIT: Figure = Figure::histogram(
+    "time_to_signature_seconds",
+    "From submission to release, approvals and delays included",
+);
+const SIGNING: Figure = Figure::histogram(
+    "signing_duration_seconds",
+    "From asking the nodes to all signatures of a request",
+);
+const SIGNERS: Figure = Figure::counter(
+    "signer_turns",
+    "How often a node was asked to sign a request, by what came of it",
+);
+/// What can come of asking a node to sign. `unused`: it was late, or another signer failed.
+const TURNS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unused"];
+
+/// What is counted as it happens.
+#[derive(Debug)]
+pub(super) struct Counts {
+    ended: Tally<State>,
+    waits: Timings,
+    signing: [(Purpose, Timings); 3],
+    turns: Tally<(u16, &'static str)>,
+}
+
+impl Default for Counts {
+    fn default() -> Self {
+        Self {
+            ended: Tally::default(),
+            waits: Timings::of_waits(),
+            signing: SCHEMES.map(|scheme| (scheme, Timings::default())),
+            turns: Tally::default(),
+        }
+    }
+}
+
+impl Counts {
+    /// A request has ended. It counts where it `arrived`, so that coordinators which share a store count it once.
+    pub(super) fn end(&self, record: &Record, arrived: Option<Instant>) {
+        let Some(arrived) = arrived else { return };
+        self.ended.count(record.state);
+        if record.state == State::Released {
+            self.waits.note(arrived.elapsed());
+        }
+    }
+
+    /// Nodes were asked to sign.
+    pub(super) fn run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
+        let (found, signed) = (&outcome.found, outcome.result.as_ref().ok());
+        let timings = self.signing.iter().find(|(of, _)| *of == scheme);
+        if let (Some(_), Some((_, timings))) = (signed, timings) {
+            timings.note(begun.elapsed());
+        }
+        for node in found.asked.union(&found.refused) {
+            let turn = if signed.is_some_and(|it| it.signers.contains(&u32::from(*node))) {
+                "signed"
+            } else if found.alarms.contains(node) {
+                "alarm"
+            } else if found.full.contains(node) {
+                "no_room"
+            } else if found.refused.contains(node) {
+                "refused"
+            } else {
+                "unused"
+            };
+            self.turns.count((*node, turn));
+        }
+    }
+}
+
+impl Requests {
+    pub(in crate::engine) fn report_requests(&self, scrape: &mut Scrape) {
+        let (mut live, mut first_ms) = (BTreeMap::<State, u64>::new(), u64::MAX);
+        for request in self.live().values() {
+            let record = &request.record;
+            let count = live.entry(record.state).or_default();
+            *count = count.saturating_add(1);
+            if matches!(record.state, State::Reserved | State::Signing) {
+                first_ms = first_ms.min(record.status.updated_ms);
+            }
+        }
+        for state in State::ALL {
+            let labels = [("state", state.as_str())];
+            if state.is_final() {
+                scrape.put(&ENDED, &labels, self.counts.ended.of(&state));
+            } else {
+                let count = live.get(&state).copied().unwrap_or_default();
+                scrape.put(&LIVE, &labels, count);
+            }
+        }
+        scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
+        let waited_ms = clock::now_ms().saturating_sub(first_ms);
+        scrape.put(&STUCK, &[], Milliseconds(waited_ms));
+        self.counts.waits.report(scrape, &WAIT, &[]);
+        for (scheme, timings) in &self.counts.signing {
+            timings.report(scrape, &SIGNING, &[("scheme", scheme.as_str())]);
+        }
+    }
+
+    /// Reports how often a node was asked to sign, by result.
+    pub(in crate::engine) fn report_signer_turns(&self, scrape: &mut Scrape, node: u16) {
+        let number = node.to_string();
+        for turn in TURNS {
+            let labels = [("node", number.as_str()), ("result", turn)];
+            scrape.put(&SIGNERS, &labels, self.counts.turns.of(&(node, turn)));
+        }
+    }
+
+    pub(in crate::engine) fn report_risk_gate(&self, scrape: &mut Scrape) {
+        self.gate.report(scrape);
+    }
+}

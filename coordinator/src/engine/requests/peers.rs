@@ -1,0 +1,57 @@
+//! Follows and takes over the requests of other coordinators that share the database.
+
+use std::sync::Arc;
+
+use quorate_proto::v1::Failure;
+
+use super::Requests;
+use crate::{
+    clock,
+    engine::deadlines::Wake,
+    error::from_store,
+    state::State,
+    store::{RequestId, StoreError},
+};
+
+/// How soon a request is looked at again that another coordinator is at work on, in milliseconds.
+const LOOK_AGAIN_MS: u64 = 2_000;
+
+impl Requests {
+    /// Takes a request in as it is stored.
+    pub(in crate::engine) async fn follow_request(&self, id: RequestId) -> Result<(), Failure> {
+        match self.store.request(id).await {
+            Ok(record) => {
+                let is_new = self.peek(id).is_none() && !record.state.is_final();
+                let record = self.put_or_admit(record);
+                self.schedule(&record);
+                if is_new {
+                    // It may have ended here since it was read.
+                    self.refresh(id).await;
+                }
+                Ok(())
+            }
+            Err(StoreError::NotFound | StoreError::Archived { .. }) => Ok(()),
+            Err(error) => Err(from_store(error)),
+        }
+    }
+
+    /// Looks at a request later that another coordinator is at work on.
+    pub(super) fn look_again(&self, id: RequestId) {
+        let at_ms = clock::now_ms().saturating_add(LOOK_AGAIN_MS);
+        self.deadlines.add(at_ms, Wake::Request(id));
+    }
+
+    /// Resumes every live request after another coordinator has stopped.
+    pub(in crate::engine) fn take_over_requests(self: &Arc<Self>) {
+        for id in self.live_ids() {
+            let Some(record) = self.peek(id) else {
+                continue;
+            };
+            match record.state {
+                State::Announced => self.announce(&record),
+                State::Reserved | State::Signing => self.drive(id, None),
+                _ => {}
+            }
+        }
+    }
+}

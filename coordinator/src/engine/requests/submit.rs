@@ -1,0 +1,144 @@
+//! Submission of requests, and dry runs.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+
+use quorate_proto::v1::{self, Failure};
+
+use super::{Requests, release};
+use crate::{
+    clock,
+    engine::conflicts,
+    error::from_store,
+    intake::{self, Stage},
+    state::State,
+    store::{RequestId, versions::ConflictQuery},
+};
+
+impl Requests {
+    /// Takes an intent in. The answer waits a little for a signature that needs nobody.
+    ///
+    /// One initiator's idempotency key stands for one intent and one outcome, for ever: a submission that was refused, be it for a
+    /// full window, stays refused, and trying again takes a fresh key. Only a freeze leaves the key free.
+    ///
+    /// # Errors
+    /// Those of [`intake::read`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many requests are live.
+    pub(crate) async fn submit(
+        self: &Arc<Self>,
+        bytes: prost::bytes::Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        self.takes_requests()?;
+        let arrived = Instant::now();
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy_at(now_ms)?;
+        let cluster_id = self.cluster.cluster_id.as_str();
+        let intake =
+            match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
+                Ok(intake) => intake,
+                // The same bytes have the same answer for ever, even if the policy would not let them in any more.
+                Err(failure) => return self.answered(&bytes).await.ok_or(failure),
+            };
+        let judge = self.judge(&policy, &intake, Stage::New, self.nodes(&intake));
+        let row = intake.row(&policy, self.config.limits.live_requests);
+        let decided = self
+            .store
+            .submit(row, judge, self.reach(&intake.key), now_ms)
+            .await
+            .map_err(from_store)?;
+        let fresh = decided.changed;
+        let record = self.settle(decided, Some(arrived));
+        if fresh {
+            tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request taken in");
+            if record.state == State::Announced {
+                self.announce(&record);
+                self.signing.expect(&intake.key);
+            }
+        }
+        if matches!(record.state, State::Reserved | State::Signing) {
+            return self.await_signature(record.id, self.config.limits.submit_wait).await;
+        }
+        Ok(record.status.clone())
+    }
+
+    /// Whether new requests are taken in.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` at shutdown, and while the clock is not believed.
+    pub(in crate::engine) fn takes_requests(&self) -> Result<(), Failure> {
+        if self.draining.load(Ordering::Relaxed) {
+            let failure =
+                Failure::new(v1::FailureCode::Unavailable, "the coordinator is shutting down");
+            return Err(failure.hint("send the same bytes again in a moment"));
+        }
+        clock::believed()
+    }
+
+    /// What became of a submission of exactly these bytes, if there was one.
+    async fn answered(&self, bytes: &[u8]) -> Option<v1::RequestStatus> {
+        let signed = quorate_policy::intent::SignedIntent::decode(bytes).ok()?;
+        let id = RequestId::from_bytes(signed.digest());
+        let record = self.record(id).await.ok()?;
+        let same = record.status.signed_intent.as_ref() == bytes;
+        same.then(|| record.status.clone())
+    }
+
+    /// Waits until a request is no longer being signed, at most `patience`.
+    async fn await_signature(
+        &self,
+        id: RequestId,
+        patience: Duration,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let mut status = self.follow(id).await?;
+        let busy = |status: &v1::RequestStatus| {
+            matches!(status.state(), v1::RequestState::Reserved | v1::RequestState::Signing)
+        };
+        // Whether the wait ended by time, by the end of the request or by a change, the latest status is the answer.
+        drop(tokio::time::timeout(patience, status.wait_for(|status| !busy(status))).await);
+        let latest = status.borrow().clone();
+        Ok(latest)
+    }
+
+    /// Says what would happen to an intent, without storing anything.
+    ///
+    /// # Errors
+    /// Those of [`intake::read`].
+    pub(crate) async fn explain(
+        &self,
+        bytes: prost::bytes::Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy_at(now_ms)?;
+        let intake = intake::read(
+            self.cluster.cluster_id.as_str(),
+            &policy,
+            self.key_lifecycle.keys(),
+            bytes,
+        )?;
+        let judge = self.judge(&policy, &intake, Stage::New, self.nodes(&intake));
+        let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
+        let mut status = release::explained(&intake, &policy, judgement.decision, now_ms);
+        if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
+            status.failure = Some(release::too_few_nodes());
+        }
+        let query = ConflictQuery::DryRun(intake.id, intake.conflict_keys);
+        self.warn_in_dry_run(&mut status, query).await?;
+        Ok(status)
+    }
+
+    /// Does the same for the result of a dry run.
+    async fn warn_in_dry_run(
+        &self,
+        status: &mut v1::RequestStatus,
+        query: ConflictQuery,
+    ) -> Result<(), Failure> {
+        if conflicts::ended_unsigned(status) {
+            conflicts::annotate(
+                status,
+                &conflicts::find(&*self.store, query).await.map_err(from_store)?,
+            );
+        }
+        Ok(())
+    }
+}

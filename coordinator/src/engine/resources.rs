@@ -1,0 +1,21 @@
+//! The handles from which the components are built.
+
+use std::sync::Arc;
+
+use quorate_policy::cluster::ClusterFile;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use super::deadlines::Deadlines;
+use crate::{config::Config, links::Links, signing::Signing, store::Store};
+
+/// Shared handles. Each component copies those it uses when it is constructed.
+pub(super) struct Resources {
+    pub(super) cluster: Arc<ClusterFile>,
+    pub(super) config: Arc<Config>,
+    pub(super) store: Arc<dyn Store>,
+    pub(super) links: Arc<Links>,
+    pub(super) signing: Arc<Signing>,
+    pub(super) deadlines: Arc<Deadlines>,
+    pub(super) tasks: TaskTracker,
+    pub(super) stopping: CancellationToken,
+}

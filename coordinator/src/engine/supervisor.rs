@@ -1,0 +1,102 @@
+//! Starts and stops the other components, routes events to them, and reports their health.
+
+use std::sync::Arc;
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::channel::event::Event;
+use quorate_service::metrics::Exporter;
+use tokio::sync::{broadcast, mpsc};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use super::{
+    audit::Audit, governance::Governance, key_lifecycle::KeyLifecycle, queries::Queries,
+    requests::Requests, resources::Resources,
+};
+use crate::{
+    config::Config,
+    links::{Links, Report},
+    signing::Signing,
+    store::Store,
+};
+
+mod drain;
+mod metrics;
+mod node_events;
+mod peers;
+mod readiness;
+mod watchdog;
+
+/// Runs the background tasks, and routes events from nodes and from other coordinators.
+pub(crate) struct Supervisor {
+    cluster: Arc<ClusterFile>,
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    links: Arc<Links>,
+    signing: Arc<Signing>,
+    tasks: TaskTracker,
+    stopping: CancellationToken,
+    audit: Arc<Audit>,
+    governance: Arc<Governance>,
+    key_lifecycle: Arc<KeyLifecycle>,
+    requests: Arc<Requests>,
+    queries: Arc<Queries>,
+}
+
+impl Supervisor {
+    pub(super) fn new(
+        resources: &Resources,
+        audit: Arc<Audit>,
+        governance: Arc<Governance>,
+        key_lifecycle: Arc<KeyLifecycle>,
+        requests: Arc<Requests>,
+        queries: Arc<Queries>,
+    ) -> Self {
+        Self {
+            cluster: Arc::clone(&resources.cluster),
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            links: Arc::clone(&resources.links),
+            signing: Arc::clone(&resources.signing),
+            tasks: resources.tasks.clone(),
+            stopping: resources.stopping.clone(),
+            audit,
+            governance,
+            key_lifecycle,
+            requests,
+            queries,
+        }
+    }
+
+    /// Starts the background tasks of all components.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        reports: mpsc::Receiver<Report>,
+        channel_events: broadcast::Receiver<Event>,
+        exporter: Exporter,
+    ) {
+        self.tasks.spawn(Arc::clone(self).listen(reports));
+        self.requests.start();
+        self.governance.schedule_policy();
+        // Otherwise another coordinator is at them.
+        if self.store.leads() {
+            self.key_lifecycle.resume_ceremonies();
+        }
+        self.tasks.spawn(Arc::clone(self).follow_peers());
+        self.tasks.spawn(Arc::clone(&self.governance).compare_records());
+        self.tasks.spawn(Arc::clone(&self.key_lifecycle).resume_and_tend());
+        self.tasks.spawn(Arc::clone(&self.queries).retain());
+        self.tasks.spawn(Arc::clone(self).export_metrics(exporter));
+        self.tasks.spawn(Arc::clone(self).probe_store());
+        self.audit.start(channel_events);
+    }
+
+    /// Refuses new requests and waits until no signature is in progress.
+    pub(crate) async fn drain(&self) {
+        self.requests.drain().await;
+    }
+
+    /// Completes the audit log. Call it after all tasks have ended.
+    pub(crate) async fn close(&self) {
+        self.audit.close().await;
+    }
+}

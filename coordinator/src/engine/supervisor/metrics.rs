@@ -1,0 +1,109 @@
+//! The figures of a coordinator, and of the cluster as it sees it. Nothing here asks the store or a node.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_service::metrics::{Exporter, Figure, Milliseconds, Scrape, host, record};
+
+use super::{Supervisor, readiness::PaymentBlocker};
+use crate::clock;
+
+const CONNECTED: Figure = Figure::gauge("node_connected", "1 while the node has a link here");
+const DRAINED: Figure =
+    Figure::gauge("node_drained", "1 while operators keep the node from signing");
+const BEHIND: Figure = Figure::gauge(
+    "node_behind",
+    "1 if the node follows another policy or freeze than this coordinator",
+);
+const ROUND_TRIP: Figure = Figure::gauge(
+    "node_round_trip_seconds",
+    "Smoothed time for a question to the node and its answer",
+);
+const OFFSET: Figure = Figure::gauge(
+    "node_clock_offset_seconds",
+    "How far the node's clock is ahead of this coordinator's",
+);
+const VERSION: Figure =
+    Figure::gauge("node_frame_version", "The version of frames on the node's link");
+const SPARE: Figure = Figure::gauge(
+    "spare_nodes",
+    "How many more nodes may fail before some key cannot sign; negative once one cannot",
+);
+
+const READY: Figure = Figure::gauge("payments_ready", "1 if a payment could be signed now");
+const BLOCKED: Figure =
+    Figure::gauge("payments_blocked", "1 while this reason blocks all payments");
+const STOPPED: Figure = Figure::gauge(
+    "signer_sets_stopped",
+    "Sets of signers that are not asked any more because their signatures did not verify",
+);
+
+impl Supervisor {
+    /// Gives the figures out until the service stops.
+    pub(super) async fn export_metrics(self: Arc<Self>, exporter: Exporter) {
+        let (cluster, stopping) = (self.cluster.cluster_id.to_string(), self.stopping.clone());
+        let fill = move |scrape: &mut Scrape| self.report(scrape);
+        let exported = exporter.run(cluster, "coordinator".to_owned(), Box::new(fill));
+        stopping.run_until_cancelled(exported).await;
+    }
+
+    fn report(&self, scrape: &mut Scrape) {
+        let config = &self.config;
+        host::resources(scrape, &config.store);
+        host::certificate(scrape, "cert", &config.tls.cert);
+        host::certificate(scrape, "ca", &config.tls.ca);
+        host::revocation_list(scrape, &config.tls.crl);
+        if let Some(files) = config.http_files() {
+            host::certificate(scrape, "http", &files.cert);
+        }
+        host::clock(scrape, clock::believed().is_ok());
+        let (policy, freeze) = (self.governance.policy_state(), self.governance.freeze_state());
+        host::decisions(scrape, &policy, freeze.frozen, self.governance.suspended().len());
+        self.store.report(scrape);
+        self.requests.report_requests(scrape);
+        self.report_nodes(scrape);
+        self.key_lifecycle.report_keys(scrape);
+        self.report_readiness(scrape);
+        self.governance.report_restrictions(scrape);
+        self.requests.report_risk_gate(scrape);
+    }
+
+    fn report_nodes(&self, scrape: &mut Scrape) {
+        let nodes: Vec<u16> = self.cluster.nodes.iter().map(|node| node.index).collect();
+        record::report(scrape, self.audit.recorder(), &nodes);
+        let convicts = self.signing.convicts();
+        for &node in &nodes {
+            let (number, link) = (node.to_string(), self.links.get(node));
+            let labels = [("node", number.as_str())];
+            scrape.put(&CONNECTED, &labels, link.is_some());
+            scrape.put(&DRAINED, &labels, self.signing.is_drained(node));
+            host::conviction(scrape, node, convicts.contains(&node));
+            self.requests.report_signer_turns(scrape, node);
+            let Some(link) = link else { continue };
+            scrape.put(&VERSION, &labels, link.version());
+            let Some(status) = link.status() else {
+                continue;
+            };
+            scrape.put(&ROUND_TRIP, &labels, Duration::from_micros(link.rtt_us()));
+            host::disputes(scrape, node, &nodes, &status.pairs);
+            // A node that does not believe its clock says neither the time nor what holds by it.
+            if status.clock_ms > 0 {
+                scrape.put(&OFFSET, &labels, Milliseconds(link.offset_ms()));
+                scrape.put(&BEHIND, &labels, !self.governance.behind(&status).is_empty());
+            }
+        }
+        let is_of_today = |signers: &[u16]| signers.iter().all(|node| nodes.contains(node));
+        let stopped = self.signing.stopped_sets();
+        let stopped = stopped.iter().filter(|set| is_of_today(&set.signers));
+        scrape.put(&STOPPED, &[], stopped.count());
+    }
+
+    fn report_readiness(&self, scrape: &mut Scrape) {
+        let blockers = self.payment_blockers();
+        scrape.put(&READY, &[], blockers.is_empty());
+        for blocker in PaymentBlocker::ALL {
+            let labels = [("reason", blocker.reason())];
+            scrape.put(&BLOCKED, &labels, blockers.contains(&blocker));
+        }
+        scrape.put(&SPARE, &[], self.spare_nodes());
+    }
+}
