@@ -1,8 +1,11 @@
-//! What wallet backends, approvers and operators may call, how often and how much, whether over gRPC or HTTP.
+//! Authorisation, rate limits and size limits for all calls, whether over gRPC, HTTP or the
+//! console.
 //!
-//! [`Calls`] is open to clients and operators, [`OperatorCalls`] to operators only, and nothing but admission makes either. A certificate
-//! or a token admits; what counts is what is signed inside: intents by initiators, votes and orders by people. Any admitted caller may
-//! look at any request by its id, since approvers have to; an id that is not here is `UNKNOWN` whatever it may be elsewhere.
+//! [`Calls`] is for clients and operators, [`OperatorCalls`] for operators only; admission is the
+//! only way to obtain either. A certificate or token only admits a caller. Authority comes from the
+//! signed content: intents by initiators, votes and governance actions by approvers. Any admitted
+//! caller may read any request by its id, since approvers have to; an id that this coordinator
+//! lacks is always `UNKNOWN`.
 
 use std::{future::Future, sync::Arc};
 
@@ -42,10 +45,10 @@ mod readings;
 mod restrictions;
 mod signatures;
 
-/// Bytes of a list; the rest of an answer has room above it.
+/// Maximum bytes of a list, leaving space for the rest of the response.
 pub(crate) const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;
 
-/// Somebody who has proved who they are.
+/// An authenticated caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     role: RoleKind,
@@ -71,11 +74,14 @@ impl Caller {
 }
 
 fn other_role() -> Failure {
-    Failure::new(FailureCode::NotAuthorised, "this certificate's role may not call this")
-        .hint("use a client's or an operator's certificate")
+    Failure::new(
+        FailureCode::NotAuthorised,
+        "this certificate's role is not allowed to make this call",
+    )
+    .hint("use a client's or an operator's certificate")
 }
 
-/// All services over one engine.
+/// The entry point to the engine for gRPC, HTTP and the console.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     engine: Arc<Engine>,
@@ -132,7 +138,7 @@ impl Api {
         self.engine.supervisor.accepts_administration()
     }
 
-    /// Lets a client or an operator in, and counts the call.
+    /// Admits a client or an operator, and counts the call against its rate limit.
     pub(crate) fn admit(&self, caller: &Caller) -> Result<Calls, Failure> {
         if !matches!(caller.role, RoleKind::Client | RoleKind::Operator) {
             return Err(other_role());
@@ -164,7 +170,7 @@ impl Api {
         Ok(Caller::certified(peer.role, peer.pin, holder))
     }
 
-    /// Lets an operator in, and counts the call.
+    /// Admits an operator, and counts the call against its rate limit.
     pub(crate) fn admit_operator(&self, caller: &Caller) -> Result<OperatorCalls, Failure> {
         self.admit(caller)?.operator()
     }
@@ -173,23 +179,31 @@ impl Api {
         self.admit(&self.caller(extensions)?)
     }
 
-    /// Runs a call to its end even if the caller goes away half-way.
-    async fn to_the_end<T: Send + 'static>(
+    /// Runs a call to completion, even if the caller disconnects.
+    async fn run_to_completion<T: Send + 'static>(
         &self,
         call: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
         let ended = self.tasks.spawn(call).await;
         let recorder = self.recorder();
         ended
-            .map_err(|_| Failure::new(FailureCode::Internal, "the call ended badly; see the log"))?
+            .map_err(|_| {
+                Failure::new(
+                    FailureCode::Internal,
+                    "the call failed unexpectedly; see the coordinator's log",
+                )
+            })?
             .inspect_err(|failure| recorder.note_folded(recorder.refusal(failure)))
     }
 
-    /// A place for somebody who waits for changes.
+    /// Takes one of the slots for callers that watch for changes.
     fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
         Arc::clone(&self.watchers).try_acquire_owned().map_err(|_| {
-            Failure::new(FailureCode::Limit, "too many requests and orders are watched")
-                .hint("ask without waiting for changes")
+            Failure::new(
+                FailureCode::Limit,
+                "too many requests and key operations are being watched",
+            )
+            .hint("query without waiting for changes")
         })
     }
 }

@@ -1,17 +1,18 @@
-//! The web console: pages for people, and the calls behind their buttons.
+//! The web console: its pages, and the calls behind their buttons.
 //!
-//! It is trusted with nothing. A session lets somebody read and propose; whatever has an effect is a statement signed by a passkey, which
-//! every node verifies for itself.
+//! The console is not trusted. A session only allows reading and proposing; every action with an
+//! effect is a statement signed by a passkey, which each node verifies itself.
 //!
-//! | module | what it does |
+//! | module | responsibility |
 //! |---|---|
-//! | `visit` | who asks, in which language, and whether a call comes from our own page |
-//! | `sessions`, `tickets`, `sign_in` | signing in, and for how long that holds |
-//! | `frame`, `pages`, `assets` | what is shown; the templates are in `templates/` |
-//! | `text`, `words`, `changes` | every language's sentences, and things said in them |
+//! | `visit` | the caller's session and language, and origin and CSRF checks |
+//! | `sessions`, `tickets`, `sign_in`, `audit` | sign-in, session lifetime, and their audit entries |
+//! | `layout`, `pages`, `assets` | rendering; the templates are in `templates/` |
+//! | `text`, `display`, `changes` | translations, and localised values and policy changes |
 //! | `statements` | texts to sign, and their signatures |
-//! | `proposals`, `quorum`, `enrolment` | what several people sign, one after the other |
-//! | `filter`, `export` | which payments are wanted, and their files |
+//! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
+//! | `filter`, `export` | payment filters and exports |
+//! | `workers` | bounded pools for CPU-heavy work |
 
 use std::sync::Arc;
 
@@ -22,23 +23,23 @@ use self::visit::{call, governing_call, governing_page, open_call, open_page, pa
 use crate::http::{Pages, Problem, Site};
 
 mod assets;
+mod audit;
 mod changes;
+mod display;
 mod enrolment;
 mod export;
 mod filter;
-mod frame;
-mod lanes;
+mod layout;
 mod pages;
 mod proposals;
 mod quorum;
-mod record;
 mod sessions;
 mod sign_in;
 mod statements;
 mod text;
 mod tickets;
 mod visit;
-mod words;
+mod workers;
 
 const HOMES: [&str; 3] = ["/", "/console", "/console/"];
 
@@ -47,17 +48,17 @@ struct Console {
     sessions: sessions::Sessions,
     tickets: tickets::Tickets,
     attempts: sign_in::Attempts,
-    exports: export::Turns,
+    exports: export::RunningExports,
 }
 
-/// Everything that the console answers.
+/// Builds the console's routes.
 pub(crate) fn pages(site: &Site) -> Pages {
     let console = Console {
         site: site.clone(),
         sessions: sessions::Sessions::default(),
         tickets: tickets::Tickets::default(),
         attempts: sign_in::attempts(),
-        exports: export::Turns::default(),
+        exports: export::RunningExports::default(),
     };
     let routes = [
         ("assets/{build}/{name}", get(assets::serve)),
@@ -86,8 +87,8 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("consents/{id}/{person}", governing_page(quorum::download)),
         ("nodes", page(pages::nodes::show)),
         ("freeze", governing_page(pages::freeze::show)),
-        ("statements", governing_call(statements::word)),
-        ("signatures", governing_call(statements::take)),
+        ("statements", governing_call(statements::draft_text)),
+        ("signatures", governing_call(statements::submit_signed)),
     ];
     let mut router = Router::new();
     for home in HOMES {
@@ -98,13 +99,13 @@ pub(crate) fn pages(site: &Site) -> Pages {
     }
     let console = Arc::new(console);
     Pages {
-        router: router.fallback(visit::nowhere).with_state(Arc::clone(&console)),
+        router: router.fallback(visit::not_found).with_state(Arc::clone(&console)),
         session: Box::new(move |request| visit::account(&console, request)),
     }
 }
 
-/// Whether somebody who comes to sign in and freeze needs this path.
-pub(crate) fn is_way_in(path: &str) -> bool {
+/// Returns whether a path is needed to sign in and freeze.
+pub(crate) fn is_sign_in_path(path: &str) -> bool {
     HOMES.contains(&path)
         || path.strip_prefix("/console/").is_some_and(|rest| {
             matches!(rest, "sign-in" | "challenges" | "sessions" | "freeze")
@@ -117,8 +118,8 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem 
 }
 
 fn internal(error: impl std::fmt::Display) -> Problem {
-    tracing::error!(%error, "the console could not answer");
-    refuse(FailureCode::Internal, "the console could not answer", "see the coordinator's log")
+    tracing::error!(%error, "console request failed");
+    refuse(FailureCode::Internal, "the console request failed", "see the coordinator's log")
 }
 
 fn random() -> Result<[u8; 32], Problem> {
@@ -127,7 +128,9 @@ fn random() -> Result<[u8; 32], Problem> {
     Ok(bytes)
 }
 
-/// Runs what takes long with a large policy away from the threads that have payments signed.
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    lanes::POLICIES.run(work).await
+/// Runs work that is slow for a large policy off the threads that sign payments.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
+    workers::POLICIES.run(work).await
 }

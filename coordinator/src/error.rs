@@ -1,4 +1,4 @@
-//! Why a coordinator does not start or stops, and what a failed step of the store means to a caller.
+//! The coordinator's startup and runtime errors, and the mapping of store errors to API failures.
 
 use quorate_proto::{
     clock::ClockFault,
@@ -8,11 +8,11 @@ use quorate_proto::{
 
 use crate::store::StoreError;
 
-/// Why a coordinator does not run.
+/// An error that prevents a coordinator from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The host gives no time that could be relied on.
+    /// The host's clock cannot be trusted.
     #[error(transparent)]
     Clock(#[from] ClockFault),
     /// The cluster file cannot be used.
@@ -20,27 +20,28 @@ pub enum RunError {
     Cluster {
         /// The file.
         path: String,
-        /// Everything wrong with it.
+        /// All problems found in it.
         message: String,
     },
-    /// The device with the TLS key does not sign; it may later.
+    /// The device that holds the TLS key does not sign. This may be temporary.
     #[error("{0}")]
     Device(String),
     /// The address cannot be listened on.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// The address of the configuration.
+        /// The configured address.
         address: std::net::SocketAddr,
-        /// What the system says.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The figures cannot be given out.
+    /// The metrics exporter cannot start.
     #[error(transparent)]
     Metrics(#[from] quorate_service::metrics::StartError),
-    /// What is stored does not fit the cluster file: another cluster's store, or a changed genesis.
+    /// The store does not match the cluster file: it belongs to another cluster, or the genesis
+    /// changed.
     #[error("the store does not belong to this cluster file: {0}")]
     Mismatch(String),
-    /// The server stopped by itself.
+    /// The server stopped unexpectedly.
     #[error("the server stopped: {0}")]
     Server(#[source] tonic::transport::Error),
     /// The store cannot be used.
@@ -49,12 +50,12 @@ pub enum RunError {
     /// Certificates or keys cannot be used.
     #[error("tls: {0}")]
     Tls(String),
-    /// The audit log was edited or cut, or cannot be written.
+    /// The audit log was modified or truncated, or cannot be written.
     #[error(transparent)]
     Record(#[from] quorate_service::record::OpenError),
 }
 
-/// What a failed step of the store means to a caller.
+/// Converts a store error to a failure for the caller.
 pub(crate) fn store_failure(error: &StoreError) -> Failure {
     match error {
         StoreError::Archived { .. } => {
@@ -81,27 +82,29 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
             FailureCode::Conflict,
             format!("the request is {found}, which does not allow this"),
         )
-        .hint("look at the request"),
+        .hint("check the request's status"),
         StoreError::Damaged(_) => Failure::new(FailureCode::Internal, "the store is damaged")
-            .hint("stop the coordinator and look at its log"),
+            .hint("stop the coordinator and check its log"),
     }
 }
 
-/// The request that has the idempotency key, if that is why a submission failed.
+/// Returns the id of the request that holds the idempotency key, if that is why a submission
+/// failed.
 pub(crate) fn holder_of_key(failure: &Failure) -> Option<[u8; 32]> {
     hex::FromHex::from_hex(convert::holder_of_key(&failure.message)?).ok()
 }
 
-/// The one answer about whatever the caller cannot know of: nothing tells a wrong id from another's.
+/// Returns the single not-found failure, which does not reveal whether an id exists for someone
+/// else.
 pub(crate) fn unknown() -> Failure {
     Failure::new(FailureCode::Unknown, "not found").hint("check the id")
 }
 
-/// Logs what a caller is not told.
+/// Like [`store_failure`], and logs the details that the caller is not told.
 #[expect(clippy::needless_pass_by_value, reason = "made for `map_err`")]
 pub(crate) fn from_store(error: StoreError) -> Failure {
     if matches!(error, StoreError::Unavailable(_) | StoreError::Damaged(_)) {
-        tracing::error!(%error, "a step of the store failed");
+        tracing::error!(%error, "store operation failed");
     }
     store_failure(&error)
 }

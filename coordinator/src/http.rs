@@ -1,16 +1,16 @@
-//! The HTTP listener, with the JSON API under `/v1` and the console beside it.
+//! The HTTP listener, which serves the JSON API under `/v1` and the console.
 //!
-//! | module | what it does |
+//! | module | responsibility |
 //! |---|---|
-//! | `listener` | connections: TLS, how many, how slow, their end |
-//! | `guard` | what holds for every call: host, origin, rate, time, the headers of answers |
-//! | `auth` | who calls the API |
-//! | `budget` | room for the bodies under way |
-//! | `input` | bodies and queries |
-//! | `problem` | every refusal, as RFC 9457 has it |
-//! | `route` | one operation of the API, from which both its handler and its description are made |
-//! | `v1` | the operations and their JSON |
-//! | `openapi` | their description |
+//! | `listener` | connections: TLS, limits, timeouts, shutdown |
+//! | `guard` | checks on every call (host, origin, rate, time) and response headers |
+//! | `auth` | authentication of API callers |
+//! | `budget` | the memory budget for request bodies |
+//! | `input` | parsing of bodies and queries |
+//! | `problem` | error responses, as defined by RFC 9457 |
+//! | `route` | an API operation, from which both its handler and its description are built |
+//! | `v1` | the operations and their JSON types |
+//! | `openapi` | the OpenAPI document |
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -32,23 +32,23 @@ mod route;
 mod stream;
 mod v1;
 
-/// What handlers work with.
+/// The state shared by all handlers.
 #[derive(Clone, Debug)]
 pub(crate) struct Site {
     pub(crate) api: Api,
     pub(crate) origin: Origin,
-    /// Whatever waits or streams ends with it.
+    /// Cancelled at shutdown, which ends long polls and streams.
     pub(crate) stopping: CancellationToken,
 }
 
-/// Where a call comes from, to count by; an extension of every request.
+/// The caller's address, for rate limiting. An extension of every request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Remote(pub(crate) IpAddr);
 
 impl Remote {
     fn of(address: IpAddr) -> Self {
         Self(match address.to_canonical() {
-            // One subscriber has all addresses of a /64.
+            // One subscriber usually controls a whole /64.
             IpAddr::V6(address) => {
                 Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into()
             }
@@ -63,18 +63,18 @@ impl From<Remote> for Account {
     }
 }
 
-/// Whom a call with a session is counted for.
+/// The accounts against which a call with a session is counted.
 pub(crate) struct SignedIn {
-    /// For the rate.
+    /// The account for the rate limit.
     pub(crate) session: Account,
-    /// For connections and bodies.
+    /// The account for the connection and body limits.
     pub(crate) passkey: Account,
 }
 
-/// Finds the session of a call, if it has one that holds.
+/// Finds the valid session of a call, if it has one.
 type SessionFinder = dyn Fn(&Request) -> Option<SignedIn> + Send + Sync;
 
-/// Everything outside `/v1`.
+/// The routes outside `/v1`.
 pub(crate) struct Pages {
     pub(crate) router: Router,
     pub(crate) session: Box<SessionFinder>,

@@ -1,4 +1,4 @@
-//! The keys of the cluster: what is known of each, and the generation of new ones.
+//! The in-memory registry of the cluster's keys.
 
 use std::{
     collections::BTreeMap,
@@ -14,23 +14,23 @@ use quorate_core::{
 
 use crate::store::{KeyRow, KeyStage, SharingRow, StoreError};
 
-/// The coordinator follows the sharings of a key and is no member of any.
+/// The coordinator's node id in a lineage: it tracks the sharings but is a member of none.
 const OUTSIDER: NodeId = NodeId::from_bytes([0; 32]);
 
-/// A key that can be used, with the sharing that is active. Every change makes another value.
+/// A usable key with its active sharing. Immutable: every change creates a new value.
 #[derive(Clone, Debug)]
 pub(crate) struct Key {
-    /// What the store has of its generation.
+    /// The stored row of its generation.
     pub(crate) row: KeyRow,
-    /// Its sharings up to the active one, by the rules that the nodes follow as well.
+    /// Its sharings up to the active one, by the same rules as on the nodes.
     pub(crate) lineage: Lineage,
-    /// The public record of the active sharing.
+    /// The public package of the active sharing.
     pub(crate) package: PublicKeyPackage,
     /// 32 bytes (Ed25519) or 33 (secp256k1).
     pub(crate) public_key: Vec<u8>,
-    /// When the active sharing was stored here, Unix milliseconds.
+    /// The time at which the active sharing was stored here, in Unix milliseconds.
     pub(crate) since_ms: u64,
-    /// People have ordered that it signs no more.
+    /// Whether the key was retired or exported and no longer signs.
     pub(crate) ended: bool,
 }
 
@@ -56,10 +56,10 @@ impl Key {
         }))
     }
 
-    /// The key after one more certificate, and what the certificate changes.
+    /// Returns the key after applying a certificate, and the certificate's effect.
     ///
     /// # Errors
-    /// [`Refusal`] if it does not continue what is known of the key.
+    /// [`Refusal`] if it does not continue the key's lineage.
     pub(crate) fn learn(
         &self,
         certificate: Certificate,
@@ -82,7 +82,7 @@ impl Key {
         Ok((key, learned))
     }
 
-    /// The name of the key, 32 bytes.
+    /// The key id.
     pub(crate) const fn id(&self) -> [u8; 32] {
         *self.package.key_id().as_bytes()
     }
@@ -92,19 +92,19 @@ impl Key {
         Sharing::of(&self.package)
     }
 
-    /// Epoch and attempt of the active sharing, as nodes name them in what they sign.
+    /// Epoch and attempt of the active sharing, as they appear in what nodes sign.
     pub(crate) fn place(&self) -> (u32, u32) {
         let (epoch, attempt) = self.sharing().place();
         (epoch.0, attempt.0)
     }
 
-    /// The certificates of sharings higher than this place, lowest first: what whoever is there needs to come up.
+    /// Returns the certificates of the sharings after `place`, oldest first.
     pub(crate) fn above(&self, place: (Epoch, Attempt)) -> Vec<&Certificate> {
         let chain = self.lineage.chain().iter();
         chain.filter(|certificate| certificate.sharing().place() > place).collect()
     }
 
-    /// How a chain writes the key as an address; empty where the chain takes no signatures of the key's scheme.
+    /// Returns the key's address on a chain; empty if the chain does not use the key's scheme.
     pub(crate) fn address(&self, chain: &str) -> String {
         let scheme = self.package.purpose().as_str();
         quorate_policy::address::of(chain, scheme, &self.public_key).unwrap_or_default()
@@ -122,7 +122,7 @@ impl Key {
     }
 }
 
-/// Every key that can be used, by name.
+/// Every usable key, by id.
 #[derive(Debug, Default)]
 pub(crate) struct Keys(RwLock<BTreeMap<[u8; 32], Arc<Key>>>);
 
@@ -132,13 +132,14 @@ impl Keys {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key.id(), key);
     }
 
-    /// Takes a stored certificate in. A row that the lineage refuses, for example because an operator has deleted its parent, is skipped:
-    /// the nodes show their chain again if it is needed.
+    /// Applies a stored certificate. A row that the lineage refuses, for example because an
+    /// operator has deleted its parent, is skipped: the nodes send their chain again if it is
+    /// needed.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it is invalid or its key is unknown.
     pub(crate) fn follow(&self, row: &SharingRow) -> Result<(), StoreError> {
-        let damaged = StoreError::Damaged("a stored certificate does not hold");
+        let damaged = StoreError::Damaged("a stored certificate is invalid");
         let Some(key) = self.get(&row.key_id) else {
             return Err(damaged);
         };
@@ -152,12 +153,12 @@ impl Keys {
         Ok(())
     }
 
-    /// The key of this name.
+    /// Returns the key with this id.
     pub(crate) fn get(&self, id: &[u8; 32]) -> Option<Arc<Key>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 
-    /// All of them.
+    /// Returns all keys.
     pub(crate) fn all(&self) -> Vec<Arc<Key>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }

@@ -1,21 +1,22 @@
-//! Takes requests, gathers approvals, keeps the ledger and the locks, relays rounds; trusted for liveness only.
+//! The coordinator accepts requests, collects approvals, keeps the ledger and relays protocol
+//! rounds. It is trusted for liveness only.
 //!
-//! A coordinator holds no key material. With its database, its certificate and its host in hostile hands nothing is
-//! signed that the nodes' own policies do not allow; what is lost is that requests are answered at all.
+//! A coordinator holds no key material. An attacker who controls its database, certificate and host
+//! can deny service, but cannot obtain a signature that the nodes' own policies do not allow.
 //!
-//! | module | what it does |
+//! | module | responsibility |
 //! |---|---|
 //! | [`config`] | `coordinator.toml` |
-//! | [`state`] | which event may move a request from which state |
-//! | [`store`] | what must survive: requests, ledger, keys, policies, audit trail |
-//! | `intake` | what an intent must be before anything is stored for it |
-//! | `division` | what the nodes that keep limits would let pass, and who is to book what |
-//! | `engine` | brings every live request to its end; policies, freezes, key generation |
-//! | `signing` | one signature from the nodes that can be had |
-//! | `links` | the links that nodes dial |
-//! | `api` | the services that callers see |
-//! | `http` | the same as JSON, and the listener that it shares with the console |
-//! | `console` | the pages on which people approve with passkeys |
+//! | [`state`] | the request state machine |
+//! | [`store`] | durable state: requests, ledger, keys, policies, event table |
+//! | `intake` | validation of an intent before anything is stored |
+//! | `division` | division of a request among the quota holders |
+//! | `engine` | the six components: requests, keys, governance, audit, queries, supervision |
+//! | `signing` | the threshold signing protocols, run with the available nodes |
+//! | `links` | connections from nodes |
+//! | `api` | admission of callers, and the gRPC services |
+//! | `http` | the JSON API, and the listener that it shares with the console |
+//! | `console` | the web pages on which approvers sign with passkeys |
 #![forbid(unsafe_code)]
 
 mod api;

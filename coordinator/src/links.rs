@@ -1,7 +1,8 @@
-//! The links that signer nodes dial: who is connected, calls with deadlines, and the relay between nodes.
+//! The links that signer nodes open to the coordinator: the set of connected nodes, calls with
+//! deadlines, and the relay between nodes.
 //!
-//! A certificate only admits to the handshake; the identity key of the roster decides which node is on a link. Nothing
-//! a node sends is believed beyond what it can only say about itself.
+//! A certificate only admits a peer to the handshake; the roster's identity key determines which
+//! node is on a link. A node is trusted only for statements about itself.
 
 use std::{
     collections::BTreeMap,
@@ -19,28 +20,28 @@ use crate::config;
 
 mod handshake;
 mod link;
-mod readers;
 mod relay;
 mod service;
+mod streams;
 mod witnesses;
 
 pub(crate) use link::{CallError, Link};
-pub(crate) use readers::Readers;
 pub(crate) use service::LinkService;
+pub(crate) use streams::SummaryStreams;
 pub(crate) use witnesses::Witnesses;
 
-/// Reports that wait for the engine; a full queue slows the links down.
-const REPORTS: usize = 4_096;
+/// Capacity of the event queue. A full queue slows the links down.
+const EVENT_QUEUE: usize = 4_096;
 
-/// What happened on the links.
+/// An event on a link.
 #[derive(Debug)]
-pub(crate) enum Report {
-    /// A node has proved who it is.
-    Up(Arc<Link>),
-    /// Its link is gone.
-    Down(Arc<Link>),
-    /// It said something unasked, or progress of a key generation.
-    Said(Arc<Link>, Box<node_frame::Body>),
+pub(crate) enum LinkEvent {
+    /// A node has authenticated.
+    Connected(Arc<Link>),
+    /// A node's link has closed.
+    Disconnected(Arc<Link>),
+    /// A node sent an unsolicited message, or key generation progress.
+    Message(Arc<Link>, Box<node_frame::Body>),
 }
 
 /// Every connected node, at most one link each.
@@ -50,21 +51,21 @@ pub(crate) struct Links {
     roster: Arc<Roster>,
     config: config::Links,
     live: RwLock<BTreeMap<u16, Arc<Link>>>,
-    /// Nodes whose last greeting was refused because no version is common to both builds.
+    /// Nodes whose last handshake was refused because the two builds share no frame version.
     apart: RwLock<BTreeMap<u16, TooFarApart>>,
-    reports: mpsc::Sender<Report>,
-    /// Handshakes under way; bounds what unproved peers can hold.
+    reports: mpsc::Sender<LinkEvent>,
+    /// Limits concurrent handshakes, and so the resources that unauthenticated peers can hold.
     handshakes: Arc<Semaphore>,
 }
 
 impl Links {
-    /// No links yet; what happens on them comes out of the receiver.
+    /// Creates an empty set of links, and the receiver of their events.
     pub(crate) fn new(
         cluster_id: String,
         roster: Arc<Roster>,
         config: config::Links,
-    ) -> (Arc<Self>, mpsc::Receiver<Report>) {
-        let (reports, receiver) = mpsc::channel(REPORTS);
+    ) -> (Arc<Self>, mpsc::Receiver<LinkEvent>) {
+        let (reports, receiver) = mpsc::channel(EVENT_QUEUE);
         let handshakes = Arc::new(Semaphore::new(roster.len().saturating_mul(2)));
         let live = RwLock::new(BTreeMap::new());
         let links = Self {
@@ -89,17 +90,17 @@ impl Links {
         self.live.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 
-    /// How many nodes are connected.
+    /// Returns the number of connected nodes.
     pub(crate) fn count(&self) -> usize {
         self.live.read().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    /// The name that goes into everything that nodes sign.
+    /// Returns the cluster id, which is part of everything that nodes sign.
     pub(crate) fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The node's place in the roster.
+    /// Returns the cluster's roster.
     pub(crate) fn roster(&self) -> &Roster {
         &self.roster
     }
@@ -111,19 +112,17 @@ impl Links {
         }
     }
 
-    /// The versions of frames that a node speaks, as far as it has said.
+    /// Returns the frame versions that a node supports, if it has reported them.
     pub(crate) fn versions(&self, index: u16) -> Option<Versions> {
-        let apart = || self.apart_from(index).map(|apart| apart.theirs);
+        let apart = || self.incompatibility(index).map(|apart| apart.theirs);
         self.get(index).map(|link| link.versions()).or_else(apart)
     }
 
-    /// What does not work with a node because of its build, and the next step.
+    /// Describes what a node's build cannot do, and the next step.
     pub(crate) fn behind(&self, index: u16) -> Option<(String, String)> {
-        if let Some(apart) = self.apart_from(index) {
-            let what = format!(
-                "it speaks {} of the frames and the coordinator {}",
-                apart.theirs, apart.ours
-            );
+        if let Some(apart) = self.incompatibility(index) {
+            let what =
+                format!("it supports frame {} and the coordinator {}", apart.theirs, apart.ours);
             let node = format!("node {index}");
             let older = apart.older("the coordinator", &node);
             return Some((what, format!("upgrade {older}")));
@@ -136,13 +135,13 @@ impl Links {
         })
     }
 
-    fn apart_from(&self, index: u16) -> Option<TooFarApart> {
+    fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
         let apart = self.apart.read().unwrap_or_else(PoisonError::into_inner);
         apart.get(&index).copied()
     }
 
-    /// Remembers that a node's greeting was refused for its versions; `None` once it has found a common one.
-    fn note_apart(&self, index: u16, apart: Option<TooFarApart>) {
+    /// Records that a node's handshake was refused for its versions, or clears that with `None`.
+    fn record_incompatibility(&self, index: u16, apart: Option<TooFarApart>) {
         let mut all = self.apart.write().unwrap_or_else(PoisonError::into_inner);
         match apart {
             Some(apart) => all.insert(index, apart),
@@ -150,7 +149,7 @@ impl Links {
         };
     }
 
-    /// Registers a proved link. An older link of the same node is closed: the newer start knows better.
+    /// Registers an authenticated link, and closes the node's older link, if any.
     fn register(&self, link: &Arc<Link>) {
         let old = {
             let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
@@ -162,7 +161,7 @@ impl Links {
         }
     }
 
-    /// Takes a link out, unless a newer one has its place.
+    /// Removes a link, unless a newer one has replaced it.
     fn remove(&self, link: &Arc<Link>) {
         let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
         if live.get(&link.index()).is_some_and(|current| Arc::ptr_eq(current, link)) {
@@ -176,13 +175,13 @@ impl Links {
         self.get(index.get())
     }
 
-    async fn report(&self, report: Report) {
+    async fn report(&self, report: LinkEvent) {
         // Without a receiver the service is shutting down, and the link with it.
         let _closing = self.reports.send(report).await;
     }
 }
 
-/// A frame for a node.
+/// Builds a frame for a node.
 fn frame(version: u32, call_id: u64, body: v1::coordinator_frame::Body) -> v1::CoordinatorFrame {
     v1::CoordinatorFrame { version, call_id, body: Some(body) }
 }

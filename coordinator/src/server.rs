@@ -1,4 +1,4 @@
-//! Starting and stopping: store, links, engine, services, in this order, and back.
+//! Starts the store, links, engine and services in this order, and stops them in reverse.
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
@@ -38,10 +38,10 @@ use crate::{
     store::{Postgres, Sqlite, Store},
 };
 
-/// Calls that one connection may have under way; nodes and busy backends use one connection each.
+/// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
 const CALLS_PER_CONNECTION: usize = 512;
 
-/// How long closing connections and background work may take after the drain.
+/// Time allowed for closing connections and ending background tasks after the drain.
 const CLOSING: Duration = Duration::from_secs(5);
 
 /// Runs a coordinator until `shutdown` is ready, then drains and stops.
@@ -70,8 +70,8 @@ pub async fn run_with_ready(
     start(config, ready, Box::pin(shutdown)).await
 }
 
-/// An ordinary function that takes and gives trait objects, because the body of an `async fn` is compiled again in every crate
-/// that awaits it, and this one is the whole coordinator.
+/// Boxes the server's future. The body of an `async fn` is compiled again in every crate that
+/// awaits it, and this one is the whole coordinator.
 fn start<'a>(
     config: Config,
     ready: oneshot::Sender<SocketAddr>,
@@ -147,7 +147,7 @@ async fn serve(
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
-            NodeReaderServer::new(engine.requests.readers())
+            NodeReaderServer::new(engine.requests.summary_streams())
                 .max_decoding_message_size(limits::READING),
         )
         .add_service(
@@ -174,16 +174,16 @@ async fn serve(
     let mut server = tokio::spawn(server);
     tracing::info!(%address, "coordinator ready");
     let watched = Arc::clone(supervisor);
-    quorate_service::systemd::ready(move || Arc::clone(&watched).answers());
-    // Nobody may be interested in the address.
+    quorate_service::systemd::ready(move || Arc::clone(&watched).is_responsive());
+    // The receiver may have been dropped.
     let _uninterested = ready.send(address);
 
     let served = tokio::select! {
         () = shutdown => {
-            tracing::info!("shutting down: no new requests, signatures under way are finished");
+            tracing::info!("shutting down: refusing new requests and finishing signatures in progress");
             health.shut_down().await;
             if tokio::time::timeout(config.limits.drain, supervisor.drain()).await.is_err() {
-                tracing::warn!("some signatures did not come in time; they go on after the next start");
+                tracing::warn!("some signatures did not finish in time; they resume after the next start");
             }
             stopping.cancel();
             links.close();

@@ -1,7 +1,8 @@
-//! One threshold signature from the nodes that can be had: who is asked, with which nonces, and what is done about the
-//! silent, the refusing and the lying.
+//! Produces threshold signatures with the available nodes: selects signers and nonces, and handles
+//! nodes that time out, refuse or cheat.
 //!
-//! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds the network around it.
+//! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds
+//! the networking.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,40 +36,40 @@ use crate::{
     store::{FailedSet, RequestId, bookings::Plan},
 };
 
-mod choice;
 mod disputes;
 mod dissent;
 mod ecdsa;
 mod entries;
+mod frost;
 mod pools;
-mod run;
+mod reservations;
+mod selection;
 mod tally;
-mod vouchers;
 
 use disputes::Disputes;
 use dissent::Dissenters;
 use entries::Entries;
 use pools::Pools;
-pub(crate) use vouchers::{Lacking, meter_to_wire};
+pub(crate) use reservations::{MissingProofs, meter_to_wire};
 
-/// Signatures of one request that are made at the same time.
+/// Maximum signatures of one request that are produced concurrently.
 const TASKS_AT_ONCE: usize = 4;
 
-/// Commitments asked for in one call; keeps the answer below its size limit.
+/// Maximum commitments per call, to keep the answer below its size limit.
 const PREPARE_MAX: usize = 256;
 
 /// Attempt numbers that one run may use.
 const ATTEMPTS_PER_RUN: u32 = 64;
 
-/// How long a node that was late is asked last, in milliseconds.
+/// Time for which a late node is deprioritised, in milliseconds.
 const LATE_MS: u64 = 2_000;
 
-/// How long a node that stayed silent is asked last, in milliseconds.
+/// Time for which an unresponsive node is deprioritised, in milliseconds.
 const SILENT_MS: u64 = 10_000;
 
-/// What is to be signed.
+/// A request to sign, with everything that the nodes need to verify it.
 #[derive(Debug)]
-pub(crate) struct Job {
+pub(crate) struct SigningJob {
     /// The request.
     pub(crate) id: RequestId,
     /// The key of its wallet.
@@ -77,25 +78,26 @@ pub(crate) struct Job {
     pub(crate) signed_intent: Bytes,
     /// Encoded approvals.
     pub(crate) approvals: Vec<Bytes>,
-    /// Encoded receipts.
+    /// Encoded first-seen acknowledgements.
     pub(crate) receipts: Vec<Bytes>,
-    /// The signed intent of the earlier request whose approvals hold for this one, with them among the approvals; empty for none.
+    /// The signed intent of the replaced request, whose approvals carry over and are included in
+    /// `approvals`; empty for none.
     pub(crate) replaced: Bytes,
     /// The verdict that allows it.
     pub(crate) approved: Box<Approved>,
-    /// How it is divided among the nodes that keep limits.
+    /// Its division among the quota holders.
     pub(crate) plan: Plan,
-    /// What nodes have booked of it, by their own signed word.
+    /// The nodes' signed reservation proofs.
     pub(crate) vouchers: BTreeMap<u16, Bytes>,
-    /// How often coordinators have taken the request over from each other.
+    /// The number of times that coordinators have taken the request over from each other.
     pub(crate) turn: u32,
     /// Whether this is the first of the coordinators that share a store.
     pub(crate) leads: bool,
 }
 
-impl Job {
-    /// The vouchers that a signer is shown: it knows itself what it has booked.
-    fn vouchers_for(&self, signer: u16) -> Vec<Bytes> {
+impl SigningJob {
+    /// Returns the reservation proofs to send to a signer: all but its own.
+    fn proofs_for(&self, signer: u16) -> Vec<Bytes> {
         let others = self.vouchers.iter().filter(|(node, _)| **node != signer);
         others.map(|(_, voucher)| voucher.clone()).collect()
     }
@@ -106,13 +108,13 @@ impl Job {
 pub(crate) struct Signed {
     /// In the order of the tasks: 64 bytes, or 65 with a recovery id.
     pub(crate) signatures: Vec<Vec<u8>>,
-    /// Party indices of everybody who took part, ascending.
+    /// Party indices of all participants, ascending.
     pub(crate) signers: Vec<u32>,
-    /// Durations in microseconds; of several signatures the longest.
+    /// Durations in microseconds; with several signatures, the longest.
     pub(crate) timings_us: BTreeMap<String, u64>,
 }
 
-/// One of them.
+/// The signature of one task.
 #[derive(Debug)]
 struct TaskSigned {
     signature: Vec<u8>,
@@ -120,34 +122,35 @@ struct TaskSigned {
     timings_us: BTreeMap<String, u64>,
 }
 
-/// What came of one of them.
+/// The outcome of one task.
 #[derive(Debug)]
 struct TaskOutcome {
-    result: Result<TaskSigned, NoSignature>,
-    found: Found,
+    result: Result<TaskSigned, SigningFailure>,
+    found: Observations,
 }
 
-/// What a run has found out about nodes, whatever its result.
+/// Observations about nodes during a run, whatever its result.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
-    /// Who was caught.
+pub(crate) struct Observations {
+    /// Nodes that were blamed.
     pub(crate) culprits: Vec<Culprit>,
-    /// Who refused with a security abort.
+    /// Nodes that refused with a security abort.
     pub(crate) alarms: Vec<u16>,
-    /// Sets of signers whose parts made no valid signature, and nobody can say through whom.
+    /// Signer sets whose shares combined to an invalid signature, with no node to blame.
     pub(crate) unexplained: Vec<Vec<u16>>,
-    /// Who was asked to sign, and books a share of the request with that.
+    /// Nodes that were asked to sign, which makes them reserve a quota share.
     pub(crate) asked: BTreeSet<u16>,
-    /// Who gave some part of a signature.
+    /// Nodes that returned a signature share.
     gave: BTreeSet<u16>,
-    /// Who refused and has booked nothing.
+    /// Nodes that refused and reserved nothing.
     pub(crate) refused: BTreeSet<u16>,
-    /// Those of them where a limit has no room.
+    /// The refusing nodes that have no remaining quota.
     pub(crate) full: BTreeSet<u16>,
 }
 
-/// Whether a node that refuses with this has booked nothing of the request for that. With any other it may have.
-const fn books_nothing(code: v1::FailureCode) -> bool {
+/// Returns whether a refusal with this code guarantees that the node reserved nothing. With any
+/// other code it may have.
+const fn reserves_nothing(code: v1::FailureCode) -> bool {
     use v1::FailureCode as Code;
     matches!(
         code,
@@ -168,21 +171,21 @@ const fn books_nothing(code: v1::FailureCode) -> bool {
     )
 }
 
-/// Why there is no signature.
+/// The failure of a signing run.
 #[derive(Debug)]
-pub(crate) enum NoSignature {
-    /// Another try may succeed.
-    Again(v1::Failure),
-    /// It must not, or cannot, be tried again.
-    Never(v1::Failure),
+pub(crate) enum SigningFailure {
+    /// A retry may succeed.
+    Retryable(v1::Failure),
+    /// The run must not or cannot be retried.
+    Permanent(v1::Failure),
 }
 
-impl NoSignature {
-    /// A fault of this program. Shares may have left the nodes in this attempt or an earlier one,
+impl SigningFailure {
+    /// Reports an internal error. Nodes may have released shares in this attempt or an earlier one,
     /// so the hint must not say that nothing was signed.
     fn internal(message: impl Into<String>) -> Self {
         let failure = v1::Failure::new(v1::FailureCode::Internal, message);
-        Self::Never(failure.hint(
+        Self::Permanent(failure.hint(
             "report this error; the request may have been signed, so check the chain and the nodes' audit logs before you pay it another way",
         ))
     }
@@ -193,19 +196,19 @@ impl NoSignature {
 pub(crate) struct Culprit {
     /// Its party index.
     pub(crate) index: u16,
-    /// What it did.
+    /// A description of the fault.
     pub(crate) fault: String,
-    /// Encoded evidence; empty if nothing can be shown to others.
+    /// Encoded evidence; empty if the fault cannot be proved to others.
     pub(crate) evidence: Bytes,
 }
 
-/// What came of a run.
+/// The outcome of a signing run.
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    /// The signature or the reason.
-    pub(crate) result: Result<Signed, NoSignature>,
-    /// What it has found out.
-    pub(crate) found: Found,
+    /// The signatures, or the failure.
+    pub(crate) result: Result<Signed, SigningFailure>,
+    /// Observations about the nodes.
+    pub(crate) found: Observations,
 }
 
 /// Drives signatures; shared by all requests.
@@ -218,21 +221,23 @@ pub(crate) struct Signing {
     disputes: Disputes,
     pub(crate) dissenters: Dissenters,
     tasks: TaskTracker,
-    /// Nodes that operators have taken out of the choice.
+    /// Nodes that operators have drained.
     drained: Mutex<BTreeSet<u16>>,
-    /// Nodes that have said that they are behind with a key, and the key.
+    /// Nodes that reported a missing certificate, each with the key.
     behind: Mutex<BTreeSet<(u16, [u8; 32])>>,
     told_behind: Notify,
-    /// Nodes that were caught; asked only if no quorum exists without them.
-    convicted: Mutex<BTreeSet<u16>>,
-    /// Until when a node is asked last for a wallet because its own ledger is full, Unix milliseconds.
-    crowded: Mutex<BTreeMap<(String, u16), u64>>,
+    /// Blamed nodes. They are asked only if there is no quorum without them.
+    blamed: Mutex<BTreeSet<u16>>,
+    /// The time until which a node without remaining quota is deprioritised for a wallet, in Unix
+    /// milliseconds.
+    out_of_quota: Mutex<BTreeMap<(String, u16), u64>>,
     next_attempt: AtomicU32,
     turn: AtomicUsize,
 }
 
 impl Signing {
-    /// `start` is the number of this start of the process: attempts of different starts have different numbers.
+    /// `start` counts the starts of the process, so that different starts use different attempt
+    /// numbers.
     pub(crate) fn new(
         links: Arc<Links>,
         config: config::Signing,
@@ -251,19 +256,19 @@ impl Signing {
             drained: Mutex::default(),
             behind: Mutex::default(),
             told_behind: Notify::new(),
-            convicted: Mutex::default(),
-            crowded: Mutex::default(),
+            blamed: Mutex::default(),
+            out_of_quota: Mutex::default(),
             next_attempt: AtomicU32::new(low_bits << 20),
             turn: AtomicUsize::new(0),
         }
     }
 
-    /// Remembers that a node was caught, now or before a restart.
-    pub(crate) fn convict(&self, index: u16) {
-        self.convicted.lock().unwrap_or_else(PoisonError::into_inner).insert(index);
+    /// Records that a node was blamed, now or before a restart.
+    pub(crate) fn blame(&self, index: u16) {
+        self.blamed.lock().unwrap_or_else(PoisonError::into_inner).insert(index);
     }
 
-    /// Takes a node out of the choice, or puts it back.
+    /// Excludes a node from signing, or includes it again.
     pub(crate) fn drain(&self, index: u16, drained: bool) {
         let mut nodes = self.drained.lock().unwrap_or_else(PoisonError::into_inner);
         if drained {
@@ -273,47 +278,47 @@ impl Signing {
         }
     }
 
-    /// Whether operators have taken a node out of the choice.
+    /// Returns whether operators have drained a node.
     pub(crate) fn is_drained(&self, index: u16) -> bool {
         self.drained.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
     }
 
-    /// Remembers that a node is behind with a key; it is shown the certificates.
-    fn note_behind(&self, index: u16, key: &Key) {
+    /// Records that a node lacks a certificate of a key, so that it is sent the missing ones.
+    fn record_missing_certificate(&self, index: u16, key: &Key) {
         self.behind.lock().unwrap_or_else(PoisonError::into_inner).insert((index, key.id()));
         self.told_behind.notify_one();
     }
 
-    /// Resolves when a node has said that it is behind.
-    pub(crate) fn behind(&self) -> Notified<'_> {
+    /// Resolves when a node has reported a missing certificate.
+    pub(crate) fn certificate_missing(&self) -> Notified<'_> {
         self.told_behind.notified()
     }
 
-    /// The nodes that have said that they are behind since the last call, with the key.
-    pub(crate) fn take_behind(&self) -> BTreeSet<(u16, [u8; 32])> {
+    /// Returns and clears the nodes that reported a missing certificate, each with the key.
+    pub(crate) fn take_missing_certificates(&self) -> BTreeSet<(u16, [u8; 32])> {
         core::mem::take(&mut self.behind.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes in how often signatures of a set did not verify before a restart.
+    /// Restores a signer set's stored count of invalid signatures.
     pub(crate) fn remember_failures(&self, set: FailedSet) {
         self.disputes.remember(set);
     }
 
-    /// Sets of signers that are not asked any more, because their signatures did not verify.
+    /// Returns the signer sets that are no longer used because their signatures did not verify.
     pub(crate) fn stopped_sets(&self) -> Vec<FailedSet> {
         self.disputes.stopped()
     }
 
-    /// Nodes that were caught.
-    pub(crate) fn convicts(&self) -> Vec<u16> {
-        let convicted = self.convicted.lock();
-        let convicted = convicted.unwrap_or_else(PoisonError::into_inner);
-        convicted.iter().copied().collect()
+    /// Returns the blamed nodes.
+    pub(crate) fn blamed_nodes(&self) -> Vec<u16> {
+        let blamed = self.blamed.lock();
+        let blamed = blamed.unwrap_or_else(PoisonError::into_inner);
+        blamed.iter().copied().collect()
     }
 
-    /// Makes all signatures of a request, or says why not. None is begun after one has failed, but all that have begun are seen
-    /// to their end: what they find out about nodes is kept.
-    pub(crate) async fn sign(self: &Arc<Self>, job: &Job) -> Outcome {
+    /// Produces all signatures of a request. No task starts after one has failed, but running tasks
+    /// finish, so that their observations about nodes are kept.
+    pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
         let failed = AtomicBool::new(false);
         let failed = &failed;
         let runs: Vec<BoxFuture<'_, Option<TaskOutcome>>> = (0_u32..)
@@ -335,36 +340,41 @@ impl Signing {
         merge(ended)
     }
 
-    async fn sign_task(self: &Arc<Self>, job: &Job, number: u32, task: &Task) -> TaskOutcome {
+    async fn sign_task(
+        self: &Arc<Self>,
+        job: &SigningJob,
+        number: u32,
+        task: &Task,
+    ) -> TaskOutcome {
         let base = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
         let mut outcome = match task.scheme {
             Scheme::Ecdsa => ecdsa::Run::new(self, job, number, task, base).finish().await,
             Scheme::Bip340 | Scheme::Ed25519 => {
-                run::Run::new(self, job, number, task, base).finish().await
+                frost::Run::new(self, job, number, task, base).finish().await
             }
         };
-        // The last look before anything leaves: by libraries that had no part in it, under the wallet's key, over exactly the
-        // bytes that the verdict was about.
+        // Final check before release: verify with independent libraries, under the wallet's key,
+        // over exactly the bytes that the verdict covers.
         let keys = PackageKeys(&job.key.package);
         let holds = |signed: &TaskSigned| task.is_signed_by(&keys, &signed.signature);
         if outcome.result.as_ref().is_ok_and(|signed| !holds(signed)) {
             let message = "the assembled signature does not verify";
-            outcome.result = Err(NoSignature::internal(message));
+            outcome.result = Err(SigningFailure::internal(message));
         }
         outcome
     }
 
-    /// Prepares for signatures that will be wanted as soon as people have approved them.
-    pub(crate) fn expect(self: &Arc<Self>, key: &Arc<Key>) {
+    /// Prefetches commitments for a request that is waiting for approvals.
+    pub(crate) fn prefetch_commitments(self: &Arc<Self>, key: &Arc<Key>) {
         self.pools.want(key);
         for link in self.members(key) {
             self.refill(key, &link);
         }
     }
 
-    /// Fetches commitments in the background where a pool of a key in use runs low.
+    /// Fetches commitments in the background if the pool of a key in use runs low.
     pub(crate) fn refill(self: &Arc<Self>, key: &Arc<Key>, link: &Arc<Link>) {
-        // The nodes keep the pools of ECDSA among themselves.
+        // The nodes maintain the ECDSA pools among themselves.
         if matches!(key.package.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw) {
             return;
         }
@@ -378,7 +388,7 @@ impl Signing {
         let (signing, key, link) = (Arc::clone(self), Arc::clone(key), Arc::clone(link));
         self.tasks.spawn(async move {
             if let Err(error) = signing.prepare(&key, &link, count.min(PREPARE_MAX)).await {
-                tracing::debug!(node = link.index(), %error, "no nonce commitments");
+                tracing::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
             }
             signing.pools.filled(&key, &link);
         });
@@ -387,12 +397,17 @@ impl Signing {
     /// Asks a node for commitments and keeps those that verify.
     async fn prepare(&self, key: &Key, link: &Link, count: usize) -> Result<(), CallError> {
         let envelopes = self.fetch(key, link, count).await?;
-        self.keep(key, link, envelopes).await;
+        self.pool_commitments(key, link, envelopes).await;
         Ok(())
     }
 
-    /// A commitment for a signature that waits. It does not go through the pool, where another request could take it.
-    async fn prepare_one(&self, key: &Key, link: &Link) -> Result<pools::Ready, CallError> {
+    /// Fetches a commitment for a waiting signature. It bypasses the pool, where another request
+    /// could take it.
+    async fn prepare_one(
+        &self,
+        key: &Key,
+        link: &Link,
+    ) -> Result<pools::PooledCommitment, CallError> {
         let envelope = self.fetch(key, link, 1).await?.into_iter().next();
         let ready = envelope.and_then(|bytes| pools::open(self.links.roster(), key, link, bytes));
         ready.ok_or(CallError::WrongKind)
@@ -414,8 +429,8 @@ impl Signing {
         Ok(answer.envelopes)
     }
 
-    /// Verifies commitments and puts them into the pool, giving way to other tasks in between.
-    async fn keep(&self, key: &Key, link: &Link, envelopes: Vec<Bytes>) {
+    /// Verifies commitments and adds them to the pool, yielding to other tasks in between.
+    async fn pool_commitments(&self, key: &Key, link: &Link, envelopes: Vec<Bytes>) {
         for envelope in envelopes.into_iter().take(PREPARE_MAX) {
             match pools::open(self.links.roster(), key, link, envelope) {
                 Some(ready) => self.pools.add(key, link, ready, self.config.nonces_high),
@@ -432,14 +447,14 @@ impl Signing {
     }
 }
 
-/// One outcome of many: a failure that is final counts before one that is not.
+/// Merges the outcomes of all tasks. A permanent failure takes precedence over a retryable one.
 fn merge(ended: Vec<Option<TaskOutcome>>) -> Outcome {
     let mut signed = Signed {
         signatures: Vec::with_capacity(ended.len()),
         signers: Vec::new(),
         timings_us: BTreeMap::new(),
     };
-    let (mut failure, mut found) = (None, Found::default());
+    let (mut failure, mut found) = (None, Observations::default());
     for outcome in ended.into_iter().flatten() {
         found.culprits.extend(outcome.found.culprits);
         found.alarms.extend(outcome.found.alarms);
@@ -457,14 +472,14 @@ fn merge(ended: Vec<Option<TaskOutcome>>) -> Outcome {
                     *longest = took_us.max(*longest);
                 }
             }
-            (Err(_), Some(NoSignature::Never(_))) => {}
-            (Err(NoSignature::Again(_)), Some(_)) => {}
+            (Err(_), Some(SigningFailure::Permanent(_))) => {}
+            (Err(SigningFailure::Retryable(_)), Some(_)) => {}
             (Err(reason), _) => failure = Some(reason),
         }
     }
     signed.signers.sort_unstable();
     signed.signers.dedup();
-    // Whoever refuses one thing may have booked the request for another.
+    // A node that refused one task may have reserved quota for another task of the request.
     let gave = core::mem::take(&mut found.gave);
     found.refused.retain(|node| !gave.contains(node));
     found.alarms.sort_unstable();

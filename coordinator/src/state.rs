@@ -1,13 +1,13 @@
-//! The life of a request as a table: which event may move which state where, and nothing else may.
+//! The request state machine: the only transitions that are allowed.
 //!
-//! `Announced` waits for people or time. `Reserved` holds its place in the ledger and no node has been asked.
-//! `Signing` means that a node may have been asked, so the amount counts as spent whatever follows. The last five are
-//! final. `Approved` is passed through inside the step that reserves; it is kept as a state so that the log and the
-//! interface can say it.
+//! `Announced` waits for approvals or a delay. `Reserved` is debited in the ledger, and no node has
+//! been asked to sign. `Signing` means that a node may have been asked, so the amount counts as
+//! spent whatever follows. The last five states are final. `Approved` exists only inside the
+//! transaction that reserves; it is a state so that the log and the API can name it.
 
 use core::fmt;
 
-/// Where a request stands.
+/// The state of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// Known to the nodes that are connected, waiting for approvals or time.
@@ -18,34 +18,34 @@ pub enum State {
     Reserved,
     /// A node may have been asked for a share.
     Signing,
-    /// The signature is stored and has been given out.
+    /// The signature is stored and available to callers.
     Released,
-    /// The policy or a person said no.
+    /// Denied by the policy or rejected by an approver.
     Denied,
-    /// Too late.
+    /// Not signed before its expiry.
     Expired,
-    /// Taken back by its initiator.
+    /// Cancelled by its initiator.
     Cancelled,
-    /// It cannot be signed any more, and why is stored with it.
+    /// It can no longer be signed; the reason is stored with it.
     Failed,
 }
 
-/// What may happen to a request.
+/// An event that changes a request's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Event {
     /// The verdict turned positive.
     Approve,
-    /// The ledger has room and was debited.
+    /// The limits allow it, and the ledger was debited.
     Reserve,
-    /// Nodes are about to be asked.
+    /// Nodes are about to be asked to sign.
     Sign,
-    /// A verified signature is there.
+    /// A verified signature is available.
     Release,
-    /// The verdict turned negative for good.
+    /// The verdict is finally negative.
     Deny,
-    /// The initiator took it back.
+    /// The initiator cancelled it.
     Cancel,
-    /// Its time has passed.
+    /// Its expiry has passed.
     Expire,
     /// It can never be signed.
     Fail,
@@ -65,10 +65,10 @@ impl State {
         Self::Failed,
     ];
 
-    /// Where `event` leads from here, or `None` if it must not happen.
+    /// Returns the state after `event`, or `None` if the transition is not allowed.
     ///
-    /// A request in `Signing` neither expires nor is cancelled nor denied: a share may have left, so it ends released
-    /// or failed, and its debit stays.
+    /// A request in `Signing` cannot expire or be cancelled or denied: a node may have released a
+    /// share, so it ends as released or failed, and its debit stays.
     #[must_use]
     pub const fn after(self, event: Event) -> Option<Self> {
         match (self, event) {
@@ -88,7 +88,7 @@ impl State {
         }
     }
 
-    /// Whether nothing can happen any more.
+    /// Returns whether no further transition is possible.
     #[must_use]
     pub const fn is_final(self) -> bool {
         matches!(
@@ -97,7 +97,7 @@ impl State {
         )
     }
 
-    /// The word used in the store, in logs and in filters.
+    /// The name used in the store, in logs and in filters.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -113,13 +113,13 @@ impl State {
         }
     }
 
-    /// The state of a word, if it is one.
+    /// Parses a state's name.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|state| state.as_str() == word)
     }
 
-    /// The number on the wire.
+    /// The corresponding wire value.
     #[must_use]
     pub const fn wire(self) -> quorate_proto::v1::RequestState {
         use quorate_proto::v1::RequestState as Wire;
@@ -156,7 +156,7 @@ impl Event {
         Self::Fail,
     ];
 
-    /// The word used in the audit trail.
+    /// The name used in the event table.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -176,7 +176,8 @@ impl Event {
 mod tests {
     use super::*;
 
-    /// One row per state, one column per event in the order of [`Event::ALL`]; `-` where nothing may happen.
+    /// One row per state, one column per event in the order of [`Event::ALL`]; `-` where nothing
+    /// may happen.
     const MATRIX: &str = "\
         announced  approved - - - denied cancelled expired -
         approved   - reserved - - denied cancelled expired -

@@ -1,4 +1,4 @@
-//! Service `Audit`: the logs of the cluster, and what they say about a request.
+//! The gRPC service `Audit`: the cluster's audit logs, and their entries about a request.
 
 use quorate_proto::v1::{self, audit_server::Audit};
 use tonic::{Request, Response, Status};

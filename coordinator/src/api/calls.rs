@@ -23,7 +23,7 @@ use crate::store::{
     search::{Found, Search},
 };
 
-/// What a client or an operator may do, once admitted.
+/// The calls available to an admitted client or operator.
 #[derive(Clone, Debug)]
 pub(crate) struct Calls {
     pub(super) api: Api,
@@ -32,7 +32,7 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// The further calls of an operator.
+    /// Returns the operator-only calls, if the caller is an operator.
     pub(crate) fn operator(&self) -> Result<OperatorCalls, Failure> {
         if self.role != RoleKind::Operator {
             let failure = Failure::new(FailureCode::NotAuthorised, "only operators may call this");
@@ -43,7 +43,8 @@ impl Calls {
         Ok(OperatorCalls { api: self.api.clone() })
     }
 
-    /// Prepares a request for this caller. Every request that is sent to a caller passes through here.
+    /// Prepares a request for this caller. Every request that is sent to a caller passes through
+    /// here.
     pub(crate) async fn present(
         &self,
         mut status: v1::RequestStatus,
@@ -75,7 +76,7 @@ impl Calls {
     pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.submit(intent).await };
-        match self.api.to_the_end(call).await {
+        match self.api.run_to_completion(call).await {
             Ok(status) => self.present(status).await,
             Err(failure) => match holder_of_key(&failure) {
                 Some(id) => self.answer(RequestId::from_bytes(id), Err(failure)).await,
@@ -92,21 +93,21 @@ impl Calls {
         self.answer(id, self.api.engine.requests.status(id).await).await
     }
 
-    /// The changes of a request until it has ended, and the place among the watchers, to be held as long as they are.
-    /// Pass each status to [`Self::present`] before sending it.
+    /// Subscribes to a request until it ends. Hold the returned watcher slot as long as the
+    /// subscription, and pass each status to [`Self::present`] before sending it.
     pub(crate) async fn follow(
         &self,
         id: RequestId,
     ) -> Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure> {
         let place = self.api.watcher()?;
-        match self.api.engine.requests.follow(id).await {
+        match self.api.engine.requests.watch(id).await {
             Ok(changes) => Ok((changes, place)),
             Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
         }
     }
 
     pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
-        self.api.engine.requests.readings(id).await
+        self.api.engine.requests.summaries(id).await
     }
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
@@ -130,7 +131,7 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.cancel(id, statement).await };
-        self.answer(id, self.api.to_the_end(call).await).await
+        self.answer(id, self.api.run_to_completion(call).await).await
     }
 
     pub(crate) async fn approve(
@@ -140,15 +141,15 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.approve(id, statement).await };
-        self.answer(id, self.api.to_the_end(call).await).await
+        self.answer(id, self.api.run_to_completion(call).await).await
     }
 
-    /// The wallets of the active policy, by id.
+    /// Returns the wallets of the active policy, ordered by id.
     pub(crate) fn wallets(&self) -> Result<Vec<v1::WalletInfo>, Failure> {
         self.wallets_from("", usize::MAX)
     }
 
-    /// At most so many of them, from this id on.
+    /// Returns at most `most` wallets, starting at the id `first`.
     pub(crate) fn wallets_from(
         &self,
         first: &str,
@@ -164,7 +165,7 @@ impl Calls {
         self.api.engine.governance.policy()
     }
 
-    /// A policy by version; 0 is the active one.
+    /// Returns a policy by version; 0 is the active one.
     pub(crate) fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
         self.api.engine.governance.policy_info(version)
     }
@@ -186,7 +187,7 @@ impl Calls {
         Ok(self.api.engine.governance.freeze_state())
     }
 
-    /// Gives all credentials that are suspended then.
+    /// Suspends credentials, and returns all that are now suspended.
     pub(crate) async fn suspend(
         &self,
         statements: Vec<Bytes>,
@@ -202,12 +203,12 @@ impl Calls {
     ) -> Result<(), Failure> {
         at_most("statements", &statements, MAX_STATEMENTS)?;
         let governance = Arc::clone(&self.api.engine.governance);
-        let call = async move { governance.order(statements, kinds).await };
-        self.api.to_the_end(call).await
+        let call = async move { governance.apply_actions(statements, kinds).await };
+        self.api.run_to_completion(call).await
     }
 }
 
-/// What only an operator may do.
+/// The calls available only to operators.
 #[derive(Debug)]
 pub(crate) struct OperatorCalls {
     api: Api,
@@ -220,7 +221,7 @@ impl OperatorCalls {
     ) -> Result<v1::PolicyInfo, Failure> {
         let governance = Arc::clone(&self.api.engine.governance);
         let call = async move { governance.install_policy(signed).await };
-        self.api.to_the_end(call).await
+        self.api.run_to_completion(call).await
     }
 
     pub(crate) fn propose_policy(
@@ -236,31 +237,32 @@ impl OperatorCalls {
     ) -> Result<v1::OrderStatus, Failure> {
         at_most("statements", &order.statements, MAX_STATEMENTS)?;
         let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
-        let call = async move { key_lifecycle.submit_order(order).await };
-        self.api.to_the_end(call).await
+        let call = async move { key_lifecycle.submit_operation(order).await };
+        self.api.run_to_completion(call).await
     }
 
-    /// An order and its changes. Whoever waits for them holds a [place](Self::watcher).
+    /// Subscribes to a key operation. A caller that waits for changes must hold a
+    /// [slot](Self::watcher).
     pub(crate) fn follow_order(
         &self,
         id: &[u8],
     ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
-        self.api.engine.key_lifecycle.follow_order(id)
+        self.api.engine.key_lifecycle.watch_operation(id)
     }
 
     pub(crate) fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
         self.api.watcher()
     }
 
-    /// Newest first; a limit of 0 is none.
+    /// Lists key operations, newest first. A limit of 0 means the maximum.
     pub(crate) fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        self.api.engine.key_lifecycle.list_orders(ended, limit)
+        self.api.engine.key_lifecycle.list_operations(ended, limit)
     }
 
     pub(crate) async fn cancel_order(&self, id: Bytes) -> Result<v1::OrderStatus, Failure> {
         let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
-        let call = async move { key_lifecycle.cancel_order(&id).await };
-        self.api.to_the_end(call).await
+        let call = async move { key_lifecycle.cancel_operation(&id).await };
+        self.api.run_to_completion(call).await
     }
 
     pub(crate) async fn drain_node(
@@ -270,7 +272,7 @@ impl OperatorCalls {
     ) -> Result<v1::NodeInfo, Failure> {
         let supervisor = Arc::clone(&self.api.engine.supervisor);
         let call = async move { supervisor.drain_node(index, drained).await };
-        let index = self.api.to_the_end(call).await?;
+        let index = self.api.run_to_completion(call).await?;
         Ok(self.api.node_info(index))
     }
 

@@ -24,12 +24,12 @@ use crate::store::{
 /// Calls that need no session, because sign-in and passkey enrolment use them.
 impl Api {
     /// Records the signature counter of a verified sign-in assertion.
-    pub(crate) async fn note_sign_count(
+    pub(crate) async fn record_sign_count(
         &self,
         passkey: &Passkey,
         assertion: &Assertion,
     ) -> Result<(), Failure> {
-        self.engine.governance.note_sign_count(passkey, assertion).await
+        self.engine.governance.record_sign_count(passkey, assertion).await
     }
 
     /// Returns the text and signatures of the policy in force.
@@ -43,7 +43,7 @@ impl Api {
         proposal: Proposal,
         text: String,
     ) -> Result<(), Failure> {
-        self.engine.governance.gather_consent(Step::Propose(proposal, text)).await
+        self.engine.governance.update_proposals(Step::Propose(proposal, text)).await
     }
 }
 
@@ -83,8 +83,12 @@ impl Calls {
     }
 
     /// Returns the common fields of a new statement.
-    pub(crate) fn common(&self, person: &str, credential: &str) -> Result<Common, Failure> {
-        self.api.engine.governance.common(person, credential)
+    pub(crate) fn statement_header(
+        &self,
+        person: &str,
+        credential: &str,
+    ) -> Result<Common, Failure> {
+        self.api.engine.governance.statement_header(person, credential)
     }
 
     /// Returns the active and the pending policy version.
@@ -103,8 +107,8 @@ impl Calls {
     }
 
     /// Returns the pending governance changes that can still be vetoed.
-    pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
-        self.api.engine.governance.waiting_changes()
+    pub(crate) fn pending_changes(&self) -> Vec<WaitingChange> {
+        self.api.engine.governance.pending_changes()
     }
 
     /// Returns the proposals based on a policy, and all signatures collected so far.
@@ -117,12 +121,12 @@ impl Calls {
     }
 
     /// Returns the text of a proposal.
-    pub(crate) async fn proposed(&self, id: [u8; 32]) -> Result<String, Failure> {
-        self.api.engine.governance.proposed(id).await
+    pub(crate) async fn proposal_text(&self, id: [u8; 32]) -> Result<String, Failure> {
+        self.api.engine.governance.proposal_text(id).await
     }
 
     /// Adds a signature to a proposal, or removes a proposal.
-    pub(crate) async fn gather_consent(&self, step: Step) -> Result<(), Failure> {
-        self.api.engine.governance.gather_consent(step).await
+    pub(crate) async fn update_proposals(&self, step: Step) -> Result<(), Failure> {
+        self.api.engine.governance.update_proposals(step).await
     }
 }

@@ -1,4 +1,4 @@
-//! What callers are told of wallets, nodes and the cluster.
+//! Describes wallets, nodes and the cluster for callers.
 
 use std::sync::Arc;
 
@@ -43,9 +43,9 @@ impl Api {
             policy: Some(self.engine.governance.policy_state()),
             software: SOFTWARE.to_owned(),
             stopped: self.engine.key_lifecycle.stopped_sets(),
-            convicted: self.engine.key_lifecycle.convicts(),
+            convicted: self.engine.key_lifecycle.blamed_nodes(),
             suspended: self.engine.governance.suspended(),
-            records: self.engine.governance.records_summary(),
+            records: self.engine.governance.records_digest(),
             clock: self.clock_state(),
         }
     }
@@ -75,12 +75,13 @@ impl Api {
         info
     }
 
-    /// What a node does not know, because nobody has told it or because its build is older, and last the next step.
+    /// Describes what a node lacks, through missed updates or an older build. The last item is the
+    /// next step.
     fn behind(&self, index: u16) -> Vec<String> {
         let links = &self.engine.links;
         let status = links.get(index).and_then(|link| link.status());
         let mut behind =
-            status.map_or_else(Vec::new, |status| self.engine.governance.behind(&status));
+            status.map_or_else(Vec::new, |status| self.engine.governance.differences(&status));
         if let Some((what, next)) = links.behind(index) {
             if behind.is_empty() {
                 behind.push(next);
@@ -90,7 +91,7 @@ impl Api {
         behind
     }
 
-    /// What is wrong with the coordinator's own clock.
+    /// Describes any fault of the coordinator's own clock.
     fn clock_state(&self) -> Option<v1::ClockState> {
         let links = self.engine.links.all();
         let has_clock = |link: &&Arc<Link>| link.status().is_some_and(|it| it.clock_ms > 0);

@@ -1,4 +1,4 @@
-//! Which requests a caller wants to see, and the page that it gets.
+//! Converts queries and pages of requests from and to their wire types.
 
 use quorate_proto::v1::{self, Failure, FailureCode};
 
@@ -8,20 +8,21 @@ use crate::{
     store::lists::{Page, Place, Query},
 };
 
-/// Requests on one page at most.
-pub(crate) const MOST: u32 = 500;
+/// Maximum page size.
+pub(crate) const MAX_PAGE: u32 = 500;
 
-/// Requests on a page that does not say how many.
-pub(crate) const USUAL: u32 = 100;
+/// Default page size.
+pub(crate) const DEFAULT_PAGE: u32 = 100;
 
 fn malformed(message: &str, hint: &str) -> Failure {
     Failure::new(FailureCode::Malformed, message).hint(hint)
 }
 
-/// Reads what a caller asks for.
+/// Parses a list query.
 ///
 /// # Errors
-/// `MALFORMED` for a word that is no state, for times of which the end comes first, and for a page that was never handed out.
+/// `MALFORMED` for an unknown state, a time range that ends before it starts, or an invalid page
+/// token.
 pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
     let state = (!query.state.is_empty()).then(|| {
         State::parse(&query.state)
@@ -33,11 +34,11 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
     };
     if query.created_from_ms > until_ms {
         let message = "created_until_ms is before created_from_ms";
-        return Err(malformed(message, "name the earlier time first"));
+        return Err(malformed(message, "swap the two times"));
     }
     let after = (!query.page.is_empty()).then(|| {
         Place::from_bytes(&query.page).ok_or_else(|| {
-            malformed("page is not one that a list has named", "send `next_page` as it came")
+            malformed("page is not a valid page token", "send `next_page` unchanged")
         })
     });
     Ok(Query {
@@ -47,14 +48,14 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
         until_ms,
         after: after.transpose()?,
         limit: match query.limit {
-            0 => USUAL,
-            limit => limit.min(MOST),
+            0 => DEFAULT_PAGE,
+            limit => limit.min(MAX_PAGE),
         },
         bytes: LIST_BYTES,
     })
 }
 
-/// The page as it is sent.
+/// Converts a page to its wire type.
 pub(super) fn show(page: Page) -> v1::RequestList {
     let next = page.next.map(|place| place.to_bytes().to_vec());
     v1::RequestList { requests: page.requests, next_page: next.unwrap_or_default().into() }

@@ -12,10 +12,10 @@ use tonic::{Extensions, Request, Response, Status};
 use super::{Api, LIST_BYTES, OperatorCalls};
 use crate::engine::is_over;
 
-/// Changes of an order that come closer together than this are told as one.
+/// Changes of a key operation within this interval are sent as one update.
 const COALESCE: Duration = Duration::from_millis(20);
 
-/// An order as it stands, with the keys that have changed since it was last told.
+/// Returns an operation's status with only the keys that changed since `known`.
 fn changes(known: Option<&v1::OrderStatus>, status: &v1::OrderStatus) -> v1::OrderStatus {
     let mut told = status.clone();
     if let Some(known) = known {
@@ -26,7 +26,7 @@ fn changes(known: Option<&v1::OrderStatus>, status: &v1::OrderStatus) -> v1::Ord
 
 type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::DkgProgress, Status>> + Send>>;
 
-/// What follows an order: the channel, what was told last, and the watcher's place.
+/// The state of a `WatchOrder` stream: the channel, the last status sent, and the watcher slot.
 type Watching = (watch::Receiver<v1::OrderStatus>, Option<v1::OrderStatus>, OwnedSemaphorePermit);
 type OrderStream = Pin<Box<dyn Stream<Item = Result<v1::OrderStatus, Status>> + Send>>;
 
@@ -62,7 +62,7 @@ impl Operator for Api {
                 let (mut followed, known, place) = state?;
                 if known.is_some() {
                     followed.changed().await.ok()?;
-                    // Nothing follows the end, so it is told at once.
+                    // A final state is sent at once, since nothing follows it.
                     drop(tokio::time::timeout(COALESCE, followed.wait_for(is_over)).await);
                 }
                 let status = followed.borrow_and_update().clone();
@@ -116,7 +116,7 @@ impl Operator for Api {
         let (key_lifecycle, request) =
             (Arc::clone(&self.engine.key_lifecycle), request.into_inner());
         let progress =
-            self.to_the_end(async move { key_lifecycle.create_key(request).await }).await?;
+            self.run_to_completion(async move { key_lifecycle.create_key(request).await }).await?;
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = ReceiverStream::new(progress).map(Ok).take_until(stopping);
         Ok(Response::new(Box::pin(stream)))
@@ -127,7 +127,7 @@ impl Operator for Api {
         request: Request<v1::ImportMessage>,
     ) -> Result<Response<v1::ImportPassed>, Status> {
         self.operator(request.extensions())?;
-        self.engine.key_lifecycle.pass_import(&request.into_inner())?;
+        self.engine.key_lifecycle.relay_import(&request.into_inner())?;
         Ok(Response::new(v1::ImportPassed {}))
     }
 
@@ -170,7 +170,8 @@ impl Operator for Api {
     ) -> Result<Response<v1::PolicyInfo>, Status> {
         self.operator(request.extensions())?;
         let (governance, records) = (Arc::clone(&self.engine.governance), request.into_inner());
-        let imported = self.to_the_end(async move { governance.import_records(records).await });
+        let imported =
+            self.run_to_completion(async move { governance.import_records(records).await });
         Ok(Response::new(imported.await?))
     }
 }

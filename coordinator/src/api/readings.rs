@@ -1,4 +1,4 @@
-//! Service `Readings`: what the nodes have signed about a request, for approvers to verify.
+//! The gRPC service `Readings`: the nodes' signed transaction summaries, for approvers to verify.
 
 use quorate_policy::reading::Verdict;
 use quorate_proto::v1::{self, readings_server::Readings};

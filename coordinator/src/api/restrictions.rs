@@ -1,4 +1,5 @@
-//! Restrictions, for gRPC and HTTP. Any admitted caller may hand one in: what counts is who has signed it.
+//! Restrictions, for gRPC and HTTP. Any admitted caller may submit one; its signatures authorise
+//! it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -18,10 +19,10 @@ impl Calls {
     ) -> Result<v1::RestrictionAdded, Failure> {
         let governance = Arc::clone(&self.api.engine.governance);
         let call = async move { governance.restrict(signed).await };
-        self.api.to_the_end(call).await
+        self.api.run_to_completion(call).await
     }
 
-    /// Those in force but these, as many as fit an answer.
+    /// Returns the restrictions in force, except those in `have`, as many as fit a response.
     fn restrictions(&self, have: &BTreeSet<RecordId>) -> Vec<v1::RestrictionInfo> {
         self.api.engine.governance.restrictions(have, LIST_BYTES)
     }

@@ -23,8 +23,8 @@ pub(crate) enum SignatureAccess {
 }
 
 impl SignatureAccess {
-    /// Returns the access of a client certificate. A certificate that is not issued to a name in the
-    /// policy cannot be matched to an initiator, and serves as the backend of all of them.
+    /// Returns the access of a client certificate. A certificate that is not issued to a name in
+    /// the policy cannot be matched to an initiator, and serves as the backend of all of them.
     pub(super) fn of_certificate(holder: Option<String>, document: Option<&Document>) -> Self {
         let (Some(name), Some(document)) = (holder, document) else {
             return Self::Denied;

@@ -1,4 +1,4 @@
-//! The files that pages load, built into the program.
+//! The static files of the pages, embedded in the binary.
 
 use std::sync::LazyLock;
 
@@ -19,7 +19,7 @@ const FILES: [(&str, &str, &str); 6] = [
     ("passkey.js", SCRIPT, include_str!("assets/passkey.js")),
 ];
 
-/// Where they are. It changes with them, so browsers may keep them for good.
+/// The assets' URL prefix. It contains their hash, so browsers may cache them indefinitely.
 pub(super) static FOLDER: LazyLock<String> = LazyLock::new(|| {
     let hash = FILES.iter().fold(Sha256::new(), |hash, (_, _, text)| hash.chain_update(text));
     format!("/console/assets/{:.12}", hex::encode(hash.finalize()))

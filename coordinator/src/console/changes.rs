@@ -1,4 +1,4 @@
-//! What a policy says, and what another one changes, in the reader's language and in whole coins.
+//! Describes a policy and its proposed changes, in the reader's language and in whole coins.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +15,9 @@ use quorate_policy::{
 };
 
 use super::{
+    display::{self, Fact, Mark, Tone},
     text::Text,
     visit::Visit,
-    words::{self, Fact, Mark, Tone},
 };
 use crate::clock;
 
@@ -25,10 +25,10 @@ pub(super) struct Changes {
     pub(super) verdict: Mark,
     pub(super) loosens: bool,
     pub(super) list: Vec<Entry>,
-    /// Of each new key: whose it is said to be, and its check code.
+    /// The claimed owner and the check code of each new key.
     pub(super) codes: Vec<Fact>,
     pub(super) warnings: Vec<String>,
-    /// Why it is a loosening, in English.
+    /// The reasons why it is a loosening, in English.
     pub(super) reasons: Vec<String>,
 }
 
@@ -40,14 +40,14 @@ pub(super) struct Entry {
 
 pub(super) struct Field {
     pub(super) name: &'static str,
-    /// Nobody reads it as prose.
+    /// Whether the value is key material rather than prose.
     pub(super) is_key: bool,
     pub(super) before: Option<String>,
     pub(super) value: String,
 }
 
 impl Changes {
-    /// Against the policy in force.
+    /// Compares a document with the policy in force.
     pub(super) fn new(visit: &Visit, new: &Document) -> Self {
         let (t, old) = (visit.guest.t, visit.document());
         let comparison = compare(old, new);
@@ -69,7 +69,7 @@ impl Changes {
     }
 }
 
-/// What the list of differences makes look harmless.
+/// Returns warnings about changes that look harmless in the list of differences.
 fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let (t, suspended) = (visit.guest.t, visit.calls.suspended());
     let reinstated = cautions.reinstated.iter().map(|record| {
@@ -92,7 +92,7 @@ fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> En
         let (before, value) = match difference.action {
             Action::Added => (None, is.values(key, &field.after)),
             Action::Removed => (None, was.values(key, &field.before)),
-            // What stays of a list is left out, so that the change is not lost in it.
+            // Unchanged list items are omitted, so that the change stands out.
             Action::Changed => match (removed.is_empty(), added.is_empty()) {
                 (true, true) => (None, is.values(key, &field.after)),
                 (true, false) if !field.before.is_empty() => {
@@ -123,12 +123,13 @@ fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> En
     }
 }
 
-/// Says the values of one entry of a document.
+/// Formats the values of one entry of a document.
 pub(super) struct Wording<'d> {
     t: Text,
-    /// Names and decimals are always those in force: a proposal cannot make its own amounts look small.
+    /// The source of asset names and decimals, so that a proposal cannot make its own amounts look
+    /// small.
     in_force: &'d Document,
-    /// The chain that the entry is about, and the asset of its amounts, where each is only one.
+    /// The entry's chain and the asset of its amounts, each only if it is unique.
     chain: Option<Chain>,
     asset: Option<Asset>,
 }
@@ -166,7 +167,7 @@ impl<'d> Wording<'d> {
         Self { t, in_force, chain, asset }
     }
 
-    /// One on each line.
+    /// Formats values, one per line.
     pub(super) fn values(&self, key: &str, values: &[Value]) -> String {
         if values.is_empty() {
             return self.t.say("value.none").to_owned();
@@ -183,8 +184,8 @@ impl<'d> Wording<'d> {
             (Value::Flag(true), _) => t.say("value.yes").to_owned(),
             (Value::Flag(false), _) => t.say("value.no").to_owned(),
             (Value::Limit(limit), _) => self.limit(limit),
-            (Value::Period(period), _) => words::period(t, *period),
-            (Value::Quorum(asked), _) => words::requirement(t, asked),
+            (Value::Period(period), _) => display::period(t, *period),
+            (Value::Quorum(asked), _) => display::requirement(t, asked),
             (Value::Text(word), "effect") => t.name("effect", word).to_owned(),
             (Value::Text(word), "kinds" | "match.kind") => t.name("kind", word).to_owned(),
             (Value::Text(word), "match.asset") => {
@@ -196,7 +197,7 @@ impl<'d> Wording<'d> {
 
     fn asset(&self, asset: Asset) -> String {
         self.chain
-            .map_or_else(|| asset.to_string(), |chain| words::asset(self.in_force, chain, asset))
+            .map_or_else(|| asset.to_string(), |chain| display::asset(self.in_force, chain, asset))
     }
 
     fn amount(&self, asset: Option<Asset>, amount: Amount) -> String {
@@ -218,7 +219,7 @@ impl<'d> Wording<'d> {
             t.list(limit.max.map(|max| self.amount(limit.asset, max)).into_iter().chain(count));
         let scope = t.name("scope", limit.scope.as_str());
         match limit.window {
-            Some(window) => t.fill("value.limit_in", &[&most, &scope, &words::period(t, window)]),
+            Some(window) => t.fill("value.limit_in", &[&most, &scope, &display::period(t, window)]),
             None => t.fill("value.limit", &[&most, &scope]),
         }
     }

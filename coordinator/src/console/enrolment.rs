@@ -1,4 +1,5 @@
-//! A new passkey on its way into the policy. Anybody gets its entry as text; only an invitation puts a proposal before people.
+//! Enrols a new passkey. Anyone can get its policy entry as text; only an invitation creates a
+//! proposal.
 
 use askama::Template;
 use quorate_policy::{
@@ -12,7 +13,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    aside, proposals, refuse,
+    proposals, refuse, run_blocking,
     text::Text,
     visit::{Guest, Outcome, Visit, json},
 };
@@ -23,7 +24,8 @@ use crate::{
 
 const INVITATION_MS: u64 = 24 * 3_600_000;
 
-/// What [`PersonId::parse`] takes, so that the browser objects before a passkey is made.
+/// The pattern that [`PersonId::parse`] accepts, so that the browser rejects a bad name before it
+/// creates a passkey.
 const NAME_PATTERN: &str = r"[a-z0-9._:\-]+";
 
 #[derive(Template)]
@@ -76,7 +78,8 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
     Ok(json(&json!({"link": link})))
 }
 
-/// Who has invited. An invitation ends with the passkey that its host was signed in with.
+/// Verifies an invitation and returns its issuer. An invitation is valid only as long as the
+/// passkey with which it was issued.
 fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
     let policy = guest.api().active_policy()?;
     let document = policy.document();
@@ -142,7 +145,7 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
     if let Some(invitation) = &new.invitation {
         let host = host(&guest, &person, invitation)?;
         let policy = guest.api().active_policy()?;
-        // The passkey exists by now, so a name that is taken is no reason to start over.
+        // The passkey already exists, so pick a free name instead of starting over.
         for number in 2_u32.. {
             if policy.document().enrolled(person.as_str(), name.as_str()).is_none() {
                 break;
@@ -153,7 +156,7 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
             return Err(ended());
         }
         let (api, entry) = (guest.api().clone(), (person.clone(), name.clone(), key.clone()));
-        let text = aside(move || {
+        let text = run_blocking(move || {
             let (person, name, key) = &entry;
             draft::with_credential(&proposals::successor(&api)?, person, name, key)
                 .map_err(|error| Problem::malformed("key", error.to_string()))

@@ -1,4 +1,4 @@
-//! All payments of a search as a file, one row for each transfer, sent while they are read.
+//! Streams all payments of a search as a file, one row per transfer.
 
 use std::{
     collections::BTreeMap,
@@ -18,8 +18,9 @@ use quorate_proto::v1::FailureCode;
 
 use super::{
     filter::Filter,
-    frame::file,
-    internal, refuse,
+    internal,
+    layout::file,
+    refuse,
     visit::{Outcome, Visit},
 };
 use crate::{
@@ -28,11 +29,11 @@ use crate::{
     store::search::{MAX_LIMIT, Payment, Search, Transfer},
 };
 
-/// The export that each person has running: one, so that a slow reader keeps nobody else from theirs.
+/// The running exports: at most one per person, so that a slow reader cannot block others.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<String, Weak<()>>>);
+pub(super) struct RunningExports(Mutex<BTreeMap<String, Weak<()>>>);
 
-impl Turns {
+impl RunningExports {
     fn take(&self, person: &str) -> Option<Arc<()>> {
         let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain(|_, turn| turn.strong_count() > 0);
@@ -67,7 +68,7 @@ const COLUMNS: [&str; 20] = [
 
 type Row = [String; COLUMNS.len()];
 
-/// Writes some rows, and is told whether none came before.
+/// Encodes rows. The flag says whether they are the first.
 type Format = fn(&[Row], bool) -> io::Result<Vec<u8>>;
 
 pub(super) async fn csv(visit: Arc<Visit>) -> Outcome {
@@ -80,7 +81,8 @@ pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
     Ok(file("payments.json", "application/json", body(visit, "[", json_rows, "\n]\n").await?))
 }
 
-/// An error on the way breaks the connection off, so that a part is never taken for the whole.
+/// Builds the streaming body. A later error aborts the connection, so that a partial file is never
+/// taken for a complete one.
 async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Result<Body, Problem> {
     let search = Filter::read(visit.guest.uri.query())?.search(visit.document(), MAX_LIMIT);
     let search = search.map_err(|fault| fault.problem(visit.guest.t))?;
@@ -93,7 +95,7 @@ async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Resu
         )
     })?;
     let mut export = Export { visit, format, search: Some(search), first: true, _turn: turn };
-    // What is wrong with the search is said before the headers go out.
+    // Fetch the first page now, so that an invalid search is reported before the headers are sent.
     let start = [head.as_bytes().to_vec(), export.next().await?.unwrap_or_default()];
     let rest = stream::try_unfold(export, |mut export| async move {
         let page = export.next().await.map_err(|problem| io::Error::other(problem.detail()));
@@ -106,7 +108,7 @@ async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Resu
 struct Export {
     visit: Arc<Visit>,
     format: Format,
-    /// What is left of it.
+    /// The search for the next page; `None` at the end.
     search: Option<Search>,
     first: bool,
     _turn: Arc<()>,
@@ -238,7 +240,7 @@ mod tests {
 
     #[test]
     fn each_person_has_one_export_at_a_time() {
-        let turns = Turns::default();
+        let turns = RunningExports::default();
         let held = turns.take("ann");
         assert!(turns.take("ann").is_none() && turns.take("ben").is_some());
         drop(held);

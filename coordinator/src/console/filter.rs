@@ -1,4 +1,4 @@
-//! The form above the list of payments: what people type, and the search that it stands for.
+//! Parses the filter form of the payment list into a search.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +35,7 @@ const DAY_MS: u64 = 86_400_000;
 /// The fields that are filled in.
 pub(super) struct Filter(BTreeMap<&'static str, String>);
 
-/// A field, and the key of the sentence that says what it must be.
+/// An invalid field, and the translation key of its error message.
 pub(super) struct Fault(&'static str, &'static str);
 
 impl Fault {
@@ -60,12 +60,12 @@ impl Filter {
         self.0.get(name).map_or("", String::as_str)
     }
 
-    /// Whether one of the fields that are folded away is filled in.
+    /// Returns whether one of the collapsed fields is filled in.
     pub(super) fn narrows(&self) -> bool {
         self.0.keys().any(|name| !["text", "after"].contains(name))
     }
 
-    /// The query of its first page.
+    /// Returns the query string of the first page.
     pub(super) fn query(&self) -> String {
         let fields = self.0.iter().filter(|(name, _)| **name != "after");
         form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
@@ -142,7 +142,8 @@ fn labelled(document: &Document, chain: Option<Chain>, label: &str) -> Option<Ad
     found.pop_first().filter(|_| found.is_empty())
 }
 
-/// Reads `25,000.5`. A comma anywhere but between thousands may have been meant as a point, and is refused.
+/// Parses an amount such as `25,000.5`. A comma anywhere but between thousands may be meant as a
+/// decimal point, and is refused.
 fn base_units(text: &str, decimals: u8) -> Option<Amount> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let (fraction, width) = (fraction.trim_end_matches('0'), usize::from(decimals));

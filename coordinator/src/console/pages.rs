@@ -1,4 +1,4 @@
-//! The pages behind the sign-in. Each gathers what its template shows.
+//! The pages that need a session. Each module collects the data for its template.
 
 pub(super) mod freeze;
 pub(super) mod inbox;

@@ -1,4 +1,4 @@
-//! Documents that are put before people to sign. A proposal has no effect of its own.
+//! Policy documents proposed for signing. A proposal has no effect by itself.
 
 use std::sync::Arc;
 
@@ -12,12 +12,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    aside,
-    frame::file,
     internal,
-    quorum::{self, Matter, Quorum},
-    refuse,
-    visit::{Nothing, Outcome, Visit, json},
+    layout::file,
+    quorum::{self, Quorum, Subject},
+    refuse, run_blocking,
+    visit::{EmptyBody, Outcome, Visit, json},
 };
 use crate::{
     api::Api,
@@ -28,7 +27,7 @@ use crate::{
 
 const LIFE_MS: u64 = 7 * 24 * 3_600_000;
 
-/// Whether a person's signature can count under a policy.
+/// Returns whether a person belongs to a group that signs policies.
 pub(super) fn governs(document: &Document, person: &str) -> bool {
     let authority = document.authority();
     let mut asked = authority.tighten.quorum.iter().chain(&authority.loosen.quorum);
@@ -50,16 +49,16 @@ fn check_governs(visit: &Visit) -> Result<(), Problem> {
     Err(refuse(
         FailureCode::NotAuthorised,
         "you are in no group that signs policies, or your passkey is suspended",
-        "ask somebody who is",
+        "ask somebody who signs policies",
     ))
 }
 
-/// The policy in force as its own next version.
+/// Returns a draft of the next version, with the same content as the policy in force.
 pub(super) fn successor(api: &Api) -> Result<String, Problem> {
     draft::successor(&api.active_policy_info()?.document).map_err(internal)
 }
 
-/// Keeps a document that lacks nothing but signatures.
+/// Validates and stores a document that lacks only signatures.
 pub(super) async fn keep(
     api: &Api,
     text: String,
@@ -78,7 +77,7 @@ pub(super) async fn keep(
         }
         Err(error) => Err(error),
     };
-    let change = aside(judge).await?.map_err(|error| {
+    let change = run_blocking(judge).await?.map_err(|error| {
         Problem::malformed("document", error.to_string())
             .hint("begin with the draft of the next version")
     })?;
@@ -104,44 +103,47 @@ pub(super) struct Upload {
 pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
     check_governs(&visit)?;
     let me = &visit.me;
-    // A thief neither speaks in the owner's name nor fills the owner's places.
+    // Whoever stole a suspended passkey must not propose in the owner's name or use up the owner's
+    // proposal slots.
     let author =
         if me.suspended { format!("{}/{}", me.person, me.credential) } else { me.person.clone() };
     let hash = keep(visit.api(), upload.document, &author, None).await?;
     Ok(json(&json!({"location": format!("/console/proposals/{hash}")})))
 }
 
-/// A version that changes nothing is a tightening, and so takes the place of a loosening that waits.
-pub(super) async fn withdraw(visit: Visit, _: Nothing) -> Outcome {
+/// Proposes a version without changes. That counts as a tightening, so it replaces a pending
+/// loosening.
+pub(super) async fn withdraw(visit: Visit, _: EmptyBody) -> Outcome {
     if visit.calls.policy_state().pending_version == 0 {
         return Err(refuse(
             FailureCode::Conflict,
-            "no version waits any more",
-            "look at the policy in force",
+            "no policy version is pending",
+            "check the policy in force",
         ));
     }
     let document = successor(visit.api())?;
     propose(visit, Upload { document }).await
 }
 
-/// Discarding takes no signature, so it must cost nobody else theirs, and never stand in the way of a withdrawal.
+/// Returns whether this person may discard a proposal. Discarding needs no signature, so it must
+/// not destroy anyone else's signature or obstruct a withdrawal.
 pub(super) fn may_discard(visit: &Visit, quorum: &Quorum) -> bool {
-    let (Matter::Policy(proposal), me) = (&quorum.matter, &visit.me.person) else {
+    let (Subject::Policy(proposal), me) = (&quorum.matter, &visit.me.person) else {
         return false;
     };
     let withdraws = !proposal.loosens && visit.calls.policy_state().pending_version > 0;
     proposal.author == *me && !visit.me.suspended && !quorum.others_signed && !withdraws
 }
 
-pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
+pub(super) async fn discard(visit: Visit, _: EmptyBody) -> Outcome {
     let id = visit.id()?;
     if !quorum::find(&visit, id).await?.is_some_and(|quorum| may_discard(&visit, &quorum)) {
         let message = "you can discard only your own proposal, if nobody else has signed it and it withdraws nothing";
-        return Err(refuse(FailureCode::NotAuthorised, message, "let it lapse"));
+        return Err(refuse(FailureCode::NotAuthorised, message, "let it expire"));
     }
-    visit.calls.gather_consent(Step::Discard(id, visit.me.person.clone())).await?;
+    visit.calls.update_proposals(Step::Discard(id, visit.me.person.clone())).await?;
     if quorum::find(&visit, id).await?.is_some() {
-        return Err(refuse(FailureCode::Conflict, "somebody has just signed it", "let it lapse"));
+        return Err(refuse(FailureCode::Conflict, "somebody has just signed it", "let it expire"));
     }
     tracing::info!(policy = hex::encode(id), by = visit.me.person, "proposal discarded");
     Ok(json(&json!({"location": "/console/policy"})))
@@ -160,5 +162,5 @@ pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
         let found = quorum::find(&visit, visit.id()?).await?;
         found.ok_or_else(crate::error::unknown)?;
     }
-    Ok(as_file(visit.calls.proposed(visit.id()?).await?))
+    Ok(as_file(visit.calls.proposal_text(visit.id()?).await?))
 }

@@ -1,4 +1,5 @@
-//! What several people sign one after the other: a policy, or the end of a freeze. Only the engine says when they are enough.
+//! Collects several approvers' signatures for a policy or an unfreeze. Only the governance rules
+//! decide when there are enough.
 
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    frame::file,
+    display::{self, Fact},
+    layout::file,
     refuse,
     visit::{Outcome, Visit, json},
-    words::{self, Fact},
 };
 use crate::{
     api::Caller,
@@ -26,21 +27,21 @@ use crate::{
     store::proposals::{Consent, Proposal, Step},
 };
 
-pub(super) enum Matter {
+pub(super) enum Subject {
     Policy(Proposal),
-    /// The freezes that stand, in order.
+    /// The active freezes to lift, sorted.
     Lift(Vec<RecordId>),
 }
 
-/// One matter and how far it has come, as one person sees it.
+/// A change that is collecting signatures, as one person sees it.
 pub(super) struct Quorum {
-    pub(super) matter: Matter,
+    pub(super) matter: Subject,
     id: [u8; 32],
     /// The id as text.
     pub(super) subject: String,
     statements: Vec<SignedStatement>,
     pub(super) signed: Vec<String>,
-    /// Whether or not their signatures still count.
+    /// Whether anyone else has signed, even if that signature no longer counts.
     pub(super) others_signed: bool,
     pub(super) asks_me: bool,
     pub(super) groups: Vec<Fact>,
@@ -48,10 +49,10 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
-    /// `None` for a suspended passkey that would not count in it.
+    /// Builds the view. Returns `None` for a suspended passkey that would not count in this quorum.
     fn new(
         visit: &Visit,
-        matter: Matter,
+        matter: Subject,
         id: [u8; 32],
         clause: &Clause,
         consents: &[Consent],
@@ -89,9 +90,9 @@ impl Quorum {
                 statements.iter().any(|one| one.person() == person && counts_in(one, asked))
             });
             let progress = t.fill("quorum.progress", &[&have.len(), &asked.min, &asked.group]);
-            Fact::new(progress, words::candidates(t, &others))
+            Fact::new(progress, display::candidates(t, &others))
         });
-        // What a thief has signed with a suspended passkey must not take the place of its owner's word.
+        // A statement signed with a stolen, suspended passkey must not keep its owner from signing.
         let has_mine = statements
             .iter()
             .any(|one| one.person() == me.person && (me.suspended || in_force(one)));
@@ -105,13 +106,13 @@ impl Quorum {
             others_signed,
             asks_me: !has_mine && clause.quorum.iter().any(takes_mine),
             groups: groups.collect(),
-            delay: (clause.delay.as_ms() > 0).then(|| words::period(t, clause.delay)),
+            delay: (clause.delay.as_ms() > 0).then(|| display::period(t, clause.delay)),
             statements,
             signed,
         })
     }
 
-    /// Adds a verified statement about the matter. True if that has completed it.
+    /// Adds a verified statement. Returns true if it completes the quorum.
     pub(super) async fn add(
         mut self,
         visit: &Visit,
@@ -130,26 +131,26 @@ impl Quorum {
         };
         self.statements.retain(|one| one.person() != statement.person());
         self.statements.push(statement);
-        // First, so that a statement that does not count is never kept.
-        if self.hand_in(visit).await? {
+        // Submit first, so that a statement that does not count is never stored.
+        if self.submit(visit).await? {
             return Ok(true);
         }
-        visit.calls.gather_consent(Step::Consent(consent)).await?;
+        visit.calls.update_proposals(Step::Consent(consent)).await?;
         // Somebody else may have signed at the same time.
         match find(visit, self.id).await? {
             Some(now) if now.statements.len() > self.statements.len() => {
-                Ok(now.hand_in(visit).await?)
+                Ok(now.submit(visit).await?)
             }
             _ => Ok(false),
         }
     }
 
-    async fn hand_in(&self, visit: &Visit) -> Result<bool, Failure> {
+    async fn submit(&self, visit: &Visit) -> Result<bool, Failure> {
         let signatures = self.statements.iter().map(|one| one.encode().into()).collect();
         let outcome = match self.matter {
-            Matter::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
-            Matter::Policy(_) => {
-                let document = visit.calls.proposed(self.id).await?.into();
+            Subject::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
+            Subject::Policy(_) => {
+                let document = visit.calls.proposal_text(self.id).await?.into();
                 let calls = visit.guest.console.site.api.admit_operator(
                     &Caller::client(Account::Session(visit.session), &visit.me.person)
                         .into_operator(),
@@ -158,14 +159,14 @@ impl Quorum {
             }
         };
         match outcome {
-            Ok(()) => visit.calls.gather_consent(Step::Drop(self.id)).await.map(|()| true),
+            Ok(()) => visit.calls.update_proposals(Step::Drop(self.id)).await.map(|()| true),
             Err(failure) if failure.code() == FailureCode::NotYet => Ok(false),
             Err(failure) => Err(failure),
         }
     }
 }
 
-/// Everything that gathers signatures now.
+/// Returns every change that is collecting signatures.
 pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
     let (calls, authority) = (&visit.calls, visit.document().authority());
     let (proposals, consents) = calls.proposals(visit.policy.hash(), clock::now_ms()).await?;
@@ -176,13 +177,13 @@ pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
         let mut names: Vec<[u8; 32]> = names.collect();
         names.sort_unstable();
         let id = Sha256::digest(names.concat()).into();
-        let matter = Matter::Lift(names.into_iter().map(RecordId::from_bytes).collect());
+        let matter = Subject::Lift(names.into_iter().map(RecordId::from_bytes).collect());
         all.extend(Quorum::new(visit, matter, id, &authority.unfreeze, &consents));
     }
     for proposal in proposals {
         let (id, clause) =
             (proposal.id, if proposal.loosens { &authority.loosen } else { &authority.tighten });
-        all.extend(Quorum::new(visit, Matter::Policy(proposal), id, clause, &consents));
+        all.extend(Quorum::new(visit, Subject::Policy(proposal), id, clause, &consents));
     }
     Ok(all)
 }
@@ -192,23 +193,24 @@ pub(super) async fn find(visit: &Visit, id: [u8; 32]) -> Result<Option<Quorum>, 
 }
 
 pub(super) async fn lifting(visit: &Visit) -> Result<Option<Quorum>, Problem> {
-    Ok(open(visit).await?.into_iter().find(|quorum| matches!(quorum.matter, Matter::Lift(_))))
+    Ok(open(visit).await?.into_iter().find(|quorum| matches!(quorum.matter, Subject::Lift(_))))
 }
 
-/// What waits for this person's signature, for a program.
+/// Lists the changes that wait for this person's signature, as JSON.
 pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
     let mine = open(&visit).await?.into_iter().filter(|quorum| quorum.asks_me);
     let told = mine.map(|quorum| {
         let (action, invitee) = match quorum.matter {
-            Matter::Lift(_) => ("lift", None),
-            Matter::Policy(proposal) => ("policy", proposal.invitee),
+            Subject::Lift(_) => ("lift", None),
+            Subject::Policy(proposal) => ("policy", proposal.invitee),
         };
         json!({"action": action, "subject": quorum.subject, "invitee": invitee, "signed": quorum.signed})
     });
     Ok(json(&told.collect()))
 }
 
-/// One statement as the command reads it, for a quorum in which others sign in a terminal.
+/// Downloads one statement in the CLI's format, for a quorum whose other members sign in a
+/// terminal.
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
     let quorum = find(&visit, visit.id()?).await?.ok_or_else(unknown)?;
     let person = visit.guest.uri.path().rsplit('/').next();

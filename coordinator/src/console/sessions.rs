@@ -1,4 +1,4 @@
-//! Who is signed in. In memory only: after a restart people sign in again.
+//! Console sessions. They are kept in memory only, so users sign in again after a restart.
 
 use std::{
     collections::BTreeMap,
@@ -11,13 +11,13 @@ use quorate_policy::{
 };
 use sha2::{Digest as _, Sha256};
 
-/// A session ends this long after its person last did something,
+/// Idle timeout of a session.
 const IDLE_MS: u64 = 15 * 60_000;
-/// and this long after it began.
+/// Maximum lifetime of a session.
 const LIFE_MS: u64 = 60 * 60_000;
-/// One more ends that passkey's oldest, and no other's.
+/// Maximum sessions per passkey. A further one ends that passkey's oldest session.
 const PER_PASSKEY: usize = 8;
-/// How long a challenge may be answered.
+/// Validity of a sign-in challenge.
 pub(super) const CHALLENGE_MS: u64 = 5 * 60_000;
 
 /// A person, and the passkey that they signed in with.
@@ -26,14 +26,16 @@ pub(super) struct Holder {
     pub(super) person: String,
     pub(super) credential: String,
     pub(super) passkey: Passkey,
-    /// Its sign counter was behind.
+    /// Whether the passkey's signature counter was behind.
     pub(super) maybe_copied: bool,
-    /// It was suspended when it signed in, and serves only the quorums that cannot do without it.
+    /// Whether the passkey was suspended at sign-in. It then serves only the quorums that cannot be
+    /// met without it.
     pub(super) suspended: bool,
 }
 
 impl Holder {
-    /// False once the passkey is suspended, reinstated, removed or replaced, or is a suspended one that no quorum needs.
+    /// Returns whether the session is still valid. It ends when the passkey is suspended,
+    /// reinstated, removed or replaced, or is a suspended one that no quorum needs.
     pub(super) fn counts(&self, document: &Document) -> bool {
         let found = document.enrolled(&self.person, &self.credential);
         let authority = document.authority();
@@ -43,7 +45,7 @@ impl Holder {
             && clauses.iter().any(|clause| self.is_admitted(document, clause))
     }
 
-    /// False if a suspension keeps the passkey from counting under a clause.
+    /// Returns false if a suspension keeps the passkey from counting under a clause.
     pub(super) fn is_admitted(&self, document: &Document, clause: &Clause) -> bool {
         !self.suspended
             || clause.quorum.iter().any(|asked| {
@@ -65,7 +67,8 @@ impl Session {
     }
 }
 
-/// Sessions and used tickets by their hashes: neither the tables nor the time of a look-up tell a token.
+/// Sessions and used tickets, keyed by hash so that neither the tables nor lookup timing reveal a
+/// token.
 #[derive(Default)]
 pub(super) struct Sessions {
     open: Mutex<BTreeMap<Name, Session>>,
@@ -78,7 +81,7 @@ pub(super) fn name(token: &str) -> Name {
     Sha256::digest(token).into()
 }
 
-/// What the pages of a session send with every call.
+/// Derives the CSRF token that a session's pages send with every call.
 pub(super) fn csrf_token(session: &Name) -> String {
     hex::encode(
         Sha256::new_with_prefix("quorate/console/v1/csrf\n").chain_update(session).finalize(),
@@ -90,7 +93,7 @@ fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Sessions {
-    /// Uses up a ticket that lives so long at most; false if it was before.
+    /// Marks a ticket with lifetime `life_ms` as used. Returns false if it already was.
     pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
         let mut redeemed = lock(&self.redeemed);
         redeemed.retain(|_, until_ms| now_ms <= *until_ms);
@@ -112,7 +115,8 @@ impl Sessions {
         open.insert(name, Session { holder, began_ms: now_ms, active_ms: now_ms });
     }
 
-    /// A page that only keeps itself up to date is not `active`.
+    /// Looks up a session. `active` resets the idle timeout; it is false for a page's background
+    /// refresh.
     pub(super) fn find(&self, name: &Name, active: bool, now_ms: u64) -> Option<Holder> {
         let mut open = lock(&self.open);
         let session = open.get_mut(name).filter(|session| session.lasts(now_ms))?;
@@ -157,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_crowds_out_another() {
+    fn a_passkey_evicts_only_its_own_sessions() {
         let sessions = Sessions::default();
         sessions.begin([0; 32], holder("ann"), 0);
         (1..=20).for_each(|n| sessions.begin([n; 32], holder("ben"), n.into()));

@@ -16,10 +16,11 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::{
-    lanes, random, record, refuse,
+    audit, random, refuse,
     sessions::{self, CHALLENGE_MS, Holder},
     text::Text,
-    visit::{Guest, Nothing, Outcome, Visit, json},
+    visit::{EmptyBody, Guest, Outcome, Visit, json},
+    workers,
 };
 use crate::{
     clock,
@@ -31,19 +32,21 @@ use crate::{
     intake::limit::CallLimit,
 };
 
-/// What the hash of a statement begins with is no text, so neither answer can stand for the other.
+/// The domain separator of sign-in challenges. A statement's hash input starts with non-text bytes,
+/// so an assertion for one cannot be used for the other.
 const DOMAIN: &str = "quorate/console/v1/sign-in\n";
 
 const PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
 
-/// Failures by address. An answer that verifies is never counted, so guessing locks nobody out.
+/// Failed sign-ins per address. A valid assertion is never counted, so guessing cannot lock anyone
+/// out.
 pub(super) type Attempts = CallLimit<Option<Remote>>;
 
 pub(super) fn attempts() -> Attempts {
     CallLimit::with_quota(Quota::per_minute(PER_MINUTE))
 }
 
-/// What a passkey has answered.
+/// A passkey's assertion, as sent by the browser.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Answer {
@@ -81,7 +84,7 @@ pub(super) fn show(guest: &Guest) -> Outcome {
     guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next })
 }
 
-pub(super) async fn challenge(guest: Guest, _: Nothing) -> Outcome {
+pub(super) async fn challenge(guest: Guest, _: EmptyBody) -> Outcome {
     let expires_ms = clock::now_ms().saturating_add(CHALLENGE_MS);
     let ticket = guest.console.tickets.issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
     Ok(json(&json!({"ticket": ticket})))
@@ -93,12 +96,13 @@ pub(super) struct Proof {
     ticket: String,
     #[serde(deserialize_with = "input::object")]
     answer: Answer,
-    /// Where a copy of a passkey has run its counter ahead, the owner must still be able to stop things and to replace it.
+    /// Signs in although the signature counter is behind. If a clone has advanced it, the owner
+    /// must still be able to freeze, suspend and replace the passkey.
     #[serde(default)]
     despite_counter: bool,
 }
 
-/// Every passkey that may sign in.
+/// Returns every passkey that may sign in.
 fn holders(document: &Document) -> impl Iterator<Item = Holder> {
     let enrolled = document.people().iter().flat_map(move |(person, entry)| {
         entry.credentials.iter().filter_map(move |(id, key)| {
@@ -114,7 +118,8 @@ fn holders(document: &Document) -> impl Iterator<Item = Holder> {
     enrolled.filter(|one| !one.suspended || one.counts(document))
 }
 
-/// Whose answer it is. The policy need not give a passkey's id; those without one are all tried.
+/// Finds the passkey that made an assertion. Credential ids are optional in the policy, so all
+/// passkeys without one are tried.
 fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holder, Problem> {
     let policy = guest.api().active_policy()?;
     let with_id = |id: Option<&[u8]>| {
@@ -123,7 +128,7 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
     let named = with_id(Some(&proof.answer.credential_id.0));
     let challenge = Sha256::new_with_prefix(DOMAIN).chain_update(&proof.ticket).finalize().into();
     let message = "the policy in force does not have this passkey, or it is suspended";
-    let mut problem = refuse(FailureCode::NotAuthorised, message, "have it enrolled")
+    let mut problem = refuse(FailureCode::NotAuthorised, message, "enrol the passkey first")
         .field("answer.credential_id");
     for holder in named.into_iter().chain(with_id(None)) {
         match holder.passkey.verify(&challenge, assertion) {
@@ -150,16 +155,16 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     }
     let assertion = proof.answer.assertion()?;
     let given = (Arc::clone(&guest), Arc::clone(&proof), assertion.clone());
-    let identified = lanes::SIGN_INS.run(move || {
+    let identified = workers::SIGN_INS.run(move || {
         let (guest, proof, assertion) = given;
         identify(&guest, &proof, &assertion)
     });
     let identified = identified.await?;
-    let mut holder = identified.inspect_err(|problem| record::refused(&guest, problem))?;
+    let mut holder = identified.inspect_err(|problem| audit::refused(&guest, problem))?;
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
     }
-    match guest.api().note_sign_count(&holder.passkey, &assertion).await {
+    match guest.api().record_sign_count(&holder.passkey, &assertion).await {
         Ok(()) => {}
         Err(failure) if failure.code() != FailureCode::Replayed => return Err(failure.into()),
         Err(_) if proof.despite_counter => holder.maybe_copied = true,
@@ -171,7 +176,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         suspended = holder.suspended,
         "signed in to the console"
     );
-    record::session(&guest, "signed-in", &holder);
+    audit::session(&guest, "signed-in", &holder);
     let token = Zeroizing::new(hex::encode(random()?));
     let session = sessions::name(&token);
     console.sessions.begin(session, holder, now_ms);
@@ -180,9 +185,9 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     Ok((cookie, json(&json!({"csrf_token": sessions::csrf_token(&session)}))).into_response())
 }
 
-pub(super) async fn end(visit: Visit, _: Nothing) -> Outcome {
+pub(super) async fn end(visit: Visit, _: EmptyBody) -> Outcome {
     visit.guest.console.sessions.end(&visit.session);
-    record::session(&visit.guest, "signed-out", &visit.me);
+    audit::session(&visit.guest, "signed-out", &visit.me);
     let (name, attributes) = visit.guest.session_cookie();
     let cookie = [(header::SET_COOKIE, format!("{name}=; Max-Age=0; {attributes}"))];
     Ok((cookie, json(&json!({"location": "/"}))).into_response())

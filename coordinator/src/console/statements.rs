@@ -1,4 +1,5 @@
-//! The two halves of every deed: the text that a person is to sign, and that text with the passkey's answer.
+//! The two steps of every action: drafting the text to sign, and accepting that text with the
+//! passkey's assertion.
 
 use quorate_policy::{
     approval::Decision,
@@ -12,7 +13,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    quorum::{self, Matter, Quorum},
+    quorum::{self, Quorum, Subject},
     refuse,
     sign_in::{self, Answer},
     visit::{Outcome, Visit, json},
@@ -35,37 +36,33 @@ enum Action {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Wish {
+pub(super) struct DraftRequest {
     action: Action,
     /// The id of the request or the quorum, or `person/credential`; empty for a freeze.
     subject: String,
 }
 
 fn gone() -> Problem {
-    refuse(
-        FailureCode::Conflict,
-        "this does not wait for signatures any more",
-        "look at the page again",
-    )
+    refuse(FailureCode::Conflict, "this is no longer waiting for signatures", "reload the page")
 }
 
-pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
-    if !matches!(wish.action, Action::Lift | Action::Policy) {
+pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
+    if !matches!(draft.action, Action::Lift | Action::Policy) {
         visit.check_not_suspended()?;
     }
     let (calls, me) = (&visit.calls, &visit.me);
-    let subject = || hexadecimal::array("subject", &wish.subject);
+    let subject = || hexadecimal::array("subject", &draft.subject);
     let vote = |id, decision| {
         calls.vote_text(RequestId::from_bytes(id), &me.person, &me.credential, decision)
     };
-    let common = calls.common(&me.person, &me.credential)?;
+    let common = calls.statement_header(&me.person, &me.credential)?;
     let rendered = |statement: Statement| String::from_utf8_lossy(&statement.render()).into_owned();
-    let text = match wish.action {
+    let text = match draft.action {
         Action::Approve => vote(subject()?, Decision::Approve).await?,
         Action::Reject => vote(subject()?, Decision::Reject).await?,
         Action::Freeze => rendered(Statement::Freeze(Freeze { common })),
         Action::Suspend => {
-            let named = wish
+            let named = draft
                 .subject
                 .split_once('/')
                 .filter(|(holder, id)| visit.document().suspendable(holder, id).is_some());
@@ -86,14 +83,14 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
     Ok(json(&json!({"text": text, "credential_id": me.passkey.credential_id().map(hex::encode)})))
 }
 
-/// What somebody says who agrees to a matter.
+/// Builds the statement with which a person consents to a change.
 fn consent(visit: &Visit, quorum: &Quorum, common: Common) -> Statement {
     match &quorum.matter {
-        Matter::Lift(freezes) if (1..=MAX_LIFTED).contains(&freezes.len()) => {
+        Subject::Lift(freezes) if (1..=MAX_LIFTED).contains(&freezes.len()) => {
             Statement::Lift(Lift { common, freezes: freezes.clone() })
         }
-        Matter::Lift(_) => Statement::Unfreeze(Unfreeze { common }),
-        Matter::Policy(proposal) => Statement::Policy(PolicyConsent {
+        Subject::Lift(_) => Statement::Unfreeze(Unfreeze { common }),
+        Subject::Policy(proposal) => Statement::Policy(PolicyConsent {
             common,
             policy_id: visit.document().policy_id().to_string(),
             version: visit.document().version().saturating_add(1),
@@ -110,15 +107,12 @@ pub(super) struct Signed {
     answer: Answer,
 }
 
-pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
+pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     let (me, assertion) = (&visit.me, given.answer.assertion()?);
     let signed = SignedStatement::with_assertion(given.text.into_bytes(), &assertion);
     let signed = signed.map_err(|error| Problem::malformed("text", error.to_string()))?;
     if signed.person() != me.person || signed.credential() != me.credential {
-        return Err(Problem::malformed(
-            "text",
-            "the statement names another signer than the one who is signed in",
-        ));
+        return Err(Problem::malformed("text", "the statement's signer is not the signed-in user"));
     }
     me.passkey
         .verify(&signed_hash(signed.body()), &assertion)

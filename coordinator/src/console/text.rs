@@ -1,4 +1,4 @@
-//! The console's sentences. A language is one file in `text/` and one line here.
+//! The console's translations. A language is one file in `text/` and one line here.
 
 use std::{cmp::Reverse, collections::BTreeMap, fmt::Display, sync::LazyLock};
 
@@ -12,7 +12,7 @@ const ENGLISH: &str = "en";
 const LANGUAGES: [(&str, &str); 2] =
     [(ENGLISH, include_str!("text/en.toml")), ("zh-Hans", include_str!("text/zh-Hans.toml"))];
 
-/// By `table.key`.
+/// Translated strings, by `table.key`.
 type Sentences = BTreeMap<String, String>;
 
 static ALL: LazyLock<BTreeMap<&str, Sentences>> =
@@ -29,7 +29,7 @@ fn read(file: &str) -> Sentences {
     sentences
 }
 
-/// One language. All that it gives is plain text, which templates escape.
+/// One language. It returns only plain text, which the templates escape.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Text(&'static str);
 
@@ -38,11 +38,11 @@ impl Text {
         LANGUAGES.into_iter().map(|(tag, _)| Self(tag))
     }
 
-    /// The best one for a list as in `Accept-Language`.
-    pub(super) fn choose(wishes: &str) -> Self {
+    /// Selects the best language for an `Accept-Language` list.
+    pub(super) fn choose(preferences: &str) -> Self {
         let primary = |tag: &str| tag.trim().split('-').next().map(str::to_ascii_lowercase);
-        let known = wishes.split(',').filter_map(|wish| {
-            let (tag, weight) = wish.split_once(';').unwrap_or((wish, "q=1"));
+        let known = preferences.split(',').filter_map(|draft| {
+            let (tag, weight) = draft.split_once(';').unwrap_or((draft, "q=1"));
             // Weights have one digit before the point, so they sort as text.
             let weight = weight.trim().strip_prefix("q=")?.trim_end_matches(['0', '.']);
             let text = Self::all().find(|text| primary(text.0) == primary(tag))?;
@@ -63,12 +63,13 @@ impl Text {
         self.find(key).unwrap_or(key)
     }
 
-    /// What a table calls a word of the program. One from a newer build stays as it is.
+    /// Translates an identifier through a table. An unknown one, as from a newer build, is returned
+    /// unchanged.
     pub(super) fn name<'w>(self, table: &str, word: &'w str) -> &'w str {
         self.find(&format!("{table}.{word}")).unwrap_or(word)
     }
 
-    /// A sentence with `{0}`, `{1}` and so on filled in. Braces in the values mean nothing.
+    /// Fills in the placeholders `{0}`, `{1}` and so on. Braces in the values are not interpreted.
     pub(super) fn fill(self, key: &str, values: &[&dyn Display]) -> String {
         let pieces = self.find(key).unwrap_or(key).split('{').map(|piece| {
             let filled = piece.split_once('}').and_then(|(number, rest)| {
@@ -83,7 +84,8 @@ impl Text {
         self.fill(key, &[&value])
     }
 
-    /// A sentence about so many. A language may have its own for a number: `key.1`.
+    /// Translates a string with a count. A language may have a special form for a number, such as
+    /// `key.1`.
     pub(super) fn count(self, key: &str, count: impl Display) -> String {
         let own = self.find(&format!("{key}.{count}"));
         own.map_or_else(|| self.one(key, count), str::to_owned)
@@ -94,7 +96,7 @@ impl Text {
         items.join(self.say("value.comma"))
     }
 
-    /// The table `script`, as JSON.
+    /// Returns the table `script` as JSON.
     pub(super) fn for_script(self) -> String {
         let all = ALL.get(self.0).into_iter().flatten();
         let own = all.filter(|(key, _)| key.starts_with("script."));

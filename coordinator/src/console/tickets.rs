@@ -1,4 +1,5 @@
-//! Challenges and invitations. Nothing is kept when one is handed out, so strangers have no table to fill.
+//! Sign-in challenges and invitations. Issuing one stores nothing, so unauthenticated callers
+//! cannot fill a table.
 
 use std::sync::OnceLock;
 
@@ -10,12 +11,12 @@ use zeroize::Zeroizing;
 use super::{internal, random};
 use crate::http::Problem;
 
-/// Seals short texts with a key that ends with the process.
+/// Authenticates short texts with a key that lives only as long as the process.
 #[derive(Default)]
 pub(super) struct Tickets(OnceLock<Zeroizing<[u8; 32]>>);
 
 impl Tickets {
-    /// A ticket has one spelling. Neither text has a `~`.
+    /// Issues a ticket in its one canonical form. Neither `purpose` nor `content` may contain `~`.
     pub(super) fn issue(
         &self,
         purpose: &str,
@@ -29,7 +30,8 @@ impl Tickets {
         Ok(format!("{content}~{expires_ms}~{}", hex::encode(seal.into_bytes())))
     }
 
-    /// The content of a ticket that was issued here for this purpose and has not expired.
+    /// Returns the content of a ticket that this process issued for this purpose and that has not
+    /// expired.
     pub(super) fn open<'t>(&self, purpose: &str, ticket: &'t str, now_ms: u64) -> Option<&'t str> {
         let mut parts = ticket.split('~');
         let (content, expires_ms) = (parts.next()?, parts.next()?.parse().ok()?);
@@ -44,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ticket_holds_for_its_purpose_its_time_and_its_process() {
+    fn a_ticket_is_bound_to_its_purpose_expiry_and_process() {
         let tickets = Tickets::default();
         let ticket = tickets.issue("door", "ann", 100).unwrap();
         assert_eq!(tickets.open("door", &ticket, 99), Some("ann"));

@@ -1,4 +1,5 @@
-//! The doors of the console: pages and calls, with a session and without. No handler is reached but through one of them.
+//! Wrappers for the console's pages and calls, with and without a session. Every handler is reached
+//! through one of them.
 
 use std::sync::Arc;
 
@@ -30,28 +31,28 @@ use crate::{
     intake::limit::Account,
 };
 
-/// Bytes of a body from anybody,
+/// Maximum body size without a session, in bytes.
 const OPEN_BODY: usize = 16 << 10;
-/// and from somebody who is signed in: the largest policy, with every character escaped.
+/// Maximum body size with a session: the largest policy with every character escaped.
 const BODY: usize = 2 * quorate_policy::document::MAX_DOCUMENT + OPEN_BODY;
 
 pub(super) type Outcome = Result<Response, Problem>;
-type Door = MethodRouter<Arc<Console>>;
+type Endpoint = MethodRouter<Arc<Console>>;
 type Shared = State<Arc<Console>>;
 
-/// Which passkeys a door lets through.
+/// The passkeys that an endpoint admits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Admits {
     InForce,
     SuspendedToo,
 }
 
-/// The body of a call that takes nothing.
+/// The body of a call without arguments.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Nothing {}
+pub(super) struct EmptyBody {}
 
-/// A request from anybody.
+/// A request that may have no session.
 pub(super) struct Guest {
     pub(super) console: Arc<Console>,
     pub(super) t: Text,
@@ -60,7 +61,7 @@ pub(super) struct Guest {
     headers: HeaderMap,
 }
 
-/// A request from somebody who is signed in, under one policy.
+/// A request from a signed-in user, with the policy under which it is handled.
 pub(super) struct Visit {
     pub(super) guest: Guest,
     pub(super) session: sessions::Name,
@@ -72,11 +73,11 @@ pub(super) struct Visit {
 impl Guest {
     fn new(console: Arc<Console>, request: &Request) -> Self {
         let headers = request.headers().clone();
-        let wishes = cookie(&headers, "quorate-language")
+        let preferences = cookie(&headers, "quorate-language")
             .or_else(|| headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok());
         Self {
             console,
-            t: Text::choose(wishes.unwrap_or_default()),
+            t: Text::choose(preferences.unwrap_or_default()),
             uri: request.uri().clone(),
             remote: request.extensions().get().copied(),
             headers,
@@ -91,7 +92,8 @@ impl Guest {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    /// The name of the session's cookie, and what is said of it. With this prefix no neighbouring domain can set it.
+    /// Returns the session cookie's name and attributes. The `__Host-` prefix keeps sibling domains
+    /// from setting it.
     pub(super) fn session_cookie(&self) -> (&'static str, &'static str) {
         if self.console.site.origin.is_https() {
             ("__Host-quorate-session", "Path=/; HttpOnly; SameSite=Strict; Secure")
@@ -100,7 +102,7 @@ impl Guest {
         }
     }
 
-    /// `None` without a session that holds.
+    /// Authenticates the request. Returns `None` without a valid session.
     fn signed_in(self) -> Option<Result<Visit, Problem>> {
         let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
         let active = self.header("x-background").is_empty();
@@ -154,7 +156,7 @@ impl Visit {
         Err(refuse(
             FailureCode::NotAuthorised,
             "your passkey is suspended",
-            "have a policy reinstate or replace it",
+            "reinstate or replace it through a policy change",
         ))
     }
 
@@ -163,7 +165,7 @@ impl Visit {
     }
 }
 
-/// Whom the listener counts a call for, if it has a session that holds.
+/// Returns the accounts against which the listener counts a call, if it has a valid session.
 pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<SignedIn> {
     let guest = Guest::new(Arc::clone(console), request);
     let session = sessions::name(cookie(&guest.headers, guest.session_cookie().0)?);
@@ -185,23 +187,23 @@ pub(super) fn json(value: &serde_json::Value) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }
 
-/// Something to read, for people who are signed in.
-pub(super) fn page<F>(show: fn(Arc<Visit>) -> F) -> Door
+/// Wraps a page that needs a session.
+pub(super) fn page<F>(show: fn(Arc<Visit>) -> F) -> Endpoint
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
     page_for(Admits::InForce, show)
 }
 
-/// As [`page`], and for a suspended passkey that a quorum needs.
-pub(super) fn governing_page<F>(show: fn(Arc<Visit>) -> F) -> Door
+/// Like [`page`], and also admits a suspended passkey that a quorum needs.
+pub(super) fn governing_page<F>(show: fn(Arc<Visit>) -> F) -> Endpoint
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
     page_for(Admits::SuspendedToo, show)
 }
 
-fn page_for<F>(admits: Admits, show: fn(Arc<Visit>) -> F) -> Door
+fn page_for<F>(admits: Admits, show: fn(Arc<Visit>) -> F) -> Endpoint
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
@@ -222,12 +224,12 @@ where
     })
 }
 
-/// A page for anybody.
-pub(super) fn open_page(show: fn(&Guest) -> Outcome) -> Door {
+/// Wraps a page that needs no session.
+pub(super) fn open_page(show: fn(&Guest) -> Outcome) -> Endpoint {
     get(move |State(console): Shared, request: Request| async move {
         let guest = Guest::new(console, &request);
         let origin = &guest.console.site.origin;
-        // Browsers have no passkeys for 127.0.0.1.
+        // Browsers do not support passkeys on 127.0.0.1.
         if !origin.is_https() && !guest.header(header::HOST).starts_with(origin.host()) {
             return Ok(
                 Redirect::to(&format!("{}{}", origin.as_str(), guest.target())).into_response()
@@ -237,8 +239,8 @@ pub(super) fn open_page(show: fn(&Guest) -> Outcome) -> Door {
     })
 }
 
-/// Something to do, from a page of a session.
-pub(super) fn call<T, F>(act: fn(Visit, T) -> F) -> Door
+/// Wraps a call that needs a session and its CSRF token.
+pub(super) fn call<T, F>(act: fn(Visit, T) -> F) -> Endpoint
 where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
@@ -246,8 +248,8 @@ where
     call_for(Admits::InForce, act)
 }
 
-/// As [`call`], and for a suspended passkey that a quorum needs.
-pub(super) fn governing_call<T, F>(act: fn(Visit, T) -> F) -> Door
+/// Like [`call`], and also admits a suspended passkey that a quorum needs.
+pub(super) fn governing_call<T, F>(act: fn(Visit, T) -> F) -> Endpoint
 where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
@@ -255,7 +257,7 @@ where
     call_for(Admits::SuspendedToo, act)
 }
 
-fn call_for<T, F>(admits: Admits, act: fn(Visit, T) -> F) -> Door
+fn call_for<T, F>(admits: Admits, act: fn(Visit, T) -> F) -> Endpoint
 where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
@@ -271,7 +273,7 @@ where
         let (due, given) =
             (sessions::csrf_token(&visit.session), visit.guest.header("x-csrf-token"));
         if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
-            return Err(refused("X-CSRF-Token", "the token is not this session's"));
+            return Err(refused("X-CSRF-Token", "the CSRF token does not belong to this session"));
         }
         if admits == Admits::InForce {
             visit.check_not_suspended()?;
@@ -280,8 +282,8 @@ where
     })
 }
 
-/// Something to do before there is a session.
-pub(super) fn open_call<T, F>(act: fn(Guest, T) -> F) -> Door
+/// Wraps a call that needs no session.
+pub(super) fn open_call<T, F>(act: fn(Guest, T) -> F) -> Endpoint
 where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
@@ -293,10 +295,10 @@ where
     })
 }
 
-pub(super) async fn nowhere(State(console): Shared, request: Request) -> Outcome {
+pub(super) async fn not_found(State(console): Shared, request: Request) -> Outcome {
     let problem = refuse(
         FailureCode::Unknown,
-        "nothing is at this path",
+        "no such path",
         "the console is at /, and /v1/openapi.json lists the calls",
     );
     Guest::new(console, &request).explain(problem)

@@ -1,4 +1,4 @@
-//! This coordinator's audit log: what goes into it, and having it and the logs of the nodes cosigned.
+//! The coordinator's audit log, and the cosigning of all logs in the cluster.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -28,10 +28,10 @@ mod entries;
 mod event_copy;
 mod proofs;
 
-/// Between two looks at the trail and the clock.
-const LOOK: Duration = Duration::from_millis(500);
-/// How long the last rows of the trail may take at shutdown; the next start copies the rest.
-const CLOSING: Duration = Duration::from_secs(2);
+/// Interval between checks of the event table and the clock.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time allowed for copying the last events at shutdown. The next start copies the rest.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens the coordinator's log.
 pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, OpenError> {
@@ -66,10 +66,10 @@ pub(crate) struct Audit {
     stopping: CancellationToken,
     recorder: Recorder,
     witnesses: Witnesses,
-    /// Held while rows of the trail are copied.
-    copied: Mutex<event_copy::Copied>,
+    /// Locked while rows of the event table are copied.
+    copied: Mutex<event_copy::CopyProgress>,
     rounds: cosigning::Rounds,
-    searches: proofs::Searches,
+    searches: proofs::SearchSlots,
 }
 
 impl Audit {
@@ -85,7 +85,7 @@ impl Audit {
             witnesses: Witnesses::new(resources.tasks.clone(), resources.stopping.clone()),
             copied: Mutex::default(),
             rounds: cosigning::Rounds::default(),
-            searches: proofs::Searches::default(),
+            searches: proofs::SearchSlots::default(),
         }
     }
 
@@ -99,45 +99,49 @@ impl Audit {
         self.witnesses.clone()
     }
 
-    /// Starts the tasks that fill the log and have all logs cosigned.
+    /// Starts the tasks that write the log and collect cosignatures for all logs.
     pub(super) fn start(self: &Arc<Self>, channel: broadcast::Receiver<Event>) {
-        self.note_certificate();
+        self.record_certificate();
         let audit = Arc::clone(self);
         self.tasks.spawn(async move {
             let work = async {
-                tokio::join!(audit.keep_log(), audit.follow_channel(channel), audit.keep_cosigned())
+                tokio::join!(
+                    audit.maintain_log(),
+                    audit.record_channel_events(channel),
+                    audit.cosign_periodically()
+                )
             };
             audit.stopping.run_until_cancelled(work).await;
         });
     }
 
-    /// Writes the last entries, once nothing else is at work.
+    /// Writes the last entries. Call it after all other tasks have ended.
     pub(super) async fn close(&self) {
-        let _late = tokio::time::timeout(CLOSING, self.copy_trail()).await;
+        let _late = tokio::time::timeout(CLOSE_TIMEOUT, self.copy_events()).await;
         self.recorder.close().await;
     }
 
-    async fn keep_log(&self) {
-        let mut was_believed = true;
+    async fn maintain_log(&self) {
+        let mut was_trusted = true;
         loop {
-            self.copy_trail().await;
+            self.copy_events().await;
             self.recorder.tick();
             let fault = clock::believed().err().map(|failure| failure.message);
-            if fault.is_none() != was_believed {
-                was_believed = fault.is_none();
-                let event = if was_believed { "believed" } else { "fault" };
+            if fault.is_none() != was_trusted {
+                was_trusted = fault.is_none();
+                let event = if was_trusted { "believed" } else { "fault" };
                 let entry = self.recorder.entry(Kind::CLOCK, event);
                 self.recorder.note_folded(entry.with("reason", fault));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn follow_channel(&self, mut events: broadcast::Receiver<Event>) {
+    async fn record_channel_events(&self, mut events: broadcast::Receiver<Event>) {
         loop {
             match events.recv().await {
                 Ok(Event::FilesReplaced(Part::Credential)) | Err(RecvError::Lagged(_)) => {
-                    self.note_certificate();
+                    self.record_certificate();
                 }
                 Ok(event) => self.recorder.note_channel(&event),
                 Err(RecvError::Closed) => return,
@@ -145,7 +149,7 @@ impl Audit {
         }
     }
 
-    fn note_certificate(&self) {
+    fn record_certificate(&self) {
         if let Ok(leaf) = read_leaf(&self.config.tls.cert, &self.cluster.cluster_id) {
             self.recorder.note_certificate(&leaf);
         }

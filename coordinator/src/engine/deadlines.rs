@@ -10,21 +10,21 @@ use tokio::sync::Notify;
 
 use crate::store::RequestId;
 
-/// The wall clock may be set, so no sleep is longer than this.
+/// The longest sleep, because the wall clock may be changed.
 const LONGEST_SLEEP: Duration = Duration::from_secs(30);
 
-/// What is to be looked at when its time has come.
+/// The work to do when a deadline is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wake {
-    /// A policy comes into force, or signing resumes: every waiting request.
-    Everything,
-    /// What nodes have booked.
-    Books,
-    /// One request.
+    /// Evaluate every waiting request again: the policy changes or signing resumes.
+    AllRequests,
+    /// Reconcile the nodes' quota reservations.
+    Quota,
+    /// Process one request.
     Request(RequestId),
 }
 
-/// The deadlines, Unix milliseconds.
+/// Pending deadlines, in Unix milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines {
     table: Mutex<BTreeSet<(u64, Wake)>>,
@@ -32,7 +32,7 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    /// Adds a deadline; the sleeper is woken if it is now the first.
+    /// Adds a deadline, and wakes the waiting task if it is now the earliest.
     pub(super) fn add(&self, at_ms: u64, wake: Wake) {
         let first = {
             let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
@@ -49,7 +49,7 @@ impl Deadlines {
         self.earlier.notified()
     }
 
-    /// Takes out what is due, or says how long until something is.
+    /// Removes and returns a deadline that is due, or returns the time until the next one.
     pub(super) fn due(&self, now_ms: u64) -> Result<Wake, Duration> {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         match table.first().copied() {
@@ -74,10 +74,10 @@ mod tests {
         let deadlines = Deadlines::default();
         let one = Wake::Request(RequestId::from_bytes([1; 32]));
         deadlines.add(50, one);
-        deadlines.add(20, Wake::Everything);
+        deadlines.add(20, Wake::AllRequests);
         deadlines.add(50, one);
         assert_eq!(deadlines.due(10), Err(Duration::from_millis(10)));
-        assert_eq!(deadlines.due(20), Ok(Wake::Everything));
+        assert_eq!(deadlines.due(20), Ok(Wake::AllRequests));
         assert_eq!(deadlines.due(49), Err(Duration::from_millis(1)));
         assert_eq!(deadlines.due(60), Ok(one));
         assert_eq!(deadlines.due(60), Err(LONGEST_SLEEP));
@@ -86,9 +86,9 @@ mod tests {
     #[tokio::test]
     async fn an_earlier_deadline_wakes_the_sleeper() {
         let deadlines = Deadlines::default();
-        deadlines.add(1_000, Wake::Everything);
+        deadlines.add(1_000, Wake::AllRequests);
         deadlines.earlier.notified().await;
-        deadlines.add(10, Wake::Everything);
+        deadlines.add(10, Wake::AllRequests);
         let woken =
             tokio::time::timeout(Duration::from_secs(5), deadlines.earlier.notified()).await;
         assert!(woken.is_ok());

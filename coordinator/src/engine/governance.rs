@@ -36,9 +36,9 @@ pub(crate) struct Governance {
     links: Arc<Links>,
     deadlines: Arc<Deadlines>,
     stopping: CancellationToken,
-    policies: policies::Book,
-    heard: replication::Heard,
-    /// One change of policy, freeze or keys at a time.
+    policies: policies::RecordCache,
+    replication: replication::SharedReplicationState,
+    /// Serialises changes to the policy, freezes and keys.
     admin: tokio::sync::Mutex<()>,
 }
 
@@ -61,8 +61,8 @@ impl Governance {
             links: Arc::clone(&resources.links),
             deadlines: Arc::clone(&resources.deadlines),
             stopping: resources.stopping.clone(),
-            policies: policies::Book::load(cluster, documents, &decided, history)?,
-            heard: replication::Heard::default(),
+            policies: policies::RecordCache::load(cluster, documents, &decided, history)?,
+            replication: replication::SharedReplicationState::default(),
             admin: tokio::sync::Mutex::default(),
         })
     }
@@ -81,16 +81,16 @@ impl Governance {
     }
 
     /// Returns the current and past quota holders.
-    pub(super) fn keepers(&self) -> Arc<Keepers> {
+    pub(super) fn quota_holders(&self) -> Arc<Keepers> {
         self.policies.keepers()
     }
 
-    pub(super) async fn follow_records(self: &Arc<Self>) -> Result<(), Failure> {
+    pub(super) async fn on_records_stored(self: &Arc<Self>) -> Result<(), Failure> {
         let _one_at_a_time = self.lock_administration().await;
         self.reload_records().await
     }
 
-    /// Goes on with the governance records that are stored. The caller holds the lock for administration.
+    /// Reloads the governance records from the store. The caller holds the administration lock.
     async fn reload_records(self: &Arc<Self>) -> Result<(), Failure> {
         let documents = self.store.accepted_policies().await.map_err(from_store)?;
         let decided = self.store.orders().await.map_err(from_store)?;
@@ -100,7 +100,7 @@ impl Governance {
         self.schedule_policy();
         let resumes_ms = self.freeze_state().lifts_ms;
         let now_ms = clock::now_ms();
-        self.deadlines.add(resumes_ms.max(now_ms), Wake::Everything);
+        self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
         Ok(())
     }
 }

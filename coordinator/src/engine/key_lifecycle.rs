@@ -35,16 +35,16 @@ pub(crate) struct KeyLifecycle {
     governance: Arc<Governance>,
     keys: Keys,
     ceremonies: dkg::Ceremonies,
-    orders: operations::Orders,
-    evidence: evidence::Archive,
+    operations: operations::Operations,
+    evidence: evidence::EvidenceIndex,
 }
 
 /// The persistent state of a [`KeyLifecycle`], as read at startup.
 pub(super) struct StoredKeyState {
     keys: Keys,
     ceremonies: dkg::Ceremonies,
-    orders: operations::Orders,
-    evidence: evidence::Archive,
+    operations: operations::Operations,
+    evidence: evidence::EvidenceIndex,
 }
 
 impl StoredKeyState {
@@ -53,20 +53,21 @@ impl StoredKeyState {
         let Resources { config, store, signing, .. } = resources;
         let convictions = store.evidence().await?;
         for row in &convictions {
-            signing.convict(row.node);
+            signing.blame(row.node);
         }
         for set in store.failed_sets().await? {
-            // What an operator has looked into does not count any more.
+            // Failures that an operator has investigated no longer count.
             if set.at_ms >= config.signing.forgive_failures_before_ms {
                 signing.remember_failures(set);
             }
         }
         let files = EvidenceFiles::beside(&config.store);
-        let evidence = evidence::Archive::load(&convictions, files);
+        let evidence = evidence::EvidenceIndex::load(&convictions, files);
         let ceremonies = dkg::Ceremonies::default();
-        let keys = peers::read_keys(&**store, |row| ceremonies.note(row)).await?;
-        let orders = operations::Orders::load(store.key_orders(operations::KEPT).await?);
-        Ok(Self { keys, ceremonies, orders, evidence })
+        let keys = peers::read_keys(&**store, |row| ceremonies.record(row)).await?;
+        let operations =
+            operations::Operations::load(store.key_orders(operations::MAX_LISTED).await?);
+        Ok(Self { keys, ceremonies, operations, evidence })
     }
 }
 
@@ -76,7 +77,7 @@ impl KeyLifecycle {
         governance: Arc<Governance>,
         stored: StoredKeyState,
     ) -> Self {
-        let StoredKeyState { keys, ceremonies, orders, evidence } = stored;
+        let StoredKeyState { keys, ceremonies, operations, evidence } = stored;
         let lifecycle = Self {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
@@ -88,10 +89,10 @@ impl KeyLifecycle {
             governance,
             keys,
             ceremonies,
-            orders,
+            operations,
             evidence,
         };
-        lifecycle.end_keys();
+        lifecycle.mark_ended_keys();
         lifecycle
     }
 
@@ -102,13 +103,13 @@ impl KeyLifecycle {
 
     /// Passes a node's progress message to the key generation it belongs to.
     pub(super) fn on_dkg_progress(&self, node: u16, progress: v1::DkgProgress) {
-        self.ceremonies.hear(node, progress);
+        self.ceremonies.route_progress(node, progress);
     }
 
-    pub(super) async fn resume_and_tend(self: Arc<Self>) {
+    pub(super) async fn resume_and_reconcile(self: Arc<Self>) {
         if self.store.leads() {
-            self.resume_orders().await;
+            self.resume_operations().await;
         }
-        self.tend().await;
+        self.reconcile().await;
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Queries {
     governance: Arc<Governance>,
     key_lifecycle: Arc<KeyLifecycle>,
     requests: Arc<Requests>,
-    /// One batch for the index of payments at a time.
+    /// Serialises batches of the payment index.
     indexing: tokio::sync::Mutex<()>,
 }
 
@@ -56,7 +56,7 @@ impl Queries {
         }
     }
 
-    /// One page of requests, newest first.
+    /// Returns one page of requests, newest first.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
@@ -64,10 +64,10 @@ impl Queries {
         self.store.page(query).await.map_err(from_store)
     }
 
-    /// Rows of the audit trail that follow this one, oldest first.
+    /// Returns the rows of the event table after `after`, oldest first.
     ///
     /// # Errors
-    /// `UNAVAILABLE`; `INTERNAL` if they do not chain.
+    /// `UNAVAILABLE`; `INTERNAL` if their hash chain is broken.
     pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
         self.store.events(after, limit).await.map_err(from_store)
     }

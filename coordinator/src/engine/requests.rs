@@ -1,7 +1,8 @@
-//! Drives every live request from submission to its end.
+//! Drives every live request from submission to its final state.
 //!
-//! The store decides, in one durable step each; this module only brings the steps about: on a call, an answer of a node,
-//! or a deadline. No lock is held while anything is awaited, and every request is driven by at most one task.
+//! Each transition is one durable store transaction. This module triggers them on an API call, a
+//! node's answer or a deadline. The table of live requests is never locked across an await, and at
+//! most one task signs a request.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +28,7 @@ use crate::{
     clock,
     config::Config,
     error::{RunError, from_store, unknown},
-    links::{Link, Links, Readers},
+    links::{Link, Links, SummaryStreams},
     signing::Signing,
     state::State,
     store::{Record, RequestId, Store, StoreError},
@@ -48,16 +49,16 @@ mod submit;
 mod summaries;
 
 /// A request that has not ended.
-struct Live {
+struct LiveRequest {
     record: Arc<Record>,
     status: watch::Sender<v1::RequestStatus>,
-    /// A task is at work on its signature.
-    driven: bool,
-    /// How often a signature was tried and did not come.
+    /// Whether a task is signing it.
+    is_signing: bool,
+    /// The number of failed signing attempts.
     tries: u32,
-    /// When its submission arrived; absent after a restart.
+    /// The arrival time of its submission; `None` after a restart.
     arrived: Option<Instant>,
-    /// How long it took from arrival to the durable debit, in microseconds.
+    /// Time from arrival to the durable debit, in microseconds.
     reserve_us: Option<u64>,
 }
 
@@ -73,17 +74,17 @@ pub(crate) struct Requests {
     stopping: CancellationToken,
     governance: Arc<Governance>,
     key_lifecycle: Arc<KeyLifecycle>,
-    readers: Readers,
-    gate: risk_gate::Questions,
-    sheets: summaries::Sheets,
-    live: Mutex<BTreeMap<RequestId, Live>>,
-    counts: metrics::Counts,
-    /// One look at what is to be given back at a time.
-    returning: tokio::sync::Mutex<()>,
-    /// No new requests: the service is about to stop.
+    summary_streams: SummaryStreams,
+    gate: risk_gate::RiskGateClient,
+    summary_cache: summaries::SummaryCache,
+    live: Mutex<BTreeMap<RequestId, LiveRequest>>,
+    metrics: metrics::RequestMetrics,
+    /// Serialises refund passes.
+    refunding: tokio::sync::Mutex<()>,
+    /// Set at shutdown, to refuse new requests.
     draining: AtomicBool,
-    /// A task that drove a request has ended.
-    rested: Notify,
+    /// Signalled when a signing task ends.
+    attempt_ended: Notify,
 }
 
 impl Requests {
@@ -108,14 +109,17 @@ impl Requests {
             stopping: resources.stopping.clone(),
             governance,
             key_lifecycle,
-            readers: Readers::new(resources.tasks.clone(), resources.stopping.clone()),
-            gate: risk_gate::Questions::new(&resources.config)?,
-            sheets: summaries::Sheets::default(),
+            summary_streams: SummaryStreams::new(
+                resources.tasks.clone(),
+                resources.stopping.clone(),
+            ),
+            gate: risk_gate::RiskGateClient::new(&resources.config)?,
+            summary_cache: summaries::SummaryCache::default(),
             live: Mutex::default(),
-            counts: metrics::Counts::default(),
-            returning: tokio::sync::Mutex::default(),
+            metrics: metrics::RequestMetrics::default(),
+            refunding: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
-            rested: Notify::new(),
+            attempt_ended: Notify::new(),
         };
         for record in live {
             requests.admit(record, None);
@@ -129,12 +133,12 @@ impl Requests {
         for id in self.live_ids() {
             self.deadlines.add(clock::now_ms(), Wake::Request(id));
         }
-        self.deadlines.add(clock::now_ms(), Wake::Books);
+        self.deadlines.add(clock::now_ms(), Wake::Quota);
     }
 
     /// Resumes the work that was waiting for a node.
     pub(super) async fn on_node_connected(self: &Arc<Self>, link: &Arc<Link>) {
-        self.ask_room(link, &self.policy_meters()).await;
+        self.refresh_node_quota_usage(link, &self.limit_counters()).await;
         for key in self.key_lifecycle.keys().all() {
             self.signing.refill(&key, link);
         }
@@ -146,21 +150,21 @@ impl Requests {
                 State::Announced => {
                     self.announce_to(link, &record);
                     let needs = record.status.needs.as_ref();
-                    // Nobody is to approve it any more; it may wait for the room of this node.
+                    // It needs no more approvals, so it may be waiting for this node's quota.
                     if needs.is_some_and(|needs| needs.groups.is_empty()) {
-                        self.decide_again(id).await;
+                        self.reevaluate(id).await;
                     }
                 }
-                State::Reserved | State::Signing => self.drive(id, None),
+                State::Reserved | State::Signing => self.start_signing(id, None),
                 _ => {}
             }
         }
-        self.return_owed().await;
+        self.refund_outstanding().await;
     }
 
     /// Returns the gRPC service through which nodes provide signed transaction summaries.
-    pub(crate) fn readers(&self) -> Readers {
-        self.readers.clone()
+    pub(crate) fn summary_streams(&self) -> SummaryStreams {
+        self.summary_streams.clone()
     }
 
     /// Returns whether the number of live requests has reached its limit.
@@ -173,19 +177,19 @@ impl Requests {
         self.draining.load(Ordering::Relaxed)
     }
 
-    /// Takes no new requests and waits until no signature is under way.
+    /// Refuses new requests and waits until no signature is in progress.
     pub(super) async fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
         loop {
-            let rested = self.rested.notified();
-            if !self.live().values().any(|live| live.driven) {
+            let attempt_ended = self.attempt_ended.notified();
+            if !self.live().values().any(|live| live.is_signing) {
                 return;
             }
-            rested.await;
+            attempt_ended.await;
         }
     }
 
-    fn live(&self) -> MutexGuard<'_, BTreeMap<RequestId, Live>> {
+    fn live(&self) -> MutexGuard<'_, BTreeMap<RequestId, LiveRequest>> {
         self.live.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -193,21 +197,21 @@ impl Requests {
         self.live().keys().copied().collect()
     }
 
-    /// A live request as it stands.
+    /// Returns the current record of a live request.
     fn peek(&self, id: RequestId) -> Option<Arc<Record>> {
         self.live().get(&id).map(|live| Arc::clone(&live.record))
     }
 
-    /// Takes in a request that is not here yet.
+    /// Adds a new request to the live table, unless it has already ended.
     fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
         let record = Arc::new(record);
         if record.state.is_final() {
-            self.counts.end(&record, arrived);
+            self.metrics.end(&record, arrived);
         } else {
-            let live = Live {
+            let live = LiveRequest {
                 record: Arc::clone(&record),
                 status: watch::Sender::new(record.status.clone()),
-                driven: false,
+                is_signing: false,
                 tries: 0,
                 arrived,
                 reserve_us: arrived.map(clock::micros_since),
@@ -217,10 +221,10 @@ impl Requests {
         record
     }
 
-    /// Takes a request's new state in: watchers hear of it, and an ended one is forgotten here.
+    /// Updates a request and notifies its watchers. Removes it from the live table if it has ended.
     ///
-    /// Two steps of one request may come back from the store in either order; the later one stays.
-    fn put(&self, record: Record) -> Arc<Record> {
+    /// Two transactions on one request may return in either order; the later state is kept.
+    fn update(&self, record: Record) -> Arc<Record> {
         let record = Arc::new(record);
         let mut table = self.live();
         if let Some(live) = table.get_mut(&record.id) {
@@ -234,35 +238,35 @@ impl Requests {
         if record.state.is_final()
             && let Some(ended) = table.remove(&record.id)
         {
-            self.counts.end(&record, ended.arrived);
+            self.metrics.end(&record, ended.arrived);
         }
         record
     }
 
-    /// Takes a request's state in, also of one that another coordinator has taken in.
-    fn put_or_admit(&self, record: Record) -> Arc<Record> {
+    /// Updates a request, or adds it if another coordinator accepted it.
+    fn update_or_admit(&self, record: Record) -> Arc<Record> {
         let is_known = self.live().contains_key(&record.id);
-        if is_known { self.put(record) } else { self.admit(record, None) }
+        if is_known { self.update(record) } else { self.admit(record, None) }
     }
 
-    /// Looks again at a request that the store knows to have moved on.
+    /// Reloads a request whose stored state has changed.
     async fn refresh(&self, id: RequestId) {
         match self.store.request(id).await {
             Ok(record) => {
-                let record = self.put(record);
+                let record = self.update(record);
                 self.schedule(&record);
             }
             Err(error) => {
-                tracing::error!(request = %id, %error, "a live request could not be read");
+                tracing::error!(request = %id, %error, "failed to read a live request");
             }
         }
     }
 
-    /// Follows a request; the channel closes when it has ended.
+    /// Subscribes to a request's status. The channel closes when the request has ended.
     ///
     /// # Errors
     /// `UNKNOWN`.
-    pub(crate) async fn follow(
+    pub(crate) async fn watch(
         &self,
         id: RequestId,
     ) -> Result<watch::Receiver<v1::RequestStatus>, Failure> {
@@ -270,7 +274,7 @@ impl Requests {
             return Ok(live.status.subscribe());
         }
         let record = self.store.request(id).await.map_err(from_store)?;
-        let record = self.put_or_admit(record);
+        let record = self.update_or_admit(record);
         self.schedule(&record);
         if let Some(live) = self.live().get(&id) {
             return Ok(live.status.subscribe());
@@ -278,7 +282,7 @@ impl Requests {
         Ok(watch::Sender::new(record.status.clone()).subscribe())
     }
 
-    /// A request's status.
+    /// Returns a request's status.
     ///
     /// # Errors
     /// `UNKNOWN`.
@@ -289,7 +293,7 @@ impl Requests {
         Ok(self.store.request(id).await.map_err(from_store)?.status)
     }
 
-    /// A request, live or ended.
+    /// Returns a request, live or ended.
     ///
     /// # Errors
     /// `UNKNOWN`.
@@ -304,7 +308,7 @@ impl Requests {
         }
     }
 
-    /// The requests that wait for people or time.
+    /// Returns the requests that wait for approvals or a delay.
     pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
         let table = self.live();
         let records = table.values().map(|live| &live.record);

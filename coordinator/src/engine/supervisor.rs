@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     config::Config,
-    links::{Links, Report},
+    links::{LinkEvent, Links},
     signing::Signing,
     store::Store,
 };
@@ -70,21 +70,21 @@ impl Supervisor {
     /// Starts the background tasks of all components.
     pub(crate) fn start(
         self: &Arc<Self>,
-        reports: mpsc::Receiver<Report>,
+        reports: mpsc::Receiver<LinkEvent>,
         channel_events: broadcast::Receiver<Event>,
         exporter: Exporter,
     ) {
-        self.tasks.spawn(Arc::clone(self).listen(reports));
+        self.tasks.spawn(Arc::clone(self).route_link_events(reports));
         self.requests.start();
         self.governance.schedule_policy();
-        // Otherwise another coordinator is at them.
+        // Otherwise another coordinator is responsible for them.
         if self.store.leads() {
             self.key_lifecycle.resume_ceremonies();
         }
         self.tasks.spawn(Arc::clone(self).follow_peers());
-        self.tasks.spawn(Arc::clone(&self.governance).compare_records());
-        self.tasks.spawn(Arc::clone(&self.key_lifecycle).resume_and_tend());
-        self.tasks.spawn(Arc::clone(&self.queries).retain());
+        self.tasks.spawn(Arc::clone(&self.governance).sync_periodically());
+        self.tasks.spawn(Arc::clone(&self.key_lifecycle).resume_and_reconcile());
+        self.tasks.spawn(Arc::clone(&self.queries).run_retention());
         self.tasks.spawn(Arc::clone(self).export_metrics(exporter));
         self.tasks.spawn(Arc::clone(self).probe_store());
         self.audit.start(channel_events);

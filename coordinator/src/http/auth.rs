@@ -1,4 +1,5 @@
-//! Who calls the API: the signer of the token if there is one, otherwise the holder of the connection's certificate.
+//! Authenticates API callers: by their token if there is one, otherwise by the connection's
+//! certificate.
 
 use std::sync::{Arc, PoisonError};
 
@@ -29,11 +30,11 @@ impl Authenticated {
 }
 
 pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticated, Problem> {
-    let connection = request.extensions().get::<Arc<Connection>>().ok_or_else(nobody)?;
+    let connection = request.extensions().get::<Arc<Connection>>().ok_or_else(unauthenticated)?;
     let found = match request.headers().get(header::AUTHORIZATION) {
         Some(value) => by_token(site, request, value),
-        // A browser shows its certificate whichever page makes it call.
-        None if request.headers().contains_key(header::ORIGIN) => Err(nobody()),
+        // A browser presents its certificate for calls from any page, so it proves nothing here.
+        None if request.headers().contains_key(header::ORIGIN) => Err(unauthenticated()),
         None => by_certificate(connection),
     }?;
     *connection.account() = found.caller.account;
@@ -42,8 +43,9 @@ pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticat
 
 fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authenticated, Problem> {
     let parts = value.to_str().ok().and_then(|text| text.split_once(' '));
-    let (_, text) =
-        parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).ok_or_else(nobody)?;
+    let (_, text) = parts
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME))
+        .ok_or_else(unauthenticated)?;
     let token: Token = text.trim_start().parse().map_err(bad_token)?;
     let call = Call {
         cluster_id: site.api.cluster_file().cluster_id.as_str(),
@@ -64,7 +66,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
 }
 
 fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
-    let presented = connection.certificate.get().ok_or_else(nobody)?;
+    let presented = connection.certificate.get().ok_or_else(unauthenticated)?;
     let mut presented = presented.lock().unwrap_or_else(PoisonError::into_inner);
     let holder = presented.holder();
     let leaf = presented.admitted().map_err(|why| {
@@ -79,9 +81,9 @@ fn refuse(detail: impl Into<String>) -> Problem {
         .field("Authorization")
 }
 
-fn nobody() -> Problem {
-    refuse("the call does not say who makes it").hint(
-        "send `Authorization: Quorate <token>`; outside browsers a client certificate does too",
+fn unauthenticated() -> Problem {
+    refuse("the call is not authenticated").hint(
+        "send `Authorization: Quorate <token>`; outside browsers a client certificate also works",
     )
 }
 

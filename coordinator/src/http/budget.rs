@@ -1,4 +1,4 @@
-//! How many bytes the bodies of calls under way may have together.
+//! Limits the total size of the request bodies in progress.
 
 use std::{
     collections::BTreeMap,
@@ -14,12 +14,13 @@ use quorate_proto::v1::{Failure, FailureCode};
 use super::listener::Connection;
 use crate::intake::limit::Account;
 
-/// Bodies up to this size are bounded by the connections alone, so that a freeze always has room.
+/// Bodies up to this size are limited only by the number of connections, so that a freeze is always
+/// accepted.
 const SMALL: usize = 32 << 10;
 const PER_ACCOUNT: usize = 16 << 20;
 const TOTAL: usize = 128 << 20;
 
-/// The larger bodies, by the numbers of their calls.
+/// The reservations of large bodies, by call number.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     calls: AtomicU64,
@@ -41,7 +42,8 @@ impl Budget {
     }
 }
 
-/// Room and time for the body of one call; an extension of every request. Dropping it frees the room.
+/// The memory and time allowed for one call's body; an extension of every request. Dropping it
+/// frees the reservation.
 #[derive(Debug)]
 pub(super) struct Allowance {
     budget: Arc<Budget>,
@@ -51,7 +53,7 @@ pub(super) struct Allowance {
 }
 
 impl Allowance {
-    /// Takes room for so many bytes in all.
+    /// Sets the call's reservation to `bytes`.
     pub(super) fn reserve(&self, bytes: usize) -> Result<(), Failure> {
         if bytes <= SMALL {
             return Ok(());
@@ -66,7 +68,8 @@ impl Allowance {
             return Ok(());
         }
         bodies.remove(&self.call);
-        let failure = Failure::new(FailureCode::Limit, "too many large bodies are under way");
+        let failure =
+            Failure::new(FailureCode::Limit, "too many large request bodies are in progress");
         Err(failure.hint("send it again when earlier calls have been answered"))
     }
 }

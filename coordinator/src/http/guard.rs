@@ -1,4 +1,4 @@
-//! What holds for every call, before and after its handler: host, origin, rate, time, and the headers of answers.
+//! Middleware for every call: checks host, origin, rate and time, and sets the response headers.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -23,16 +23,17 @@ use crate::{
     intake::{limit::CallLimit, unread::Unread},
 };
 
-/// Bytes of a target, and of all headers, at most.
+/// Maximum size of the request target, and of all headers together, in bytes.
 const HEAD_BYTES: usize = 16 << 10;
 
-/// Calls without a certificate or a good token, for one session or else one address: per second, and at once.
+/// Rate limit for calls without a certificate or valid token, per session or else per address:
+/// calls per second, and burst.
 const UNSIGNED: (u32, u32) = (50, 200);
 
-/// How long the refusal of a bad token, or a step of signing in, waits when there have been too many.
+/// Delay for a bad token or a sign-in step once the rate limit is exceeded.
 const PENALTY: Duration = Duration::from_secs(1);
 
-/// Of every answer that does not have its own.
+/// Default headers of every response.
 const SECURITY_HEADERS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
     ("content-security-policy", "default-src 'none'; frame-ancestors 'none'"),
@@ -43,14 +44,15 @@ const SECURITY_HEADERS: [(&str, &str); 7] = [
     ("x-frame-options", "DENY"),
 ];
 
-/// What a page of `cors_origins` may send. Never credentials: it signs tokens.
+/// The requests allowed from `cors_origins`. Browser credentials are never allowed: such pages sign
+/// tokens.
 const PREFLIGHT_HEADERS: [(&str, &str); 3] = [
     ("access-control-allow-headers", "authorization, content-type"),
     ("access-control-allow-methods", "GET, POST"),
     ("access-control-max-age", "600"),
 ];
 
-/// Stands before the API and the console.
+/// The middleware in front of the API and the console.
 pub(super) struct Guard {
     pub(super) site: Site,
     pub(super) config: Http,
@@ -79,7 +81,7 @@ impl Guard {
     ) -> Response {
         let cors_origin = self.cors_origin(&request).cloned();
         let mut answer = match self.pass(connection, request).await {
-            Ok(answer) => explained(answer),
+            Ok(answer) => with_problem_document(answer),
             Err(problem) => problem.into_response(),
         };
         let headers = answer.headers_mut();
@@ -105,13 +107,13 @@ impl Guard {
         mut request: Request,
     ) -> Result<Response, Problem> {
         check_size(&request)?;
-        // Load balancers ask by address, and from wherever they are.
+        // Load balancers call by IP address and from any network.
         if matches!(request.uri().path(), route::HEALTH | route::ADMIN_HEALTH) {
             return self.run(&self.api, request).await;
         }
         let remote = self.remote(connection.address, request.headers())?;
-        let stranger = remote.into();
-        *connection.account() = stranger;
+        let anonymous = remote.into();
+        *connection.account() = anonymous;
         self.check_host(request.headers())?;
         if self.cors_origin(&request).is_none() {
             if is_api(&request) {
@@ -121,7 +123,7 @@ impl Guard {
         } else if request.method() == Method::OPTIONS {
             return Ok((StatusCode::NO_CONTENT, PREFLIGHT_HEADERS).into_response());
         }
-        // Held until the answer, as what was read of the body is.
+        // Held until the response, because the body stays in memory that long.
         let allowance = self.bodies.allowance(Arc::clone(&connection), self.config.client_timeout);
         let extensions = request.extensions_mut();
         extensions.insert(remote);
@@ -129,11 +131,12 @@ impl Guard {
         extensions.insert(Arc::clone(&allowance));
         if !is_api(&request) {
             let (caller, owner) = (self.pages.session)(&request)
-                .map_or((stranger, stranger), |found| (found.session, found.passkey));
+                .map_or((anonymous, anonymous), |found| (found.session, found.passkey));
             *connection.account() = owner;
             if let Err(failure) = self.unsigned.check(&caller) {
-                // A neighbour may have used up the rate. Waiting leaves one such call a second to each connection.
-                if !self.config.console || !console::is_way_in(request.uri().path()) {
+                // Another user of this address may have used up the rate. The delay still allows
+                // each connection one sign-in call per second.
+                if !self.config.console || !console::is_sign_in_path(request.uri().path()) {
                     return Err(failure.into());
                 }
                 sleep(PENALTY).await;
@@ -141,12 +144,12 @@ impl Guard {
             return self.run(&self.pages.router, request).await;
         }
         if request.uri().path() == route::DESCRIPTION {
-            self.unsigned.check(&stranger)?;
+            self.unsigned.check(&anonymous)?;
         }
         let answer = self.run(&self.api, request).await?;
         // Counted afterwards, so that bad tokens do not lock out a good one from the same address.
         if answer.status() == StatusCode::UNAUTHORIZED
-            && let Err(failure) = self.unsigned.check(&stranger)
+            && let Err(failure) = self.unsigned.check(&anonymous)
         {
             sleep(PENALTY).await;
             return Err(failure.into());
@@ -167,7 +170,8 @@ impl Guard {
         Ok(answer)
     }
 
-    /// Each proxy appends whom it has heard. What stands before the first address that is no proxy's is that caller's own claim.
+    /// Determines the caller's address. Each proxy appends its client to `X-Forwarded-For`, so the
+    /// last entry that is not a proxy is the caller; earlier entries are the caller's own claims.
     fn remote(&self, mut address: IpAddr, headers: &HeaderMap) -> Result<Remote, Problem> {
         let HttpTls::Proxy(proxies) = &self.config.tls else {
             return Ok(Remote::of(address));
@@ -190,13 +194,14 @@ impl Guard {
         Ok(Remote::of(address))
     }
 
-    /// Keeps out pages whose own name has been pointed at this address.
+    /// Checks the `Host` header, to prevent DNS rebinding.
     fn check_host(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let mut hosts = headers.get_all(header::HOST).iter();
         let only = hosts.next().filter(|_| hosts.next().is_none());
         let authority = only.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-        let authority =
-            authority.ok_or_else(|| Problem::malformed("Host", "a call names exactly one host"))?;
+        let authority = authority.ok_or_else(|| {
+            Problem::malformed("Host", "a call must have exactly one Host header")
+        })?;
         let (host, origin) = (authority.host(), &self.site.origin);
         if host.eq_ignore_ascii_case(origin.host()) || (!origin.is_https() && is_this_machine(host))
         {
@@ -209,7 +214,7 @@ impl Guard {
         );
         Err(problem
             .field("Host")
-            .hint("call the address in `http.origin`; a proxy passes the header on unchanged"))
+            .hint("call the address in `http.origin`; a proxy must pass the header on unchanged"))
     }
 
     fn check_own_origin(&self, headers: &HeaderMap) -> Result<(), Problem> {
@@ -223,10 +228,10 @@ impl Guard {
         );
         Err(problem
             .field("Origin")
-            .hint("the operator lists those that may in `http.cors_origins`"))
+            .hint("ask the operator to add the origin to `http.cors_origins`"))
     }
 
-    /// The origin of a call of the API, if it is one of `cors_origins`.
+    /// Returns the origin of an API call if it is listed in `cors_origins`.
     fn cors_origin<'r>(&self, request: &'r Request) -> Option<&'r HeaderValue> {
         let origin = request.headers().get(header::ORIGIN)?;
         let is_listed = self.config.cors_origins.iter().any(|listed| origin == listed.as_str());
@@ -238,13 +243,14 @@ fn is_api(request: &Request) -> bool {
     request.uri().path().split('/').nth(1) == Some("v1")
 }
 
-/// An entry of `X-Forwarded-For`; some proxies add the port.
+/// Parses an entry of `X-Forwarded-For`. Some proxies add the port.
 fn forwarded(entry: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(entry).ok()?.trim();
     text.parse().or_else(|_| text.parse().map(|both: SocketAddr| both.ip())).ok()
 }
 
-/// Another site may link here and nothing more. Refused before anything is counted: its page would use up the calls of its reader.
+/// Refuses cross-site requests other than navigation. Runs before rate limiting, so that a
+/// third-party page cannot use up its visitor's calls.
 fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     let says = |name, word: &str| headers.get(name).is_some_and(|value| value == word);
     let is_foreign = says("sec-fetch-site", "cross-site") || says("sec-fetch-site", "same-site");
@@ -253,7 +259,7 @@ fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     }
     let failure =
         Failure::new(FailureCode::NotAuthorised, "pages of other sites may not load this");
-    Err(Problem::from(failure.hint("open it by a link")).field("Sec-Fetch-Site"))
+    Err(Problem::from(failure.hint("open it through a link")).field("Sec-Fetch-Site"))
 }
 
 fn check_size(request: &Request) -> Result<(), Problem> {
@@ -273,17 +279,17 @@ fn check_size(request: &Request) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Gives the bare refusals of a router their problem document.
-fn explained(answer: Response) -> Response {
+/// Adds a problem document to the router's bare 404 and 405 responses.
+fn with_problem_document(answer: Response) -> Response {
     let (code, detail, hint) = match answer.status() {
         _ if answer.headers().contains_key(header::CONTENT_TYPE) => return answer,
         StatusCode::NOT_FOUND => {
-            (FailureCode::Unknown, "nothing is at this path", "/v1/openapi.json lists the calls")
+            (FailureCode::Unknown, "no such path", "/v1/openapi.json lists the calls")
         }
         StatusCode::METHOD_NOT_ALLOWED => (
             FailureCode::Malformed,
-            "this path does not take this method",
-            "use one of the header `Allow`",
+            "this method is not allowed for this path",
+            "use a method listed in the `Allow` header",
         ),
         _ => return answer,
     };

@@ -16,7 +16,7 @@ impl Hex {
         Self(Bytes::copy_from_slice(bytes))
     }
 
-    /// Of a field of the wire, where empty means absent.
+    /// Converts a wire field in which empty means absent.
     pub(super) fn present(bytes: Bytes) -> Option<Self> {
         (!bytes.is_empty()).then_some(Self(bytes))
     }
@@ -30,7 +30,7 @@ impl Hex {
     }
 }
 
-/// Exactly `N` bytes.
+/// Parses exactly `N` bytes.
 pub(crate) fn array<const N: usize>(field: &str, text: &str) -> Result<[u8; N], Problem> {
     let mut bytes = [0; N];
     hex::decode_to_slice(text, &mut bytes).map_err(|_| {

@@ -1,4 +1,4 @@
-//! Bodies and queries: bounded, read strictly, and refused with the name of the field.
+//! Strict, size-limited parsing of bodies and queries. Errors name the field.
 
 use std::{collections::BTreeMap, fmt, marker::PhantomData, ops::RangeInclusive, sync::Arc};
 
@@ -19,13 +19,13 @@ use super::{Problem, budget::Allowance};
 
 pub(super) const JSON: &str = "application/json";
 
-/// Reads a body of at most so many bytes that is one JSON object.
+/// Reads a body of at most `most` bytes and parses it as one JSON object.
 pub(crate) async fn json<T: DeserializeOwned>(request: Request, most: usize) -> Result<T, Problem> {
     check_json(request.headers())?;
     parse(&body(request, most).await?)
 }
 
-/// Whether a body is said to be JSON in UTF-8, uncompressed.
+/// Checks that the headers declare uncompressed JSON in UTF-8.
 pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
     let refuse = |field, detail, hint| {
         let problem =
@@ -33,7 +33,11 @@ pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
         Err(problem.field(field).hint(hint))
     };
     if headers.get_all(header::CONTENT_ENCODING).iter().any(|coding| coding != "identity") {
-        return refuse("Content-Encoding", "compressed bodies are not read", "send it as it is");
+        return refuse(
+            "Content-Encoding",
+            "compressed bodies are not supported",
+            "send the body uncompressed",
+        );
     }
     let said = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let said = said.unwrap_or_default().to_ascii_lowercase();
@@ -43,18 +47,18 @@ pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
     if !is_json || charsets.any(|charset| charset.trim_matches('"') != "utf-8") {
         return refuse(
             "Content-Type",
-            "a body is JSON in UTF-8",
+            "the body must be JSON in UTF-8",
             "send `Content-Type: application/json`",
         );
     }
     Ok(())
 }
 
-/// Reads a body of at most so many bytes.
+/// Reads a body of at most `most` bytes.
 pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Problem> {
     let allowance = request.extensions().get::<Arc<Allowance>>().cloned();
     let allowance = allowance
-        .ok_or_else(|| Failure::new(FailureCode::Internal, "the call has passed no guard"))?;
+        .ok_or_else(|| Failure::new(FailureCode::Internal, "the call bypassed the HTTP guard"))?;
     let patience = allowance.timeout;
     let (mut body, mut bytes) = (request.into_body(), Vec::new());
     let read = async {
@@ -76,7 +80,7 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
                 return Ok(bytes);
             };
             let frame = frame.map_err(|_| {
-                Problem::malformed("body", "the body breaks off, or its chunks are malformed")
+                Problem::malformed("body", "the body is truncated, or its chunks are malformed")
             })?;
             if let Some(data) = frame.data_ref() {
                 bytes.extend_from_slice(data);
@@ -105,7 +109,7 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
 
 fn refused(path: &str, error: &serde_json::Error) -> Problem {
     let detail = error.to_string();
-    // Of these two the path ends at the object.
+    // For these two errors the path ends at the enclosing object.
     let member = ["missing field `", "duplicate field `"]
         .iter()
         .find_map(|start| detail.strip_prefix(start)?.split('`').next());
@@ -117,7 +121,7 @@ fn refused(path: &str, error: &serde_json::Error) -> Problem {
     Problem::malformed(&field, detail)
 }
 
-/// Reads a struct from an object only; serde by itself takes an array of its fields too.
+/// Deserialises a struct from an object only. By default serde also accepts an array of its fields.
 pub(crate) fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     json: D,
 ) -> Result<T, D::Error> {
@@ -138,7 +142,7 @@ pub(crate) fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     json.deserialize_map(Members(PhantomData))
 }
 
-/// The parameters of a query that have not been taken yet.
+/// The query parameters that have not been consumed yet.
 #[derive(Debug)]
 pub(crate) struct Query(BTreeMap<String, String>);
 
@@ -149,7 +153,7 @@ impl Query {
             if value.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER) {
                 return Err(Problem::malformed(
                     &key,
-                    "a parameter is UTF-8 without control characters",
+                    "a parameter must be UTF-8 without control characters",
                 ));
             }
             if all.insert(key.to_string(), value.into_owned()).is_some() {
@@ -163,7 +167,7 @@ impl Query {
         self.0.remove(key)
     }
 
-    /// Refuses what nobody has taken.
+    /// Fails if a parameter was not consumed.
     pub(crate) fn finish(self) -> Result<(), Problem> {
         match self.0.keys().next() {
             Some(key) => Err(Problem::malformed(key, "this call has no such parameter")),
@@ -172,7 +176,7 @@ impl Query {
     }
 }
 
-/// A whole number in decimal digits.
+/// Parses a decimal integer within `range`.
 pub(super) fn number(field: &str, text: &str, range: RangeInclusive<u64>) -> Result<u64, Problem> {
     let number =
         text.parse().ok().filter(|number| range.contains(number) && !text.starts_with('+'));

@@ -1,6 +1,7 @@
-//! Connections: TLS, how many, how slow, and their end.
+//! Accepts connections and handles their TLS, limits, timeouts and shutdown.
 //!
-//! HTTP/1.1 only: a connection has one call at a time, so the bound on connections bounds calls too.
+//! Only HTTP/1.1 is served: a connection has one call at a time, so the connection limit also
+//! limits calls.
 
 use std::{
     cmp::Reverse,
@@ -40,19 +41,19 @@ use crate::{
     intake::{limit::Account, unread::Unread},
 };
 
-/// The pause after the system has refused to accept, for want of file descriptors for instance.
+/// Delay after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How often the certificate is read again.
+/// Interval between reloads of the certificate.
 const RELOAD: Duration = Duration::from_secs(1);
 
-/// How long a last answer may take to reach its reader.
+/// Time allowed for the last response to reach the client.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Bytes that are buffered for a connection. Headers beyond them are refused unread.
+/// Buffer size per connection, in bytes. Larger headers are refused unread.
 const BUFFER: usize = 64 << 10;
 
-/// What is known of the other end; an extension of every request.
+/// The peer of a connection; an extension of every request.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) address: IpAddr,
@@ -61,13 +62,13 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Who made its latest call; a proxy uses one connection for many.
+    /// Returns the account of the latest call. A proxy uses one connection for many callers.
     pub(super) fn account(&self) -> MutexGuard<'_, Account> {
         self.account.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The port, before it is served.
+/// A bound socket that is not being served yet.
 #[derive(Debug)]
 pub(crate) struct Listener {
     socket: TcpListener,
@@ -76,10 +77,11 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// `None` if none is configured. `members` judges client certificates.
+    /// Binds the HTTP port; returns `None` if none is configured. `members` verifies client
+    /// certificates.
     ///
     /// # Errors
-    /// The address or the files cannot be used.
+    /// The address or the TLS files cannot be used.
     pub(crate) async fn bind(config: &Config, members: Monitor) -> Result<Option<Self>, RunError> {
         let Some(http) = &config.http else {
             return Ok(None);
@@ -95,7 +97,7 @@ impl Listener {
         Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
     }
 
-    /// Serves until `stopping`, then finishes the calls under way.
+    /// Serves until `stopping`, then finishes the calls in progress.
     pub(crate) async fn serve(self, api: Api, unread: Arc<Unread>, stopping: CancellationToken) {
         let Self { socket, tls, config } = self;
         let site = Site { api, origin: config.origin.clone(), stopping: stopping.clone() };
@@ -109,18 +111,19 @@ impl Listener {
             let (tcp, address) = match accepted {
                 Ok((tcp, address)) => (tcp, address.ip()),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept an http connection; going on");
+                    tracing::warn!(%error, "failed to accept an http connection; will retry");
                     sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
             };
-            open.make_room(guard.config.connections);
+            open.evict_if_full(guard.config.connections);
             let connection = Arc::new(Connection {
                 address,
                 certificate: OnceLock::new(),
                 account: Mutex::new(Remote::of(address).into()),
             });
-            let served = converse(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
+            let served =
+                serve_connection(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
             let task = tasks.spawn(async move {
                 if let Err(error) = served.await {
                     tracing::debug!(%address, %error, "http connection ended");
@@ -141,9 +144,11 @@ impl Listener {
 struct Open(Vec<(Arc<Connection>, AbortHandle)>);
 
 impl Open {
-    /// Closes the oldest connection of the account that has the most. Refusing the newcomer instead would give the port to whoever has
-    /// filled it. While strangers have more than half, it is one of theirs: many addresses with one each must not wear a backend down.
-    fn make_room(&mut self, most: usize) {
+    /// At the limit, closes the oldest connection of the account that has the most. Refusing the
+    /// new connection instead would hand the port to whoever filled it. While unauthenticated
+    /// callers hold more than half, one of theirs is closed, so that many addresses with one
+    /// connection each cannot evict a backend.
+    fn evict_if_full(&mut self, most: usize) {
         if self.0.len() >= most {
             self.0.retain(|(_, task)| !task.is_finished());
         }
@@ -156,10 +161,10 @@ impl Open {
                 groups.entry(*connection.account()).or_insert((0_usize, position));
             *count = count.saturating_add(1);
         }
-        let is_stranger = |account: &Account| matches!(account, Account::Address(_));
-        let strangers = groups.iter().filter(|(account, _)| is_stranger(account));
-        if strangers.map(|(_, (count, _))| count).sum::<usize>() > most / 2 {
-            groups.retain(|account, _| is_stranger(account));
+        let is_anonymous = |account: &Account| matches!(account, Account::Address(_));
+        let anonymous = groups.iter().filter(|(account, _)| is_anonymous(account));
+        if anonymous.map(|(_, (count, _))| count).sum::<usize>() > most / 2 {
+            groups.retain(|account, _| is_anonymous(account));
         }
         let crowded =
             groups.into_iter().max_by_key(|(_, (count, oldest))| (*count, Reverse(*oldest)));
@@ -169,7 +174,7 @@ impl Open {
     }
 }
 
-async fn converse(
+async fn serve_connection(
     tcp: TcpStream,
     tls: Option<Arc<WebAcceptor>>,
     connection: Arc<Connection>,
@@ -203,12 +208,14 @@ async fn converse(
         };
         ended.map_err(io::Error::other)?;
     }
-    // Closing on a body that was refused unread resets the connection, and its sender would never see why (RFC 9112, section 9.6).
+    // Drain the stream. Closing with an unread body resets the connection, and the client would
+    // never see the error (RFC 9112, section 9.6).
     timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await??;
     Ok(())
 }
 
-/// Takes a renewed certificate into use. Bad files are reported once and tried again, since a key may arrive after its certificate.
+/// Reloads a renewed certificate. Invalid files are reported once and retried, since a key may
+/// arrive after its certificate.
 async fn reload(tls: Arc<WebAcceptor>, stopping: CancellationToken) {
     let mut reported = None;
     while timeout(RELOAD, stopping.cancelled()).await.is_err() {
@@ -219,7 +226,7 @@ async fn reload(tls: Arc<WebAcceptor>, stopping: CancellationToken) {
         match &outcome {
             Ok(true) => tracing::info!("new tls files are in use for http"),
             Err(error) if reported.as_ref() != Some(error) => {
-                tracing::warn!(%error, "the earlier tls files stay in use for http");
+                tracing::warn!(%error, "failed to reload the http tls files; keeping the previous ones");
             }
             _ => {}
         }

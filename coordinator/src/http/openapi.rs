@@ -12,14 +12,12 @@ use super::{
     route::{self, Access, Form, Route, Schemas, Shape},
 };
 
-const ABOUT: &str = "Threshold signatures under a policy. A certificate or a token admits a caller; what counts is what is signed \
-    inside the call. Times are Unix milliseconds, amounts are decimal strings of base units. What is absent is left out. Answers may \
-    gain members; calls with unknown ones are refused.";
+const ABOUT: &str = "Threshold signatures under a policy. A certificate or a token admits a caller; authority comes from the signed content of the call. Times are Unix milliseconds, and amounts are decimal strings of base units. Absent values are omitted. Responses may gain members; requests with unknown members are refused.";
 
 const TOKEN: &str = "`<name>.<expires_ms>.<SHA-256 of the body>.<signature>`, signed for each call with an Ed25519 key of the active \
     policy. docs/reference/http-api.md has the bytes.";
 
-/// The document as it is served.
+/// Returns the document as it is served.
 pub(super) fn text() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", document()));
     &TEXT
@@ -93,7 +91,8 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     operation
 }
 
-/// utoipa lets every `Option` be null; here what is absent is left out.
+/// Removes `null` from schemas. utoipa makes every `Option` nullable, but this API omits absent
+/// values.
 fn forbid_null(value: &mut Value) {
     let Value::Object(members) = value else {
         return;

@@ -1,4 +1,4 @@
-//! Every refusal over HTTP: a problem document of RFC 9457 with our code and hint.
+//! HTTP error responses: RFC 9457 problem documents with a failure code and a hint.
 
 use axum::{
     http::{HeaderValue, StatusCode, header},
@@ -17,7 +17,7 @@ use crate::error::holder_of_key;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 
-/// A refusal.
+/// An HTTP error response.
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     status: StatusCode,
@@ -30,13 +30,14 @@ impl Problem {
         Self { status, failure: Box::new(Failure::new(code, detail)), field: None }
     }
 
-    /// A member of the body, a parameter or a header is not what it must be.
+    /// Reports an invalid body member, parameter or header.
     pub(crate) fn malformed(field: &str, detail: impl Into<String>) -> Self {
         let problem = Self::new(StatusCode::BAD_REQUEST, FailureCode::Malformed, detail);
-        problem.field(field).hint(format!("correct `{field}`; the same will never work"))
+        problem.field(field).hint(format!("correct `{field}`; retrying unchanged will not work"))
     }
 
-    /// Of a call that was given one thing: if something is malformed, it is that.
+    /// Returns a converter that attributes a `MALFORMED` failure to `field`, for calls with a
+    /// single input.
     pub(super) fn about(field: &'static str) -> impl Fn(Failure) -> Self {
         move |failure| match failure.code() {
             FailureCode::Malformed => Self::from(failure).field(field),
@@ -69,7 +70,8 @@ impl From<Failure> for Problem {
     }
 }
 
-/// What the caller does next: `ask` people or wait, `fix` the call, `retry` the same bytes later, or `stop` and investigate.
+/// The caller's next step: `ask` approvers or wait, `fix` the call, `retry` the same bytes later,
+/// or `stop` and investigate.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum Action {
@@ -85,11 +87,11 @@ const fn meaning(code: FailureCode) -> (StatusCode, Action) {
         Code::Malformed | Code::Version => (StatusCode::BAD_REQUEST, Action::Fix),
         Code::NotAuthorised => (StatusCode::FORBIDDEN, Action::Fix),
         Code::Unknown => (StatusCode::NOT_FOUND, Action::Fix),
-        // What is stale here is a vote on other lines or under another policy: it has to be signed anew.
+        // `Stale` here means a vote on a different summary or policy, which must be signed again.
         Code::Conflict | Code::Replayed | Code::Stale => (StatusCode::CONFLICT, Action::Fix),
         Code::NotYet | Code::Frozen => (StatusCode::CONFLICT, Action::Ask),
         Code::Denied => (StatusCode::UNPROCESSABLE_ENTITY, Action::Fix),
-        // Not a 5xx, which proxies and libraries repeat by themselves.
+        // Not a 5xx status, which proxies and libraries retry automatically.
         Code::Aborted | Code::SecurityAbort | Code::Unspecified => {
             (StatusCode::CONFLICT, Action::Stop)
         }
@@ -104,12 +106,12 @@ const fn meaning(code: FailureCode) -> (StatusCode, Action) {
     }
 }
 
-/// A code as JSON has it.
+/// Returns a failure code's name in JSON.
 pub(super) fn word(code: FailureCode) -> String {
     code.as_str_name().trim_start_matches("FAILURE_CODE_").to_ascii_lowercase()
 }
 
-/// Why a call was refused (RFC 9457).
+/// The reason why a call was refused (RFC 9457).
 #[derive(Serialize, ToSchema)]
 #[schema(as = Problem)]
 pub(super) struct Document {
@@ -119,18 +121,18 @@ pub(super) struct Document {
     title: String,
     /// The HTTP status.
     status: u16,
-    /// What is wrong, for people.
+    /// A human-readable description of the error.
     detail: String,
-    /// A stable word for programs, such as `malformed`, `not_authorised` or `conflict`.
+    /// A stable, machine-readable code, such as `malformed`, `not_authorised` or `conflict`.
     code: String,
     action: Action,
-    /// What to do next, for people.
+    /// A human-readable next step.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
     /// The member of the body (`intent.note`), parameter or header at fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
-    /// The request that has the idempotency key already.
+    /// The request that already has the idempotency key.
     #[serde(skip_serializing_if = "Option::is_none")]
     request: Option<Hex>,
     reasons: Vec<String>,
@@ -169,7 +171,8 @@ impl IntoResponse for Problem {
     }
 }
 
-/// A text that may quote the caller: bounded, and with nothing that steers a terminal or the direction of writing.
+/// Sanitises a text that may quote the caller: truncates it, and escapes terminal and bidirectional
+/// control characters.
 fn shown(text: &str) -> String {
     let mut shown = String::new();
     for character in text.chars() {

@@ -1,4 +1,5 @@
-//! One operation of the API. Its handler and its description are made of the same value, so they cannot drift apart.
+//! An API operation. Its handler and its description are built from the same value, so they cannot
+//! drift apart.
 
 use std::{borrow::Cow, fmt::Display, sync::Arc, time::Duration};
 
@@ -32,7 +33,7 @@ pub(super) const HEALTH: &str = "/v1/health";
 pub(super) const ADMIN_HEALTH: &str = "/v1/health/admin";
 pub(super) const DESCRIPTION: &str = "/v1/openapi.json";
 
-/// What gRPC takes, as hexadecimal digits.
+/// The gRPC request limit, doubled for hexadecimal encoding.
 const BODY_BYTES: usize = 2 * limits::REQUEST;
 
 /// The largest number that JavaScript holds exactly.
@@ -40,7 +41,7 @@ pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 pub(super) type Schemas = Vec<(String, RefOr<Schema>)>;
 
-/// Adds the schema of a type and of its parts, and gives its name.
+/// Adds the schemas of a type and its parts, and returns the type's name.
 pub(super) type Shape = fn(&mut Schemas) -> Cow<'static, str>;
 
 pub(super) fn shape<T: ToSchema>(all: &mut Schemas) -> Cow<'static, str> {
@@ -49,7 +50,7 @@ pub(super) fn shape<T: ToSchema>(all: &mut Schemas) -> Cow<'static, str> {
     T::name()
 }
 
-/// A parameter of the query, or of the path if that names it.
+/// A query parameter, or a path parameter if the path names it.
 pub(super) struct Parameter {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
@@ -58,7 +59,7 @@ pub(super) struct Parameter {
 
 #[derive(Clone, Copy)]
 pub(super) enum Form {
-    /// From, and up to.
+    /// An inclusive range.
     Number(u64, u64),
     Pattern(&'static str),
     Shape(Shape),
@@ -67,7 +68,7 @@ pub(super) enum Form {
 type Answer = Result<Vec<u8>, Problem>;
 type Handler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync;
 
-/// Who is answered, and by what.
+/// The access rule of an operation, with its handler.
 pub(super) enum Access {
     Anybody(fn(&Site) -> Answer),
     Admitted { operators_only: bool, handler: Box<Handler> },
@@ -80,7 +81,7 @@ pub(super) struct Route {
     pub(super) summary: &'static str,
     pub(super) parameters: &'static [Parameter],
     pub(super) body: Option<Shape>,
-    /// Any object, if there is none.
+    /// The response schema; `None` for any object.
     pub(super) answer: Option<Shape>,
     pub(super) access: Access,
 }
@@ -138,7 +139,8 @@ impl Route {
         Self { parameters, ..self }
     }
 
-    /// Says so in the description, and refuses others before their body is read. The handler needs [`Calls::operator`] anyway.
+    /// Marks the operation as operator-only in the description, and refuses other callers before
+    /// their body is read. The handler still needs [`Calls::operator`].
     pub(super) fn for_operators(mut self) -> Self {
         if let Access::Admitted { operators_only, .. } = &mut self.access {
             *operators_only = true;
@@ -150,7 +152,7 @@ impl Route {
         self.path.split(['{', '}']).nth(1) == Some(parameter.name)
     }
 
-    /// The parameters that a call gives; any other is refused.
+    /// Extracts the declared parameters and refuses any other.
     async fn arguments(&self, request: Request) -> Result<(Arguments, Request), Problem> {
         let (mut head, body) = request.into_parts();
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
@@ -223,7 +225,7 @@ impl Call {
         parsed.map_err(|error| Problem::malformed(parameter.name, error.to_string()))
     }
 
-    /// A number within the bounds of its parameter.
+    /// Parses a number within the bounds of its parameter.
     pub(super) fn number<T: TryFrom<u64>>(
         &self,
         parameter: &Parameter,
@@ -234,8 +236,9 @@ impl Call {
         Ok(input::number(parameter.name, text, least..=most)?.try_into().ok())
     }
 
-    /// Ends when a long poll has to answer: after its time, before that of the call is over, or at shutdown.
-    pub(super) async fn patience(&self, wait_ms: u64) {
+    /// Resolves when a long poll must answer: after `wait_ms`, shortly before the call times out,
+    /// or at shutdown.
+    pub(super) async fn poll_deadline(&self, wait_ms: u64) {
         let longest = self.site.api.config().limits.call_timeout.mul_f32(0.9);
         let time = Duration::from_millis(wait_ms).min(longest);
         let _either = tokio::time::timeout(time, self.site.stopping.cancelled()).await;
@@ -265,7 +268,7 @@ fn admin_health(site: &Site) -> Answer {
     health(is_healthy, "this coordinator is unavailable")
 }
 
-/// Every operation.
+/// Returns every operation.
 pub(super) fn all() -> Vec<Route> {
     let mut routes = v1::routes();
     routes.extend([

@@ -1,4 +1,4 @@
-//! A connection that gives up on a peer that does not take its answers.
+//! A connection that times out if the peer does not read its responses.
 
 use std::{
     io::{self, IoSlice},
@@ -17,7 +17,8 @@ pub(super) trait Transport: AsyncRead + AsyncWrite + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Send> Transport for T {}
 
-/// The time runs from the first write that has to wait until all has been flushed, so reading a byte now and then does not renew it.
+/// A transport with a write timeout. It runs from the first blocked write until everything is
+/// flushed, so reading a byte now and then does not reset it.
 pub(super) struct TimedStream {
     transport: Pin<Box<dyn Transport>>,
     timeout: Duration,
@@ -71,7 +72,7 @@ impl AsyncWrite for TimedStream {
         self.timed(cx, polled)
     }
 
-    /// Otherwise hyper copies an answer, and the copy is not counted as unread.
+    /// Without vectored writes hyper copies a response, and the copy is not counted as unread.
     fn is_write_vectored(&self) -> bool {
         true
     }

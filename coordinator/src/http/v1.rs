@@ -1,6 +1,6 @@
-//! The operations of the API, and what several of them share.
+//! The API's operations, and the types and parameters that they share.
 //!
-//! Comments on the JSON types are their descriptions in the OpenAPI document.
+//! Doc comments on the JSON types become their descriptions in the OpenAPI document.
 
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub(super) fn routes() -> Vec<Route> {
     parts.iter().flat_map(|routes| routes()).collect()
 }
 
-/// Of the name of anything in a policy.
+/// The pattern of any name in a policy.
 const NAME: Form = Form::Pattern("^[a-z0-9._:-]{1,64}$");
 
 const ID: Parameter =
@@ -48,19 +48,19 @@ const ID: Parameter =
 
 const LIMIT: Parameter = Parameter {
     name: "limit",
-    about: "Items on the page at most; 100 if it is left out. A shorter page need not be the last.",
-    form: Form::Number(1, lists::MOST as u64),
+    about: "Maximum items per page; default 100. A shorter page need not be the last.",
+    form: Form::Number(1, lists::MAX_PAGE as u64),
 };
 
 const CURSOR: Parameter = Parameter {
     name: "cursor",
-    about: "`next_cursor` of the page before, with the same filters.",
+    about: "The `next_cursor` of the previous page, with the same filters.",
     form: Form::Pattern("^([0-9a-fA-F]{2})+$"),
 };
 
 const WAIT: Parameter = Parameter {
     name: "wait_ms",
-    about: "Waits at most so long for its end, and then answers with how it stands.",
+    about: "Waits at most this long for a final state, then returns the current state.",
     form: Form::Number(0, 25_000),
 };
 
@@ -70,10 +70,10 @@ impl Call {
     }
 
     fn limit(&self) -> Result<u32, Problem> {
-        Ok(self.number(&LIMIT)?.unwrap_or(lists::USUAL))
+        Ok(self.number(&LIMIT)?.unwrap_or(lists::DEFAULT_PAGE))
     }
 
-    /// The limit, for a list that is cut here.
+    /// Returns the limit as a length, for a list that is truncated here.
     fn page_length(&self) -> Result<usize, Problem> {
         Ok(self.limit()?.try_into().unwrap_or(usize::MAX))
     }
@@ -84,13 +84,13 @@ impl Call {
         };
         let place = hex::decode(text).ok().and_then(|bytes| read(&bytes));
         place.map(Some).ok_or_else(|| {
-            Problem::malformed(CURSOR.name, "the cursor is not one of this list")
-                .hint("send `next_cursor` as it came")
+            Problem::malformed(CURSOR.name, "the cursor does not belong to this list")
+                .hint("send `next_cursor` unchanged")
         })
     }
 }
 
-/// Of a field of the wire, where zero or the empty text means absent.
+/// Converts a wire field in which zero or the empty string means absent.
 fn present<T: Default + PartialEq>(value: T) -> Option<T> {
     (value != T::default()).then_some(value)
 }
@@ -99,7 +99,7 @@ fn each<W, T: From<W>>(list: Vec<W>) -> Vec<T> {
     list.into_iter().map(T::from).collect()
 }
 
-/// What people have signed.
+/// Statements signed by approvers.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SignedStatements {
@@ -108,10 +108,10 @@ struct SignedStatements {
     statements: Vec<Hex>,
 }
 
-/// Why something that was taken in did not succeed.
+/// The failure of a request or operation that had been accepted.
 #[derive(Serialize, ToSchema)]
 struct Failure {
-    /// As in a problem.
+    /// The same codes as in a problem document.
     code: String,
     message: String,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,5 @@
-//! Who is on a new link: the certificate says which index may try, the identity key of the roster proves it.
+//! Authenticates a new link. The certificate determines which index the peer may claim; the
+//! roster's identity key proves it.
 
 use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
@@ -12,18 +13,18 @@ use tonic::{Status, Streaming};
 
 use super::{Links, frame, link::Outgoing};
 
-/// What a node has proved about itself.
-pub(super) struct Proved {
+/// The result of a successful handshake.
+pub(super) struct Authenticated {
     pub(super) index: u16,
     pub(super) node: NodeId,
     pub(super) boot_id: [u8; 16],
     pub(super) software: String,
     pub(super) versions: Versions,
-    /// The highest that both sides speak.
+    /// The highest version that both sides support.
     pub(super) version: u32,
 }
 
-/// The longest software name that is kept, in bytes.
+/// Maximum length of the software name that is kept, in bytes.
 const SOFTWARE_BYTES: usize = 64;
 
 fn refuse(code: FailureCode, message: &str, hint: &str) -> Status {
@@ -32,14 +33,14 @@ fn refuse(code: FailureCode, message: &str, hint: &str) -> Status {
 
 async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Status> {
     let gone =
-        || refuse(FailureCode::Unavailable, "the link ended during the greeting", "dial again");
+        || refuse(FailureCode::Unavailable, "the link closed during the handshake", "dial again");
     let frame = stream.message().await?.ok_or_else(gone)?;
     if frame.version != GREETING {
         let message = format!(
-            "a greeting has version {GREETING}, not {}; what else is spoken stands in the hello",
+            "a handshake frame must have version {GREETING}, not {}; other versions are negotiated in the hello",
             frame.version
         );
-        return Err(refuse(FailureCode::Version, &message, "greet in version 1"));
+        return Err(refuse(FailureCode::Version, &message, "send the handshake in version 1"));
     }
     quorate_proto::limits::node_frame(&frame).map_err(|error| {
         refuse(FailureCode::Malformed, &error.to_string(), "do not send it again")
@@ -47,13 +48,14 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Sta
     frame.body.ok_or_else(gone)
 }
 
-/// The version that both sides speak. A node that has none in common with this build is remembered, for people.
+/// Negotiates the frame version. A node without a common version is recorded, for the cluster
+/// status.
 fn agree(links: &Links, index: u16, theirs: Versions) -> Result<u32, Status> {
     let common = Versions::OURS.common(theirs);
-    links.note_apart(index, common.err());
+    links.record_incompatibility(index, common.err());
     common.map_err(|apart| {
         let message = format!(
-            "node {index} speaks {} of the frames, this coordinator {}",
+            "node {index} supports frame {}, this coordinator {}",
             apart.theirs, apart.ours
         );
         let node = format!("node {index}");
@@ -62,15 +64,15 @@ fn agree(links: &Links, index: u16, theirs: Versions) -> Result<u32, Status> {
     })
 }
 
-/// Runs the greeting. The caller puts a deadline around it.
-pub(super) async fn greet(
+/// Runs the handshake. The caller applies the timeout.
+pub(super) async fn authenticate(
     links: &Links,
     certificate: u16,
     stream: &mut Streaming<NodeFrame>,
     out: &Outgoing,
-) -> Result<Proved, Status> {
+) -> Result<Authenticated, Status> {
     let expected =
-        |what| refuse(FailureCode::Malformed, what, "greet with hello, then answer the challenge");
+        |what| refuse(FailureCode::Malformed, what, "send a hello, then answer the challenge");
     let node_frame::Body::Hello(hello) = next(stream).await? else {
         return Err(expected("the first frame is not a hello"));
     };
@@ -82,19 +84,19 @@ pub(super) async fn greet(
     let index =
         u16::try_from(hello.index).map_err(|_| stranger("the index is not in the roster"))?;
     if index != certificate {
-        return Err(stranger("the index is not the one of the certificate"));
+        return Err(stranger("the index does not match the certificate"));
     }
     let node = NodeId::from_bytes(array("hello.node_id", &hello.node_id)?);
     let boot_id: [u8; 16] = array("hello.boot_id", &hello.boot_id)?;
     let party = PartyIndex::new(index).map_err(|_| stranger("the index is not in the roster"))?;
     if links.roster.node_id(party) != Some(node) {
-        return Err(stranger("the node id is not the roster's for this index"));
+        return Err(stranger("the node id does not match the roster's for this index"));
     }
     let versions = Versions::said(hello.lowest_version, hello.highest_version);
     let version = agree(links, index, versions)?;
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(|_| {
-        refuse(FailureCode::Unavailable, "no randomness for a challenge", "dial again")
+        refuse(FailureCode::Unavailable, "failed to generate a challenge", "dial again")
     })?;
     let challenge = coordinator_frame::Body::Challenge(Challenge {
         nonce: Bytes::copy_from_slice(&nonce),
@@ -102,7 +104,7 @@ pub(super) async fn greet(
     });
     out.send(Ok(frame(GREETING, 0, challenge)))
         .await
-        .map_err(|_| expected("the link ended during the greeting"))?;
+        .map_err(|_| expected("the link closed during the handshake"))?;
     let node_frame::Body::HelloProof(proof) = next(stream).await? else {
         return Err(expected("the second frame is not a proof"));
     };
@@ -115,5 +117,5 @@ pub(super) async fn greet(
     }
     let software =
         hello.software.chars().filter(char::is_ascii_graphic).take(SOFTWARE_BYTES).collect();
-    Ok(Proved { index, node, boot_id, software, versions, version })
+    Ok(Authenticated { index, node, boot_id, software, versions, version })
 }

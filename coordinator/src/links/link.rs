@@ -1,4 +1,4 @@
-//! One link: its outgoing queue, the calls that wait for answers, and how well the node answers.
+//! One link: its outgoing queue, its pending calls, and the node's measured latency and status.
 
 use std::{
     collections::BTreeMap,
@@ -20,28 +20,28 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::{frame, handshake::Proved};
+use super::{frame, handshake::Authenticated};
 use crate::clock;
 
-/// What a node's answer was, or why there is none.
+/// The failure of a call to a node.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum CallError {
     /// The outgoing queue is full: the node does not keep up.
-    #[error("the node does not keep up")]
+    #[error("the node's send queue is full")]
     Busy,
-    /// The link is gone.
-    #[error("the link is gone")]
+    /// The link is closed.
+    #[error("the link is closed")]
     Gone,
-    /// The node said no, and why.
+    /// The node refused the call.
     #[error("refused: {}", .0.message)]
     Refused(v1::Failure),
     /// No answer in time.
     #[error("no answer in time")]
     TimedOut,
-    /// An answer of another kind than the call asks for.
-    #[error("an answer of the wrong kind")]
+    /// The response type does not match the call.
+    #[error("unexpected response type")]
     WrongKind,
-    /// An envelope of another version of the protocol. It says nothing against the node.
+    /// An envelope of another protocol version. The node is not at fault.
     #[error(
         "an answer in version {0} of the protocol, which is not known here; upgrade the older side"
     )]
@@ -50,7 +50,7 @@ pub(crate) enum CallError {
 
 pub(super) type Outgoing = mpsc::Sender<Result<v1::CoordinatorFrame, Status>>;
 
-/// A proved link to a node.
+/// An authenticated link to a node.
 pub(crate) struct Link {
     index: u16,
     node: NodeId,
@@ -67,9 +67,9 @@ pub(crate) struct Link {
     in_flight: AtomicUsize,
     rtt_us: AtomicU64,
     offset_ms: AtomicI64,
-    /// Until when it is asked last, Unix milliseconds.
-    shunned_until_ms: AtomicU64,
-    /// It says nothing about what it has booked.
+    /// The time until which the node is deprioritised, in Unix milliseconds.
+    deprioritised_until_ms: AtomicU64,
+    /// Whether the node's build cannot report or prove quota reservations.
     mute: AtomicBool,
 }
 
@@ -82,13 +82,13 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Takes a call out of the table however it ends.
-struct Waiting<'l> {
+/// Removes a call from the pending table when dropped.
+struct PendingCall<'l> {
     link: &'l Link,
     call_id: u64,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
         self.link.table().remove(&self.call_id);
         self.link.in_flight.fetch_sub(1, Ordering::Relaxed);
@@ -96,14 +96,14 @@ impl Drop for Waiting<'_> {
 }
 
 impl Link {
-    pub(super) fn new(proved: Proved, connection: SocketAddr, out: Outgoing) -> Self {
+    pub(super) fn new(authenticated: Authenticated, connection: SocketAddr, out: Outgoing) -> Self {
         Self {
-            index: proved.index,
-            node: proved.node,
-            boot_id: proved.boot_id,
-            software: proved.software,
-            versions: proved.versions,
-            version: proved.version,
+            index: authenticated.index,
+            node: authenticated.node,
+            boot_id: authenticated.boot_id,
+            software: authenticated.software,
+            versions: authenticated.versions,
+            version: authenticated.version,
             connection,
             out,
             calls: Mutex::new(BTreeMap::new()),
@@ -113,47 +113,47 @@ impl Link {
             in_flight: AtomicUsize::new(0),
             rtt_us: AtomicU64::new(0),
             offset_ms: AtomicI64::new(0),
-            shunned_until_ms: AtomicU64::new(0),
+            deprioritised_until_ms: AtomicU64::new(0),
             mute: AtomicBool::new(false),
         }
     }
 
-    /// Party index, proved.
+    /// The authenticated party index.
     pub(crate) const fn index(&self) -> u16 {
         self.index
     }
 
-    /// Node id, proved.
+    /// The authenticated node id.
     pub(crate) const fn node(&self) -> NodeId {
         self.node
     }
 
-    /// This start of the node.
+    /// Identifies the node's current process start.
     pub(crate) const fn boot_id(&self) -> &[u8; 16] {
         &self.boot_id
     }
 
-    /// Where its connection comes from, which tells it from all others.
+    /// The remote address, which identifies the connection.
     pub(super) const fn connection(&self) -> SocketAddr {
         self.connection
     }
 
-    /// What the node says it runs.
+    /// The software name and version that the node reports.
     pub(crate) fn software(&self) -> &str {
         &self.software
     }
 
-    /// The versions of frames that the node speaks.
+    /// The frame versions that the node supports.
     pub(crate) const fn versions(&self) -> Versions {
         self.versions
     }
 
-    /// The version of the frames on this link: the highest that both sides speak. It says what the node knows.
+    /// The negotiated frame version, which determines the features that the node supports.
     pub(crate) const fn version(&self) -> u32 {
         self.version
     }
 
-    /// Calls that wait for an answer.
+    /// The number of calls that wait for an answer.
     pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Relaxed)
     }
@@ -163,17 +163,17 @@ impl Link {
         self.rtt_us.load(Ordering::Relaxed)
     }
 
-    /// How far the node's clock is ahead of ours, in milliseconds.
+    /// The offset of the node's clock from the coordinator's, in milliseconds; positive if ahead.
     pub(crate) fn offset_ms(&self) -> i64 {
         self.offset_ms.load(Ordering::Relaxed)
     }
 
-    /// The latest status it has given.
+    /// The node's latest status.
     pub(crate) fn status(&self) -> Option<Arc<v1::NodeStatus>> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Looks at what the latest status says of a key.
+    /// Applies `look` to a key's state in the latest status.
     pub(crate) fn of_key<T>(
         &self,
         id: &[u8],
@@ -184,23 +184,23 @@ impl Link {
         look(status.keys.get(at).filter(|key| key.key_id == id)?)
     }
 
-    /// Whether it is to be asked only if nobody else is left.
-    pub(crate) fn is_shunned(&self, now_ms: u64) -> bool {
-        self.shunned_until_ms.load(Ordering::Relaxed) > now_ms
+    /// Returns whether the node should be asked only if no other is left.
+    pub(crate) fn is_deprioritised(&self, now_ms: u64) -> bool {
+        self.deprioritised_until_ms.load(Ordering::Relaxed) > now_ms
     }
 
-    /// Has it asked last for a while.
-    pub(crate) fn shun(&self, until_ms: u64) {
-        self.shunned_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    /// Deprioritises the node until `until_ms`.
+    pub(crate) fn deprioritise(&self, until_ms: u64) {
+        self.deprioritised_until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
 
-    /// Whether it has shown that it neither vouches for bookings nor tells of them.
-    pub(crate) fn is_mute(&self) -> bool {
+    /// Returns whether the node has shown that it can neither report nor prove quota reservations.
+    pub(crate) fn lacks_quota_reports(&self) -> bool {
         self.mute.load(Ordering::Relaxed)
     }
 
-    /// Remembers that, for as long as this link lasts.
-    pub(crate) fn note_mute(&self) {
+    /// Records that the node cannot report quota reservations, for the lifetime of this link.
+    pub(crate) fn mark_without_quota_reports(&self) {
         self.mute.store(true, Ordering::Relaxed);
     }
 
@@ -217,7 +217,7 @@ impl Link {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends a frame that asks for no answer.
+    /// Sends a frame that expects no answer.
     ///
     /// # Errors
     /// [`CallError::Busy`] or [`CallError::Gone`].
@@ -235,7 +235,7 @@ impl Link {
         })
     }
 
-    /// Asks and waits for the answer, at most `deadline`. An answer that comes later is dropped.
+    /// Sends a call and waits up to `deadline` for the answer. A later answer is dropped.
     ///
     /// # Errors
     /// [`CallError`]; a `Failure` frame is [`CallError::Refused`].
@@ -248,7 +248,7 @@ impl Link {
         let (sender, receiver) = oneshot::channel();
         self.table().insert(call_id, sender);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting { link: self, call_id };
+        let _waiting = PendingCall { link: self, call_id };
         self.send(frame(self.version, call_id, body))?;
         tokio::select! {
             answer = receiver => match answer {
@@ -261,19 +261,19 @@ impl Link {
         }
     }
 
-    /// Hands an answer to the call that waits for it; false if none does.
+    /// Delivers an answer to its pending call. Returns false if there is none.
     pub(super) fn answer(&self, call_id: u64, body: node_frame::Body) -> bool {
         let waiting = self.table().remove(&call_id);
         waiting.is_some_and(|sender| sender.send(body).is_ok())
     }
 
-    /// Keeps a status that the node sent.
+    /// Stores a status that the node sent.
     pub(crate) fn note_status(&self, mut status: v1::NodeStatus) {
         status.keys.sort_by(|one, other| one.key_id.cmp(&other.key_id));
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
     }
 
-    /// Asks for the status, measuring the way there and back.
+    /// Queries the status and measures the round-trip time.
     pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
         let (start, start_ms) = (Instant::now(), clock::now_ms());
         let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
@@ -288,7 +288,7 @@ impl Link {
             old_us.saturating_mul(7).saturating_add(took_us) / 8
         };
         self.rtt_us.store(smooth_us, Ordering::Relaxed);
-        // A node that does not believe its clock says 0.
+        // A node that does not trust its clock reports 0.
         if status.clock_ms > 0 {
             let middle_ms = start_ms.saturating_add(took_us / 2_000);
             let offset_ms = status.clock_ms.wrapping_sub(middle_ms).cast_signed();
@@ -300,7 +300,7 @@ impl Link {
     }
 }
 
-/// Asks for the status at a steady pace until the link ends; a node that stops answering is disconnected.
+/// Sends heartbeats until the link ends. Disconnects a node that stops answering.
 pub(super) async fn keep_alive(link: Arc<Link>, pause: Duration, deadline: Duration) {
     loop {
         match link.heartbeat(deadline).await {

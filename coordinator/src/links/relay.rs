@@ -1,17 +1,18 @@
-//! The relay between nodes: it passes nested sessions on, unopened, and says so when it cannot.
+//! The relay between nodes. It forwards their encrypted sessions, and resets those it cannot
+//! deliver.
 
 use prost::bytes::Bytes;
 use quorate_proto::v1::{Tunnel, coordinator_frame};
 
 use super::{Links, link::Link};
 
-/// Passes a piece of a nested session on to the node it is for.
+/// Forwards a tunnel frame to its destination node.
 ///
-/// `from` must be the node on whose link it came. A piece that cannot be passed on is answered by a reset in the name
-/// of the other node, so that the sender starts another session instead of waiting.
-pub(super) fn pass_on(links: &Links, sender: &Link, piece: Tunnel) {
+/// `from` must be the sending node. An undeliverable frame is answered with a reset on behalf of
+/// the destination, so that the sender starts a new session instead of waiting.
+pub(super) fn forward(links: &Links, sender: &Link, piece: Tunnel) {
     if piece.from.as_ref() != sender.node().as_bytes() {
-        tracing::warn!(node = sender.index(), "dropped a tunnel piece in another node's name");
+        tracing::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
         return;
     }
     let receiver = <[u8; 32]>::try_from(piece.to.as_ref())
@@ -30,7 +31,7 @@ pub(super) fn pass_on(links: &Links, sender: &Link, piece: Tunnel) {
     let passed = receiver
         .is_some_and(|receiver| receiver.tell(coordinator_frame::Body::Tunnel(piece)).is_ok());
     if !passed && !was_reset {
-        // A sender whose own queue is full loses the reset too, and notices by its deadline.
+        // A sender whose own queue is full loses the reset too, and times out.
         let _full = sender.tell(coordinator_frame::Body::Tunnel(reset));
     }
 }

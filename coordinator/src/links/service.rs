@@ -1,4 +1,4 @@
-//! The gRPC end of the links.
+//! The gRPC service that accepts links.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    Links, Report, handshake,
+    LinkEvent, Links, handshake,
     link::{self, Link, Outgoing},
     relay,
 };
@@ -48,7 +48,7 @@ impl NodeLink for LinkService {
         };
         let permit = Arc::clone(&self.links.handshakes).try_acquire_owned().map_err(|_| {
             let failure =
-                Failure::new(FailureCode::Unavailable, "too many greetings are under way");
+                Failure::new(FailureCode::Unavailable, "too many handshakes are in progress");
             Status::from(failure.hint("dial again in a second"))
         })?;
         let (out, outgoing) = mpsc::channel(self.links.config.queue);
@@ -58,7 +58,7 @@ impl NodeLink for LinkService {
     }
 }
 
-/// A link from greeting to end.
+/// Runs a link from handshake to disconnection.
 async fn run(
     links: Arc<Links>,
     certificate: u16,
@@ -67,12 +67,12 @@ async fn run(
     out: Outgoing,
     permit: OwnedSemaphorePermit,
 ) {
-    let greeting = handshake::greet(&links, certificate, &mut stream, &out);
-    let proved = match tokio::time::timeout(links.config.hello_timeout, greeting).await {
-        Ok(Ok(proved)) => proved,
+    let handshake = handshake::authenticate(&links, certificate, &mut stream, &out);
+    let authenticated = match tokio::time::timeout(links.config.hello_timeout, handshake).await {
+        Ok(Ok(authenticated)) => authenticated,
         Ok(Err(status)) => {
             tracing::warn!(certificate, reason = status.message(), "link refused");
-            // The refusal is for the dialler's log; whether it arrives changes nothing here.
+            // The refusal is only for the node's log, so its delivery does not matter.
             let _unread = out.try_send(Err(status));
             return;
         }
@@ -84,7 +84,7 @@ async fn run(
         }
     };
     drop(permit);
-    let link = Arc::new(Link::new(proved, connection, out));
+    let link = Arc::new(Link::new(authenticated, connection, out));
     links.register(&link);
     tracing::info!(
         node = link.index(),
@@ -97,13 +97,13 @@ async fn run(
         links.config.heartbeat,
         links.config.heartbeat_timeout,
     ));
-    links.report(Report::Up(Arc::clone(&link))).await;
+    links.report(LinkEvent::Connected(Arc::clone(&link))).await;
     listen(&links, &link, &mut stream).await;
     link.close();
     beats.abort();
     links.remove(&link);
     tracing::info!(node = link.index(), "node disconnected");
-    links.report(Report::Down(link)).await;
+    links.report(LinkEvent::Disconnected(link)).await;
 }
 
 async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFrame>) {
@@ -130,25 +130,25 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
 
 async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &'static str> {
     if frame.version != link.version() {
-        return Err("a frame of another version");
+        return Err("frame has the wrong version");
     }
     if let Err(error) = quorate_proto::limits::node_frame(&frame) {
         tracing::warn!(node = link.index(), %error, "bad frame");
-        return Err("a frame that is too large or empty");
+        return Err("frame is too large or empty");
     }
     let Some(body) = frame.body else {
-        return Err("a frame without a body");
+        return Err("frame has no body");
     };
     match body {
-        node_frame::Body::Tunnel(piece) => relay::pass_on(links, link, piece),
+        node_frame::Body::Tunnel(piece) => relay::forward(links, link, piece),
         node_frame::Body::Hello(_) | node_frame::Body::HelloProof(_) => {
-            return Err("a second greeting");
+            return Err("repeated handshake");
         }
         body => {
-            // Progress of a key generation matters beyond the call that it may answer.
+            // Key generation progress is routed to its ceremony even if it also answers a call.
             if let node_frame::Body::DkgProgress(progress) = &body {
                 let said = node_frame::Body::DkgProgress(progress.clone());
-                links.report(Report::Said(Arc::clone(link), Box::new(said))).await;
+                links.report(LinkEvent::Message(Arc::clone(link), Box::new(said))).await;
             }
             if frame.call_id != 0 {
                 if !link.answer(frame.call_id, body) {
@@ -161,7 +161,7 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
             } else if let node_frame::Body::Status(status) = body {
                 link.note_status(status);
             } else if !matches!(body, node_frame::Body::DkgProgress(_)) {
-                links.report(Report::Said(Arc::clone(link), Box::new(body))).await;
+                links.report(LinkEvent::Message(Arc::clone(link), Box::new(body))).await;
             }
         }
     }

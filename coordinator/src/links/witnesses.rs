@@ -4,7 +4,7 @@ use quorate_proto::v1::{WitnessAnswer, WitnessCall, node_witness_server::NodeWit
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::readers::Streams;
+use super::streams::Streams;
 
 /// Serves `NodeWitness`.
 pub(crate) type Witnesses = Streams<WitnessCall, WitnessAnswer>;

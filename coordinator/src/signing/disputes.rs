@@ -1,63 +1,65 @@
-//! Which nodes can no longer be asked together.
+//! Tracks the nodes that can no longer sign together.
 //!
-//! A node that says that a check with a peer failed is never asked together with that peer: one of the two is faulty and nobody
-//! else can tell which. So neither is excluded, only the pair. A set of signers whose finished signatures did not verify
-//! [`FAILURES`] times is not asked any more: somebody in it lies, and every failure may teach the liar something.
+//! A node that reports a failed check with a peer is never selected together with that peer: one of
+//! the two is faulty, and nobody else can tell which. So only the pair is excluded. A signer set
+//! whose signatures were invalid [`FAILURES`] times is no longer used: one of its members cheats,
+//! and every failure may leak information to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
 
-use super::entries::Set;
+use super::entries::SignerSet;
 use crate::{links::Link, store::FailedSet};
 
-/// Signatures of one set that did not verify before it is stopped.
+/// The number of invalid signatures after which a set is stopped.
 const FAILURES: u32 = 3;
 
-/// Accusations of one node against one other that are stored, per start.
-const TOLD: u32 = 16;
+/// Maximum stored accusations by one node against another, per process start.
+const MAX_ACCUSATIONS: u32 = 16;
 
-/// Sets that are looked at before the search for one is given up.
+/// Maximum steps of the search for a signer set.
 const SEARCH: usize = 20_000;
 
 /// States of a pair setup in which it must not be used.
 const UNUSABLE: [&str; 3] = ["poisoned", "rekeying", "stopped"];
 
 #[derive(Debug, Default)]
-struct Known {
+struct DisputeState {
     /// Accuser and accused, with the generation of their setup.
     accused: BTreeMap<(u16, u16), u32>,
-    /// How often each accuser has said something new about each peer.
+    /// The number of new accusations by each node against each peer.
     told: BTreeMap<(u16, u16), u32>,
-    failures: BTreeMap<Set, Failures>,
+    failures: BTreeMap<SignerSet, Failures>,
 }
 
-/// How often signatures of a set did not verify, and when last, Unix milliseconds.
+/// A set's count of invalid signatures, and the time of the last one in Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Failures {
     count: u32,
     at_ms: u64,
 }
 
-/// What is known against pairs and sets.
+/// Accusations between pairs, and failures of signer sets.
 #[derive(Debug, Default)]
-pub(super) struct Disputes(Mutex<Known>);
+pub(super) struct Disputes(Mutex<DisputeState>);
 
-/// Pairs in dispute, the smaller index first.
+/// The pairs (smaller index first) and sets that must not sign together.
 #[derive(Debug)]
-pub(super) struct Edges {
+pub(super) struct Exclusions {
     pairs: BTreeSet<(u16, u16)>,
-    stopped: BTreeSet<Set>,
+    stopped: BTreeSet<SignerSet>,
 }
 
 impl Disputes {
-    fn with<T>(&self, work: impl FnOnce(&mut Known) -> T) -> T {
+    fn with<T>(&self, work: impl FnOnce(&mut DisputeState) -> T) -> T {
         work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Remembers that a node accuses another of its setup of this generation. What it says of itself or of strangers is nothing.
-    /// True if it is news that is worth keeping: a node that goes on making up accusations is not listened to for ever.
+    /// Records a node's accusation against a peer for the pair setup of this generation. Ignores
+    /// accusations against itself or unknown parties. Returns true if it is new and should be
+    /// stored; the count is bounded, so a node cannot flood the store.
     pub(super) fn accuse(
         &self,
         accuser: u16,
@@ -77,11 +79,11 @@ impl Disputes {
             known.accused.insert(pair, generation);
             let told = known.told.entry(pair).or_default();
             *told = told.saturating_add(1);
-            *told <= TOLD
+            *told <= MAX_ACCUSATIONS
         })
     }
 
-    /// Counts a finished signature that does not verify; true if the set is stopped by it.
+    /// Counts an invalid signature. Returns true if this stops the set.
     pub(super) fn failed(&self, set: &[u16], now_ms: u64) -> bool {
         self.with(|known| {
             let failures = known.failures.entry(set.to_vec()).or_default();
@@ -91,13 +93,13 @@ impl Disputes {
         })
     }
 
-    /// Takes in what an earlier start had counted.
+    /// Restores a stored count.
     pub(super) fn remember(&self, set: FailedSet) {
         let failures = Failures { count: set.failures, at_ms: set.at_ms };
         self.with(|known| known.failures.insert(set.signers, failures));
     }
 
-    /// The sets that are not asked any more.
+    /// Returns the stopped sets.
     pub(super) fn stopped(&self) -> Vec<FailedSet> {
         self.with(|known| {
             let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
@@ -111,8 +113,8 @@ impl Disputes {
         })
     }
 
-    /// Everything in dispute now: what nodes have said, and what their latest status says.
-    pub(super) fn edges(&self, links: &BTreeMap<u16, Arc<Link>>) -> Edges {
+    /// Returns the current exclusions, from the nodes' accusations and their latest status.
+    pub(super) fn exclusions(&self, links: &BTreeMap<u16, Arc<Link>>) -> Exclusions {
         let mut pairs = BTreeSet::new();
         let mut renewed = BTreeSet::new();
         for link in links.values() {
@@ -129,7 +131,7 @@ impl Disputes {
             }
         }
         self.with(|known| {
-            // A setup that the accuser itself has replaced settles the matter.
+            // A dispute ends when the accuser itself has replaced the setup.
             let settled = |accuser: u16, accused: u16, generation: u32| {
                 renewed.iter().any(|(node, peer, newer)| {
                     (*node, *peer) == (accuser, accused) && *newer > generation
@@ -141,7 +143,7 @@ impl Disputes {
             pairs
                 .extend(known.accused.keys().map(|(accuser, accused)| ordered(*accuser, *accused)));
             let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
-            Edges { pairs, stopped: stopped.map(|(set, _)| set.clone()).collect() }
+            Exclusions { pairs, stopped: stopped.map(|(set, _)| set.clone()).collect() }
         })
     }
 }
@@ -150,20 +152,21 @@ fn ordered(one: u16, other: u16) -> (u16, u16) {
     (one.min(other), one.max(other))
 }
 
-impl Edges {
-    /// Leaves these sets out as well.
-    pub(super) fn bar(&mut self, sets: &BTreeSet<Set>) {
+impl Exclusions {
+    /// Excludes these sets as well.
+    pub(super) fn bar(&mut self, sets: &BTreeSet<SignerSet>) {
         self.stopped.extend(sets.iter().cloned());
     }
 
-    /// Whether these may be asked together. `set` is ascending.
+    /// Returns whether these nodes may sign together. `set` is ascending.
     pub(super) fn allow(&self, set: &[u16]) -> bool {
         let apart = self.pairs.iter().any(|(one, other)| set.contains(one) && set.contains(other));
         !apart && !self.stopped.contains(set)
     }
 
-    /// The first set of `size` nodes that may be asked together, earlier ones of `ranked` preferred; ascending.
-    pub(super) fn pick(&self, ranked: &[u16], size: usize) -> Option<Set> {
+    /// Returns the first allowed set of `size` nodes, ascending, preferring those early in
+    /// `ranked`.
+    pub(super) fn pick(&self, ranked: &[u16], size: usize) -> Option<SignerSet> {
         let mut budget = SEARCH;
         self.extend(&mut Vec::with_capacity(size), ranked, size, &mut budget)
     }
@@ -174,7 +177,7 @@ impl Edges {
         rest: &[u16],
         size: usize,
         budget: &mut usize,
-    ) -> Option<Set> {
+    ) -> Option<SignerSet> {
         *budget = budget.checked_sub(1)?;
         if chosen.len() == size {
             let mut set = chosen.clone();
@@ -202,33 +205,35 @@ impl Edges {
 mod tests {
     use super::*;
 
-    fn edges(pairs: &[(u16, u16)], stopped: &[&[u16]]) -> Edges {
-        Edges {
+    fn exclusions(pairs: &[(u16, u16)], stopped: &[&[u16]]) -> Exclusions {
+        Exclusions {
             pairs: pairs.iter().copied().collect(),
             stopped: stopped.iter().map(|set| set.to_vec()).collect(),
         }
     }
 
     #[test]
-    fn the_best_set_without_a_dispute_is_asked() {
-        assert_eq!(edges(&[], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 3]));
-        assert_eq!(edges(&[(1, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
-        assert_eq!(edges(&[(1, 3), (2, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 2]));
-        assert_eq!(edges(&[(1, 2), (1, 3), (2, 3)], &[]).pick(&[1, 2, 3], 2), None);
-        assert_eq!(edges(&[], &[&[1, 3]]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
-        assert_eq!(edges(&[(1, 2)], &[]).pick(&[1, 2, 3, 4], 3), Some(vec![1, 3, 4]));
-        assert_eq!(edges(&[], &[]).pick(&[1, 2], 3), None);
+    fn the_best_set_without_a_dispute_is_chosen() {
+        assert_eq!(exclusions(&[], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 3]));
+        assert_eq!(exclusions(&[(1, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
+        assert_eq!(exclusions(&[(1, 3), (2, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 2]));
+        assert_eq!(exclusions(&[(1, 2), (1, 3), (2, 3)], &[]).pick(&[1, 2, 3], 2), None);
+        assert_eq!(exclusions(&[], &[&[1, 3]]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
+        assert_eq!(exclusions(&[(1, 2)], &[]).pick(&[1, 2, 3, 4], 3), Some(vec![1, 3, 4]));
+        assert_eq!(exclusions(&[], &[]).pick(&[1, 2], 3), None);
     }
 
     #[test]
-    fn an_accusation_parts_a_pair_and_excludes_nobody() {
+    fn an_accusation_excludes_only_the_pair() {
         let disputes = Disputes::default();
         disputes.accuse(1, 2, 1, 3);
         for nonsense in [(1, 1), (1, 0), (1, 4)] {
             disputes.accuse(nonsense.0, nonsense.1, 1, 3);
         }
-        let edges = disputes.edges(&BTreeMap::new());
-        assert!(!edges.allow(&[1, 2]) && edges.allow(&[1, 3]) && edges.allow(&[2, 3]));
+        let exclusions = disputes.exclusions(&BTreeMap::new());
+        assert!(
+            !exclusions.allow(&[1, 2]) && exclusions.allow(&[1, 3]) && exclusions.allow(&[2, 3])
+        );
     }
 
     #[test]
@@ -236,7 +241,7 @@ mod tests {
         let disputes = Disputes::default();
         let verdicts: Vec<bool> = (0..4).map(|at| disputes.failed(&[1, 2], at)).collect();
         assert_eq!(verdicts, [false, false, true, false]);
-        let edges = disputes.edges(&BTreeMap::new());
-        assert!(!edges.allow(&[1, 2]) && edges.allow(&[1, 3]));
+        let exclusions = disputes.exclusions(&BTreeMap::new());
+        assert!(!exclusions.allow(&[1, 2]) && exclusions.allow(&[1, 3]));
     }
 }

@@ -1,4 +1,5 @@
-//! Nodes that have signed a different transaction summary than the coordinator's. They are asked to sign last.
+//! Nodes that have signed a different transaction summary than the coordinator's. They are asked to
+//! sign last.
 
 use std::{
     collections::BTreeMap,

@@ -1,7 +1,9 @@
-//! One ECDSA signature: a set of exactly `t` signers, one entry of their pool, two rounds, and the combination.
+//! One ECDSA signature: a set of exactly `t` signers, one entry of their pool, two rounds, and the
+//! combination.
 //!
-//! Everybody sends to everybody through here: the coordinator shows all first-round envelopes to all signers and combines the
-//! second-round ones, which takes no secret. Whatever goes wrong, the entry is gone; another one, or another set, is tried.
+//! The coordinator relays all first-round envelopes to all signers and combines the second-round
+//! ones, which needs no secret. After any failure the entry is spent, and another entry or another
+//! set is tried.
 
 mod explain;
 
@@ -26,43 +28,45 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };
 
-use super::{Job, NoSignature, Signing, TaskOutcome, TaskSigned, entries::Set, tally::Tally};
+use super::{
+    Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned, entries::SignerSet, tally::Tally,
+};
 use crate::{
     clock,
     links::{CallError, Link},
 };
 
-/// Entries that one run may burn.
+/// Maximum entries that one run may spend.
 const TRIES: usize = 8;
 
-/// How long a run waits for preprocessing when a pool is empty.
-const FILL_PATIENCE: Duration = Duration::from_secs(15);
+/// Time that a run waits for preprocessing when a pool is empty.
+const FILL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How often nodes are asked again meanwhile.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+/// Interval between requests for entries during that wait.
+const FILL_RETRY: Duration = Duration::from_secs(2);
 
-/// Entries below which more are asked for in the background.
+/// With fewer entries than this, more are requested in the background.
 const ENTRIES_LOW: usize = 2;
 
-/// Entries asked for at a time.
+/// Entries requested at a time.
 const ENTRIES_WANTED: u32 = 4;
 
-/// Where one try ended.
-enum Tried {
+/// The outcome of one attempt.
+enum AttemptOutcome {
     Done(Vec<u8>),
     /// The same signers may be tried again with another entry.
     Burned,
 }
 
-/// A round that not everybody took part in.
+/// A round that not every signer completed.
 struct Incomplete {
-    /// All refused, so that the entry is as it was.
+    /// Whether all signers refused, leaving the entry unused.
     untouched: bool,
 }
 
 pub(super) struct Run<'a> {
     signing: &'a Arc<Signing>,
-    job: &'a Job,
+    job: &'a SigningJob,
     number: u32,
     task: &'a Task,
     base: u32,
@@ -72,7 +76,7 @@ pub(super) struct Run<'a> {
     /// Nodes that are not asked again in this run.
     out: BTreeSet<u16>,
     /// Sets that are not asked again in this run.
-    barred: BTreeSet<Set>,
+    barred: BTreeSet<SignerSet>,
     tally: Tally,
     timings_us: BTreeMap<String, u64>,
 }
@@ -80,12 +84,12 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     pub(super) fn new(
         signing: &'a Arc<Signing>,
-        job: &'a Job,
+        job: &'a SigningJob,
         number: u32,
         task: &'a Task,
         base: u32,
     ) -> Self {
-        let order = signing.order(job);
+        let order = signing.rank_members(job);
         Self {
             signing,
             job,
@@ -102,60 +106,61 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Runs to the end.
+    /// Runs to completion.
     pub(super) async fn finish(mut self) -> TaskOutcome {
         let result = self.work().await;
         TaskOutcome { result, found: self.tally.found }
     }
 
-    async fn work(&mut self) -> Result<TaskSigned, NoSignature> {
+    async fn work(&mut self) -> Result<TaskSigned, SigningFailure> {
         let mut attempt = self.base;
         for _ in 0..TRIES {
             let Some(set) = self.choose() else {
                 break;
             };
             let Some(entry) = self.entry(&set).await else {
-                tracing::warn!(request = %self.job.id, signers = ?set, "no pool entry was made in time");
+                tracing::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
                 self.barred.insert(set);
                 continue;
             };
             let request = self.request(&set)?;
             match self.attempt(&set, &entry, &request, attempt).await {
-                Tried::Done(signature) => {
+                AttemptOutcome::Done(signature) => {
                     return Ok(TaskSigned {
                         signature,
                         signers: set.iter().map(|index| u32::from(*index)).collect(),
                         timings_us: core::mem::take(&mut self.timings_us),
                     });
                 }
-                Tried::Burned => attempt = attempt.wrapping_add(1),
+                AttemptOutcome::Burned => attempt = attempt.wrapping_add(1),
             }
         }
         Err(self.tally.conclude(self.job.key.package.params()))
     }
 
-    /// The signers to ask: a set with an entry ready if there is one, else the best.
-    fn choose(&self) -> Option<Set> {
+    /// Selects the signers: a set with an entry ready if there is one, otherwise the best-ranked
+    /// set.
+    fn choose(&self) -> Option<SignerSet> {
         let size = usize::from(self.job.key.package.params().threshold());
         let free: Vec<u16> =
             self.ranked.iter().copied().filter(|index| !self.out.contains(index)).collect();
         let trusted: Vec<u16> =
-            free.iter().copied().filter(|index| !self.signing.is_convicted(*index)).collect();
+            free.iter().copied().filter(|index| !self.signing.is_blamed(*index)).collect();
         let dissents = |index: &u16| {
             let link = self.links.get(index);
             link.is_some_and(|link| self.signing.dissenters.contains(link))
         };
         let agreeing: Vec<u16> = trusted.iter().copied().filter(|it| !dissents(it)).collect();
-        // Whoever dissents or is convicted is asked only where nobody else is left to ask.
+        // Dissenting and blamed nodes are used only if no set exists without them.
         self.choose_among(&agreeing, size)
             .or_else(|| self.choose_among(&trusted, size))
             .or_else(|| self.choose_among(&free, size))
     }
 
-    fn choose_among(&self, free: &[u16], size: usize) -> Option<Set> {
-        let mut edges = self.signing.disputes.edges(&self.links);
-        edges.bar(&self.barred);
-        let rank = |set: &Set| -> Option<usize> {
+    fn choose_among(&self, free: &[u16], size: usize) -> Option<SignerSet> {
+        let mut exclusions = self.signing.disputes.exclusions(&self.links);
+        exclusions.bar(&self.barred);
+        let rank = |set: &SignerSet| -> Option<usize> {
             let places = set.iter().map(|index| free.iter().position(|other| other == index));
             places.sum()
         };
@@ -164,15 +169,15 @@ impl<'a> Run<'a> {
             .entries
             .sets()
             .into_iter()
-            .filter(|set| set.len() == size && edges.allow(set))
+            .filter(|set| set.len() == size && exclusions.allow(set))
             .filter(|set| self.signing.entries.depth(set, &self.links) > 0)
             .filter_map(|set| Some((rank(&set)?, set)))
             .min();
-        ready.map(|(_, set)| set).or_else(|| edges.pick(free, size))
+        ready.map(|(_, set)| set).or_else(|| exclusions.pick(free, size))
     }
 
-    /// Takes an entry, or has the nodes make one.
-    async fn entry(&mut self, set: &Set) -> Option<SessionId> {
+    /// Takes an entry, or asks the nodes to create one and waits for it.
+    async fn entry(&mut self, set: &SignerSet) -> Option<SessionId> {
         let signing = self.signing;
         if let Some(entry) = signing.entries.take(set, &self.links, self.job.leads) {
             if signing.entries.depth(set, &self.links) < ENTRIES_LOW {
@@ -195,9 +200,9 @@ impl<'a> Run<'a> {
         if !all {
             return None;
         }
-        let end = tokio::time::sleep(FILL_PATIENCE);
+        let end = tokio::time::sleep(FILL_TIMEOUT);
         tokio::pin!(end);
-        let mut again = tokio::time::interval(ASK_AGAIN);
+        let mut again = tokio::time::interval(FILL_RETRY);
         again.reset();
         loop {
             let changed = signing.entries.changed();
@@ -208,36 +213,36 @@ impl<'a> Run<'a> {
             }
             tokio::select! {
                 () = changed => {}
-                // A list may have been lost on the way.
+                // A list of entries may have been lost in transit.
                 _ = again.tick() => signing.fill(set, &self.links),
                 () = &mut end => return None,
             }
         }
     }
 
-    fn request(&self, set: &Set) -> Result<SigningRequest, NoSignature> {
+    fn request(&self, set: &SignerSet) -> Result<SigningRequest, SigningFailure> {
         let payload = match self.task.hash {
             Hash::DoubleSha256 => Payload::DoubleSha256(&self.task.message),
             Hash::Keccak256 => Payload::Keccak256(&self.task.message),
-            Hash::None => return Err(NoSignature::internal("ecdsa signs no message unhashed")),
+            Hash::None => return Err(SigningFailure::internal("ECDSA requires a hashed message")),
         };
         let path = DerivationPath::new(self.task.path.as_slice())
-            .map_err(|error| NoSignature::internal(error.to_string()))?;
+            .map_err(|error| SigningFailure::internal(error.to_string()))?;
         let package = &self.job.key.package;
         let signers: BTreeSet<NodeId> =
             set.iter().filter_map(|index| self.links.get(index)).map(|link| link.node()).collect();
         SigningRequest::new(package, &signers, &path, &payload, self.job.id)
-            .map_err(|error| NoSignature::internal(error.to_string()))
+            .map_err(|error| SigningFailure::internal(error.to_string()))
     }
 
-    /// Two rounds with one entry, which is spent whatever comes of it.
+    /// Runs both rounds with one entry, which is spent whatever the result.
     async fn attempt(
         &mut self,
-        set: &Set,
+        set: &SignerSet,
         entry: &SessionId,
         request: &SigningRequest,
         attempt: u32,
-    ) -> Tried {
+    ) -> AttemptOutcome {
         let begin_us = clock::micros_since(self.start);
         self.timings_us.insert("entry".into(), begin_us);
         let open = v1::EcdsaOpen {
@@ -258,7 +263,7 @@ impl<'a> Run<'a> {
         let job = self.job;
         let body = |signer| {
             coordinator_frame::Body::EcdsaOpen(v1::EcdsaOpen {
-                vouchers: job.vouchers_for(signer),
+                vouchers: job.proofs_for(signer),
                 ..open.clone()
             })
         };
@@ -266,16 +271,16 @@ impl<'a> Run<'a> {
             Ok(openings) => openings,
             Err(Incomplete { untouched }) => {
                 if untouched {
-                    self.signing.entries.give_back(entry);
+                    self.signing.entries.restore(entry);
                 }
-                return Tried::Burned;
+                return AttemptOutcome::Burned;
             }
         };
         let opened_us = clock::micros_since(self.start);
         let finish = v1::EcdsaFinish { entry: name(entry), round1: openings.clone() };
         let body = |_| coordinator_frame::Body::EcdsaFinish(finish.clone());
         let Ok(responses) = self.round(set, entry, body, Kind::EcdsaRespond).await else {
-            return Tried::Burned;
+            return AttemptOutcome::Burned;
         };
         let answered_us = clock::micros_since(self.start);
         self.timings_us.insert("open".into(), opened_us.saturating_sub(begin_us));
@@ -287,7 +292,7 @@ impl<'a> Run<'a> {
         let rounds = [plain(openings), plain(responses)];
         let [openings, responses] = &rounds;
         match combine(roster, request, entry, openings, responses) {
-            Ok(signature) => Tried::Done(match self.task.hash {
+            Ok(signature) => AttemptOutcome::Done(match self.task.hash {
                 Hash::Keccak256 => signature.to_recoverable_bytes().to_vec(),
                 Hash::DoubleSha256 | Hash::None => signature.to_bytes().to_vec(),
             }),
@@ -295,15 +300,15 @@ impl<'a> Run<'a> {
                 if !self.is_explained(set, entry, request, &rounds, &error).await {
                     self.failed(set, &error);
                 }
-                Tried::Burned
+                AttemptOutcome::Burned
             }
         }
     }
 
-    /// Asks all signers at once; their envelopes, if every one of them gave a good one.
+    /// Calls all signers concurrently. Returns their envelopes if every one is valid.
     async fn round(
         &mut self,
-        set: &Set,
+        set: &SignerSet,
         entry: &SessionId,
         body: impl Fn(u16) -> coordinator_frame::Body,
         kind: Kind,
@@ -318,7 +323,7 @@ impl<'a> Run<'a> {
         });
         let answers = join_all(calls).await;
         let mut envelopes = Vec::with_capacity(set.len());
-        // A node that lost the entry or opened it before keeps it from being offered again.
+        // If a node has lost or already opened the entry, it must not be offered again.
         let untouched = answers.iter().all(
             |(_, answer)| matches!(answer, Err(CallError::Refused(failure)) if !is_gone(failure)),
         );
@@ -336,7 +341,7 @@ impl<'a> Run<'a> {
         if envelopes.len() == set.len() { Ok(envelopes) } else { Err(Incomplete { untouched }) }
     }
 
-    /// Whether an envelope is of this round and signed by the node whose link it came on.
+    /// Returns whether an envelope belongs to this round and is signed by the node that sent it.
     fn is_by(&mut self, link: &Link, kind: Kind, envelope: &Bytes) -> bool {
         let opened = Envelope::open(self.signing.links.roster(), envelope);
         let good = opened.is_ok_and(|opened| {
@@ -345,22 +350,22 @@ impl<'a> Run<'a> {
         if !good {
             self.out.insert(link.index());
             let fault = "answered with an envelope that is not its own".to_owned();
-            self.tally.caught(self.signing, link.index(), fault, Bytes::new());
+            self.tally.record_culprit(self.signing, link.index(), fault, Bytes::new());
         }
         good
     }
 
-    /// A signer gave nothing. Where it names another of the set, these two are not asked together again; it is not believed further,
-    /// so whom it cannot have worked with it cannot accuse.
-    fn lost(&mut self, set: &Set, link: &Link, error: &CallError) {
-        tracing::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no part of a signature from this node");
+    /// Handles a signer that returned no envelope. If it accuses another member of the set, that
+    /// pair is excluded. Accusations against nodes outside the set are ignored.
+    fn lost(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
+        tracing::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
         if let CallError::Refused(failure) = error {
-            // An entry that is no longer there says nothing against the node.
+            // A missing entry is not the node's fault.
             if is_gone(failure) {
                 return;
             }
             if failure.code() == FailureCode::NeedCertificate {
-                self.signing.note_behind(link.index(), &self.job.key);
+                self.signing.record_missing_certificate(link.index(), &self.job.key);
             }
             let peers = failure
                 .culprits
@@ -381,9 +386,9 @@ impl<'a> Run<'a> {
         self.tally.lost(link, error);
     }
 
-    /// All signers answered and there is no signature.
-    fn failed(&mut self, set: &Set, error: &Error) {
-        tracing::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the parts of a signature do not fit together");
+    /// Handles a failed combination after all signers have answered.
+    fn failed(&mut self, set: &SignerSet, error: &Error) {
+        tracing::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
         let Error::Aborted(abort) = error else {
             self.barred.insert(set.clone());
             return;
@@ -411,12 +416,12 @@ impl<'a> Run<'a> {
             };
             self.out.insert(index.get());
             let fault = abort.fault.to_string();
-            self.tally.caught(self.signing, index.get(), fault, evidence.clone());
+            self.tally.record_culprit(self.signing, index.get(), fault, evidence.clone());
         }
     }
 }
 
-/// Whether a node says no more than that it does not have the entry.
+/// Returns whether a refusal only means that the node does not have the entry.
 fn is_gone(failure: &Failure) -> bool {
     matches!(failure.code(), FailureCode::Stale | FailureCode::Replayed)
 }
@@ -425,7 +430,7 @@ fn name(entry: &SessionId) -> Bytes {
     Bytes::copy_from_slice(entry.as_bytes())
 }
 
-/// The envelope of an answer of the right round about the right entry.
+/// Extracts the envelope from an answer, checking its round and entry.
 fn envelope_of(body: node_frame::Body, entry: &SessionId, kind: Kind) -> Result<Bytes, CallError> {
     let (about, envelope) = match (body, kind) {
         (node_frame::Body::EcdsaRound1(answer), Kind::EcdsaOpen) => (answer.entry, answer.envelope),
@@ -444,20 +449,20 @@ fn envelope_of(body: node_frame::Body, entry: &SessionId, kind: Kind) -> Result<
 }
 
 impl Signing {
-    /// Asks the nodes of a set for entries; they come unasked when they are there.
-    pub(super) fn fill(self: &Arc<Self>, set: &Set, links: &BTreeMap<u16, Arc<Link>>) {
+    /// Asks the nodes of a set for entries. They report them unsolicited once they are ready.
+    pub(super) fn fill(self: &Arc<Self>, set: &SignerSet, links: &BTreeMap<u16, Arc<Link>>) {
         for link in set.iter().filter_map(|index| links.get(index)) {
             let (signing, link, set) = (Arc::clone(self), Arc::clone(link), set.clone());
             self.tasks.spawn(async move {
                 if let Err(error) = signing.ask_entries(&link, &set).await {
-                    tracing::info!(node = link.index(), %error, "no preprocessing");
+                    tracing::info!(node = link.index(), %error, "failed to request preprocessing");
                 }
             });
         }
     }
 
-    /// Asks one node for entries of a set; what it has at once is taken in.
-    async fn ask_entries(&self, link: &Link, set: &Set) -> Result<(), CallError> {
+    /// Asks one node for entries of a set, and records those that it already has.
+    async fn ask_entries(&self, link: &Link, set: &SignerSet) -> Result<(), CallError> {
         let fill = v1::FillPool {
             signers: set.iter().map(|index| u32::from(*index)).collect(),
             count: ENTRIES_WANTED,
@@ -465,26 +470,23 @@ impl Signing {
         let body = coordinator_frame::Body::FillPool(fill);
         match link.call(body, self.config.answer_timeout).await? {
             node_frame::Body::PoolEntries(list) => {
-                self.note_entries(link, &list);
+                self.record_entries(link, &list);
                 Ok(())
             }
             _ => Err(CallError::WrongKind),
         }
     }
 
-    /// Takes in which entries of a set a node holds.
-    pub(crate) fn note_entries(&self, link: &Link, list: &v1::PoolEntries) {
+    /// Records the entries of a set that a node holds.
+    pub(crate) fn record_entries(&self, link: &Link, list: &v1::PoolEntries) {
         if !self.entries.note(link, self.links.roster().len(), list) {
-            tracing::warn!(
-                node = link.index(),
-                "dropped a list of entries that this node cannot give"
-            );
+            tracing::warn!(node = link.index(), "dropped an invalid list of pool entries");
         }
     }
 
-    /// Takes in that a check between a node and a peer has failed; they are not asked together until the setup is replaced. True
-    /// if it is news that is to be stored.
-    pub(crate) fn note_alarm(&self, link: &Link, alarm: &v1::PairAlarm) -> bool {
+    /// Records a failed check between a node and a peer. They do not sign together until their
+    /// setup is replaced. Returns true if the alarm is new and should be stored.
+    pub(crate) fn record_alarm(&self, link: &Link, alarm: &v1::PairAlarm) -> bool {
         let parties = self.links.roster().len();
         u16::try_from(alarm.peer)
             .is_ok_and(|peer| self.disputes.accuse(link.index(), peer, alarm.generation, parties))

@@ -1,7 +1,7 @@
-//! The entries of preprocessing that nodes say they hold, per set of signers.
+//! The preprocessing entries that nodes report, per signer set.
 //!
-//! An entry can be used while every node of its set lists it, in the start of the node that is connected now. It is handed out
-//! once; what became of it afterwards is the nodes' business, which open an entry once as well.
+//! An entry is usable while every node of its set lists it under its current boot id. It is handed
+//! out once; the nodes also enforce that an entry is opened only once.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -14,30 +14,30 @@ use tokio::sync::{Notify, futures::Notified};
 
 use crate::links::Link;
 
-/// Sets of signers that one node may talk about.
+/// Maximum signer sets that one node may report.
 const SETS_PER_NODE: usize = 256;
 
-/// Names handed out that are remembered, so that a list that was under way does not bring one back.
+/// The number of taken entries remembered, so that a list in transit does not bring one back.
 const REMEMBERED: usize = 4_096;
 
 /// Party indices of the signers, ascending.
-pub(super) type Set = Vec<u16>;
+pub(super) type SignerSet = Vec<u16>;
 
-/// What one node has said of one set.
+/// One node's reported entries for one set.
 #[derive(Debug)]
-struct Told {
+struct ReportedEntries {
     boot_id: [u8; 16],
     entries: BTreeSet<[u8; 32]>,
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    told: BTreeMap<Set, BTreeMap<u16, Told>>,
+    told: BTreeMap<SignerSet, BTreeMap<u16, ReportedEntries>>,
     taken: BTreeSet<[u8; 32]>,
     order: VecDeque<[u8; 32]>,
 }
 
-/// All lists.
+/// The entries reported by all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     table: Mutex<Table>,
@@ -45,7 +45,7 @@ pub(super) struct Entries {
 }
 
 impl Table {
-    /// What all nodes of a set list, in the starts that are connected.
+    /// Returns the unused entries that all nodes of a set list under their current boot ids.
     fn shared(&self, set: &[u16], links: &BTreeMap<u16, Arc<Link>>) -> BTreeSet<[u8; 32]> {
         let Some(told) = self.told.get(set) else {
             return BTreeSet::new();
@@ -73,9 +73,9 @@ impl Entries {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a node's list of one set in the place of its earlier one; false if it is none that this node can give.
+    /// Replaces a node's list for one set. Returns false if the list is invalid for this node.
     pub(super) fn note(&self, link: &Link, parties: usize, list: &v1::PoolEntries) -> bool {
-        let set: Option<Set> =
+        let set: Option<SignerSet> =
             list.signers.iter().map(|index| u16::try_from(*index).ok()).collect();
         let entries: Option<BTreeSet<[u8; 32]>> =
             list.entries.iter().map(|entry| entry.as_ref().try_into().ok()).collect();
@@ -95,20 +95,21 @@ impl Entries {
             return false;
         }
         let boot_id = *link.boot_id();
-        let told = Told { boot_id, entries };
+        let told = ReportedEntries { boot_id, entries };
         table.told.entry(set).or_default().insert(link.index(), told);
         drop(table);
         self.changed.notify_waiters();
         true
     }
 
-    /// Resolves with the next list that comes after this call.
+    /// Resolves when the next list arrives.
     pub(super) fn changed(&self) -> Notified<'_> {
         self.changed.notified()
     }
 
-    /// Takes an entry of exactly this set. It is never handed out again. Nodes tell every coordinator of the same entries: the first one
-    /// takes them from the front and others from the back, so that they hardly meet.
+    /// Takes an entry of exactly this set; it is never handed out again. Nodes report the same
+    /// entries to every coordinator, so the first coordinator takes from the front and the others
+    /// from the back, which makes collisions rare.
     pub(super) fn take(
         &self,
         set: &[u16],
@@ -128,18 +129,18 @@ impl Entries {
         Some(SessionId::from_bytes(entry))
     }
 
-    /// Makes an entry available again that all its signers refused to open.
-    pub(super) fn give_back(&self, entry: &SessionId) {
+    /// Makes an entry available again after all its signers refused to open it.
+    pub(super) fn restore(&self, entry: &SessionId) {
         self.lock().taken.remove(entry.as_bytes());
     }
 
-    /// How many entries a set has.
+    /// Returns the number of usable entries of a set.
     pub(super) fn depth(&self, set: &[u16], links: &BTreeMap<u16, Arc<Link>>) -> usize {
         self.lock().shared(set, links).len()
     }
 
-    /// The sets that have been talked about.
-    pub(super) fn sets(&self) -> Vec<Set> {
+    /// Returns the sets that nodes have reported.
+    pub(super) fn sets(&self) -> Vec<SignerSet> {
         self.lock().told.keys().cloned().collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Nonce commitments that nodes have given ahead of time, per key and node, for keys that are in use.
+//! Prefetched nonce commitments, per key and node, for keys that are in use.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,47 +15,48 @@ use quorate_core::{
 
 use crate::{keys::Key, links::Link};
 
-/// How long after its last request a key counts as in use. Commitments cost the nodes and the coordinator more than all the rest of a
-/// refresh; of a thousand keys most wait for months.
+/// Time after its last request for which a key counts as in use. Commitments cost more than all the
+/// rest of a refresh, and with a thousand keys most are idle for months.
 const IN_USE: Duration = Duration::from_secs(3_600);
 
-/// How long a commitment is kept. Nodes use nonces for 15 minutes after they gave the commitment out; the rest is for the request that
-/// takes it.
+/// Maximum age of a pooled commitment. Nodes accept a nonce for 15 minutes after issuing its
+/// commitment; the remainder is for the request that takes it.
 const FRESH: Duration = Duration::from_secs(600);
 
 /// A verified commitment and the envelope it came in.
 #[derive(Clone, Debug)]
-pub(super) struct Ready {
+pub(super) struct PooledCommitment {
     pub(super) commitment: Commitment,
     pub(super) envelope: Bytes,
-    /// When it came.
-    came: Instant,
+    /// The time at which it was received.
+    received: Instant,
 }
 
 #[derive(Debug, Default)]
 struct Pool {
     boot_id: [u8; 16],
     sharing: Option<Sharing>,
-    ready: VecDeque<Ready>,
+    ready: VecDeque<PooledCommitment>,
     filling: bool,
 }
 
 impl Pool {
-    /// Drops what is too old. The oldest are in front.
+    /// Drops expired commitments. The oldest are in front.
     fn drop_old(&mut self, now: Instant) {
-        let is_old = |ready: &Ready| now.saturating_duration_since(ready.came) >= FRESH;
+        let is_old =
+            |ready: &PooledCommitment| now.saturating_duration_since(ready.received) >= FRESH;
         while self.ready.front().is_some_and(is_old) {
             self.ready.pop_front();
         }
     }
 }
 
-/// All pools. The nonces behind a commitment live only in one start of one node and are for one sharing, so a pool belongs to a boot
-/// id and a sharing.
+/// All pools. The nonces behind a commitment exist only in one process of one node and are for one
+/// sharing, so a pool belongs to a boot id and a sharing.
 #[derive(Debug, Default)]
 pub(super) struct Pools {
     all: Mutex<BTreeMap<([u8; 32], u16), Pool>>,
-    /// When a key was wanted last.
+    /// The time at which each key was last needed.
     wanted: Mutex<BTreeMap<[u8; 32], Instant>>,
 }
 
@@ -64,14 +65,14 @@ impl Pools {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A signature with this key is wanted, now or soon.
+    /// Marks a key as in use.
     pub(super) fn want(&self, key: &Key) {
         let wanted = self.wanted.lock();
         let mut wanted = wanted.unwrap_or_else(PoisonError::into_inner);
         wanted.insert(key.id(), Instant::now());
     }
 
-    /// Whether one was wanted lately.
+    /// Returns whether a key was needed recently.
     fn is_wanted(&self, key: &Key) -> bool {
         let wanted = self.wanted.lock();
         let wanted = wanted.unwrap_or_else(PoisonError::into_inner);
@@ -91,22 +92,23 @@ impl Pools {
     }
 
     /// Takes the oldest commitment.
-    pub(super) fn take(&self, key: &Key, link: &Link) -> Option<Ready> {
+    pub(super) fn take(&self, key: &Key, link: &Link) -> Option<PooledCommitment> {
         self.want(key);
         self.with(key, link, |pool| pool.ready.pop_front())
     }
 
-    /// Gives one back that nobody was shown.
-    pub(super) fn give_back(&self, key: &Key, link: &Link, ready: Ready) {
+    /// Returns a commitment that was never sent to a signer to the pool.
+    pub(super) fn restore(&self, key: &Key, link: &Link, ready: PooledCommitment) {
         self.with(key, link, |pool| pool.ready.push_front(ready));
     }
 
-    /// Forgets what a node says it no longer has.
+    /// Drops the commitments of a node that reports them as stale.
     pub(super) fn clear(&self, key: &Key, link: &Link) {
         self.with(key, link, |pool| pool.ready.clear());
     }
 
-    /// How many to fetch now, if the key is in use, it is time and nobody else does; the caller must call [`Pools::filled`] afterwards.
+    /// Returns the number of commitments to fetch, if the key is in use, the pool is low and no
+    /// fetch is running. The caller must call [`Pools::filled`] afterwards.
     pub(super) fn begin_fill(
         &self,
         key: &Key,
@@ -131,8 +133,8 @@ impl Pools {
         self.with(key, link, |pool| pool.filling = false);
     }
 
-    /// Keeps a commitment if there is room.
-    pub(super) fn add(&self, key: &Key, link: &Link, ready: Ready, high: usize) {
+    /// Adds a commitment unless the pool is full.
+    pub(super) fn add(&self, key: &Key, link: &Link, ready: PooledCommitment, high: usize) {
         self.with(key, link, |pool| {
             if pool.ready.len() < high.saturating_mul(2) {
                 pool.ready.push_back(ready);
@@ -141,11 +143,21 @@ impl Pools {
     }
 }
 
-/// Verifies an envelope: signed by this node, for this key, made in this start of the node.
-pub(super) fn open(roster: &Roster, key: &Key, link: &Link, envelope: Bytes) -> Option<Ready> {
+/// Verifies that an envelope is signed by this node, for this key, under the node's current boot
+/// id.
+pub(super) fn open(
+    roster: &Roster,
+    key: &Key,
+    link: &Link,
+    envelope: Bytes,
+) -> Option<PooledCommitment> {
     let published = wire::open_commitment(roster, &key.package, &envelope).ok()?;
     let own = published.node == link.node() && published.boot_id == *link.boot_id();
-    own.then_some(Ready { commitment: published.commitment, envelope, came: Instant::now() })
+    own.then_some(PooledCommitment {
+        commitment: published.commitment,
+        envelope,
+        received: Instant::now(),
+    })
 }
 
 #[cfg(test)]
@@ -162,10 +174,10 @@ mod tests {
         let rng = &mut UnwrapErr(getrandom::SysRng);
         let commitment = Nonces::new().generate(share, 1, rng).unwrap().remove(0);
         let (begin, minute) = (Instant::now(), Duration::from_secs(60));
-        let ready = |minutes: u32| Ready {
+        let ready = |minutes: u32| PooledCommitment {
             commitment,
             envelope: Bytes::new(),
-            came: begin + minute * minutes,
+            received: begin + minute * minutes,
         };
         let mut pool = Pool { ready: [ready(0), ready(5)].into(), ..Pool::default() };
         pool.drop_old(begin + minute * 9);

@@ -1,4 +1,4 @@
-//! Who gave nothing to a signature, and what follows from it for the request.
+//! Records the nodes that contributed no share, and derives the failure of the request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,37 +6,38 @@ use prost::bytes::Bytes;
 use quorate_core::id::Params;
 use quorate_proto::v1::{Failure, FailureCode};
 
-use super::{Culprit, Found, NoSignature, SILENT_MS, Signing, books_nothing};
+use super::{Culprit, Observations, SILENT_MS, Signing, SigningFailure, reserves_nothing};
 use crate::{
     clock,
     links::{CallError, Link},
 };
 
-/// What went wrong in one run.
+/// The failures of one run.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     refusals: BTreeMap<u16, Failure>,
-    /// Others may still sign than those who raised an alarm or were caught; these are not asked again.
-    pub(super) found: Found,
+    /// Nodes that raised an alarm or were blamed are not asked again, but others may still sign.
+    pub(super) found: Observations,
 }
 
 impl Tally {
-    /// A node gave some part of a signature.
+    /// Records that a node returned a share.
     pub(super) fn gave(&mut self, node: u16) {
         self.found.gave.insert(node);
     }
 
-    /// A node gave nothing: it refused, or could not be reached.
+    /// Records that a node refused or could not be reached.
     pub(super) fn lost(&mut self, link: &Link, error: &CallError) {
         match error {
             CallError::Refused(failure) => {
-                if books_nothing(failure.code()) {
+                if reserves_nothing(failure.code()) {
                     self.found.refused.insert(link.index());
                 }
                 let mut failure = failure.clone();
                 match failure.code() {
                     FailureCode::SecurityAbort => self.found.alarms.push(link.index()),
-                    // After a reshare everything counts as spent until it is told what was: that is no word on this request.
+                    // After a reshare a node treats all quota as spent until it has caught up,
+                    // which says nothing about this request.
                     FailureCode::Limit if is_catching_up(link) => {
                         failure.set_code(FailureCode::CatchingUp);
                     }
@@ -52,21 +53,27 @@ impl Tally {
             | CallError::TimedOut
             | CallError::WrongKind
             | CallError::OtherVersion(_) => {
-                link.shun(clock::now_ms().saturating_add(SILENT_MS));
+                link.deprioritise(clock::now_ms().saturating_add(SILENT_MS));
                 let failure = Failure::new(FailureCode::TimedOut, error.to_string());
                 self.refusals.insert(link.index(), failure);
             }
         }
     }
 
-    /// A node broke the protocol.
-    pub(super) fn caught(&mut self, signing: &Signing, index: u16, fault: String, evidence: Bytes) {
-        signing.convict(index);
+    /// Records that a node broke the protocol.
+    pub(super) fn record_culprit(
+        &mut self,
+        signing: &Signing,
+        index: u16,
+        fault: String,
+        evidence: Bytes,
+    ) {
+        signing.blame(index);
         self.found.culprits.push(Culprit { index, fault, evidence });
     }
 
-    /// Why there is no signature: whether enough nodes are left that may still give one.
-    pub(super) fn conclude(&self, params: Params) -> NoSignature {
+    /// Returns the run's failure. It is retryable if enough nodes remain that may still sign.
+    pub(super) fn conclude(&self, params: Params) -> SigningFailure {
         let lost = |code: FailureCode| {
             matches!(
                 code,
@@ -91,7 +98,7 @@ impl Tally {
                 .chain(failure.reasons.iter().map(move |reason| format!("node {index}: {reason}")))
         });
         let never = left < usize::from(params.threshold());
-        // Another run would ask the nodes that raised the alarm again, so there is none.
+        // A retry would ask the nodes that raised the alarm again, so there is none.
         let alarmed = !self.found.alarms.is_empty();
         let code = match (never, final_nos.first()) {
             _ if alarmed => FailureCode::SecurityAbort,
@@ -104,13 +111,13 @@ impl Tally {
         if alarmed {
             let hint =
                 "find out what happened before anything is signed again; this is never retried";
-            NoSignature::Never(failure.hint(hint))
+            SigningFailure::Permanent(failure.hint(hint))
         } else if never {
-            NoSignature::Never(failure.hint(
+            SigningFailure::Permanent(failure.hint(
                 "see each node's reason: this request, or one that they name, may have been paid",
             ))
         } else {
-            NoSignature::Again(failure.hint("it is tried again until the request expires"))
+            SigningFailure::Retryable(failure.hint("signing is retried until the request expires"))
         }
     }
 }

@@ -133,8 +133,8 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     await carol.cdp.send("WebAuthn.addCredential", { authenticatorId, credential: { ...credential, signCount: 0 } });
     await carol.open("Sign out", "button");
     await carol.press("Sign in");
-    await carol.sees("its counter has gone back");
-    await carol.open("Go on, to freeze", "button");
+    await carol.sees("its counter has not increased");
+    await carol.open("Continue, to freeze", "button");
     await carol.sees("Suspend it, and tell your colleagues");
 
     await cluster.changePolicy((text) => text.replace(/# under.*"carol"\n.*\n(\w.*\n)+/, ""));

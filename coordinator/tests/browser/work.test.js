@@ -175,7 +175,7 @@ test("people at work", async (t) => {
     await bob.open("A change that loosens");
     assert.equal((await discard(bob)).status, 403, "it is not his");
     await bob.open("Sign with", "button");
-    await bob.sees("Version 6 is signed and waits");
+    await bob.sees("Version 6 is signed and pending");
     await bob.sees(/in 23 hrs? 5\d min/);
     await bob.inspect("policy-waiting");
     await bob.open("Withdraw", "button");
@@ -277,7 +277,7 @@ test("people at work", async (t) => {
     await cluster.as("carol", "policy sign back.toml --yes --out carol.back");
     await cluster.run("policy activate back.toml --statement alice.back --statement carol.back");
     await bob.page.goto("/console/policy");
-    await bob.sees("Version 7 is signed and waits");
+    await bob.sees("Version 7 is signed and pending");
     assert.equal(await bob.page.locator("#withdraw").count(), 0);
   });
 

@@ -1,4 +1,4 @@
-//! A limit that real nodes keep together.
+//! A limit shared by real nodes.
 
 use quorate_proto::v1::RequestState;
 
@@ -7,7 +7,7 @@ use crate::world::World;
 /// The daily limit of the tests' policy, in lamports, fees included.
 const LIMIT: u64 = 2_000_000_000;
 
-/// What one transfer costs at most.
+/// The maximum fee of one transfer.
 const FEE: u64 = 5_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -32,7 +32,7 @@ async fn the_whole_limit_passes_in_one_payment_and_two_thirds_with_a_node_away()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_without_a_share_vouch_and_a_lost_store_frees_nothing() {
+async fn nodes_without_a_share_reserve_quota_and_a_lost_store_frees_nothing() {
     let mut world = World::new(4).await;
     let key = world.create_key("hot", "ed25519", &[1, 2]).await;
     world.install_policy(&key, "").await;
@@ -42,7 +42,7 @@ async fn nodes_without_a_share_vouch_and_a_lost_store_frees_nothing() {
     assert_eq!(paid.signers, [1, 2]);
     assert!(paid.timings_us.contains_key("vouchers"), "{paid:?}");
 
-    // A coordinator without a store has it from the nodes.
+    // A coordinator that has lost its store gets the reservations from the nodes.
     world.crash_coordinator().await;
     world.lose_store();
     world.start_coordinator().await;

@@ -1,4 +1,5 @@
-//! A coordinator and real signer nodes in one process each in its own runtime, over real TLS with real stores: the life of keys.
+//! Tests the key lifecycle with a coordinator and real signer nodes. They run in one process, each
+//! in its own runtime, over real TLS with real stores.
 #![expect(
     clippy::expect_used,
     clippy::panic,

@@ -1,4 +1,4 @@
-//! Two nodes that do not work together any more, and what people have to do about it.
+//! Two nodes whose pair setup is poisoned, and how approvers repair it.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quorate_proto::v1;
 
 use crate::world::{World, now_ms};
 
-/// What node 1 says of its pair with node 2.
+/// Returns node 1's status of its pair with node 2.
 async fn pair(world: &World) -> v1::PairState {
     let nodes = world.nodes().await;
     let statuses = nodes.iter().filter(|node| node.index == 1);
@@ -35,14 +35,14 @@ async fn until_entries(world: &World) {
     panic!("nodes 1 and 2 prepare nothing: {:?}", pair(world).await);
 }
 
-/// Node 1 dies, and the coordinator has seen it: what it says of the node afterwards is news.
+/// Kills node 1 and waits until the coordinator notices, so that any later status is fresh.
 async fn down(world: &mut World) {
     world.crash_node(1).await;
     world.until_connected(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a18_two_nodes_that_fell_out_work_together_again_when_people_order_it() {
+async fn a18_a_poisoned_pair_works_again_after_an_approved_renewal() {
     let mut world = World::new(3).await;
     let made = world.create_key("eth", "ecdsa", &[]).await;
     until_entries(&world).await;
@@ -55,7 +55,7 @@ async fn a18_two_nodes_that_fell_out_work_together_again_when_people_order_it() 
         assert_eq!((said.status.as_str(), said.strikes), ("poisoned", 1));
         assert_eq!(said.why, "a check in a test");
         assert_eq!(entries(&world).await, 0);
-        // A refresh that keeps the setups does not bring them together.
+        // A refresh that keeps the pair setups does not repair the pair.
         let mut kept = world.plan(&[world.key("eth").await], &[], 0, &[]);
         kept.keys[0].last = kept.keys[0].first;
         let request = kept.request;
@@ -74,7 +74,7 @@ async fn a18_two_nodes_that_fell_out_work_together_again_when_people_order_it() 
     assert_eq!(waiting.state, "waiting", "{waiting:?}");
     assert_eq!(pair(&world).await.status, "poisoned");
     world.done(plan).await;
-    // The node says so with its next status.
+    // The node reports it with its next status.
     for _ in 0..300 {
         if pair(&world).await.status == "active" {
             break;

@@ -1,4 +1,4 @@
-//! Refresh and reshare, with everything that may go wrong between the services.
+//! Refresh and reshare, including failures between the services.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ fn failure(status: &tonic::Status) -> v1::Failure {
     v1::Failure::from(status)
 }
 
-/// The nodes that say they hold a share of the active sharing.
+/// Returns the nodes that report a share of the active sharing.
 fn held_by(key: &v1::KeyInfo) -> Vec<u32> {
     key.nodes.clone()
 }
@@ -35,7 +35,7 @@ async fn a_key_moves_through_committees_and_signs_as_before() {
     assert_eq!((key.epoch, &key.public_key), (1, &made.public_key));
     world.pay(&made).await;
 
-    // To three of five, where indices and numbers part ways, then away from the first node.
+    // To 3-of-5, where key indices differ from node numbers, then away from the first node.
     let plan = world.plan(&[world.key("hot").await], &[1, 2, 3, 4, 5], 3, &[1, 3]);
     world.done(plan).await;
     world.until("hot", "five hold it", |key| held_by(key) == [1, 2, 3, 4, 5]).await;
@@ -66,7 +66,7 @@ async fn a_key_moves_through_committees_and_signs_as_before() {
         assert_eq!(world.pay(&made).await.signers, [2, 5]);
     }
 
-    // All of it is known after a restart, and whoever was away learns it.
+    // Everything survives a restart, and a node that was offline catches up.
     world.crash_coordinator().await;
     world.start_coordinator().await;
     world.until_connected(5).await;
@@ -74,7 +74,7 @@ async fn a_key_moves_through_committees_and_signs_as_before() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
+async fn a_key_operation_waits_only_for_its_quorum() {
     let world = World::new(3).await;
     let key = world.create_key("hot", "ed25519", &[]).await;
     let other = world.create_key("cold", "bip340", &[]).await;
@@ -93,7 +93,7 @@ async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
     let waiting = world.submit(first.clone()).await.expect("kept");
     assert_eq!(waiting.state, "waiting");
     assert_eq!(waiting.lines, matter.lines());
-    // The same person again does not count twice; somebody whom nobody knows does not count at all.
+    // The same person does not count twice, and an unknown person does not count at all.
     assert_eq!(world.submit(first).await.expect("kept").state, "waiting");
     assert_eq!(
         world.submit(World::signed(&matter, &["erin"])).await.expect("kept").state,
@@ -101,7 +101,7 @@ async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
     );
     let stranger = world.submit(World::signed(&matter, &["mallory"])).await.expect_err("refused");
     assert_eq!(failure(&stranger).code(), FailureCode::NotAuthorised);
-    // Another matter under the same name is another order.
+    // Different content under the same id is a different operation.
     let mut twin = plan.clone();
     twin.fresh_pairs = true;
     let twin =
@@ -110,7 +110,7 @@ async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
 
     let second = World::signed(&matter, &["frank"]);
     assert_eq!(world.submit(second.clone()).await.expect("begins").state, "running");
-    // A second order for a key that is being worked on waits its turn; the same one again is no second one.
+    // A second operation on a busy key has to wait; resubmitting the first is not a second one.
     let rival = world.plan(core::slice::from_ref(&key), &[], 0, &[]);
     let rival = World::signed(&Matter::Reshare(rival), &["erin", "frank"]);
     let refused = world.submit(rival.clone()).await;
@@ -123,7 +123,7 @@ async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
         assert!(code == FailureCode::Conflict || came_late, "{refused:?}");
     }
     assert_eq!(world.submit(second).await.expect("the same").state, "done");
-    // What was ordered for a sharing that is gone is ordered for nothing.
+    // An operation signed for a superseded sharing is refused.
     let late = world.submit(rival).await;
     let late = late.map(|status| status.state).map_err(|status| failure(&status).code());
     assert!(late == Err(FailureCode::Stale) || late.is_ok_and(|state| state != "waiting"));
@@ -131,7 +131,7 @@ async fn an_order_waits_for_its_quorum_and_for_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_ceremony_survives_a_coordinator_that_dies_in_its_midst() {
+async fn a_ceremony_survives_a_coordinator_crash() {
     let mut world = World::new(3).await;
     let key = world.create_key("hot", "ed25519", &[]).await;
     for round in 0..3_u64 {
@@ -150,14 +150,14 @@ async fn a_ceremony_survives_a_coordinator_that_dies_in_its_midst() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stuck_attempt_is_passed_by_the_next_and_never_repeated() {
+async fn a_stuck_attempt_is_superseded_and_never_repeated() {
     let mut world = World::new(3).await;
     let key = world.create_key("hot", "ecdsa", &[]).await;
     let plan = world.plan(core::slice::from_ref(&key), &[], 0, &[]);
     let request = plan.request;
     let begun = world.order(plan).await;
     assert_eq!(begun.keys[0].epoch, 1);
-    // A node that dies takes its session with it; it comes back, and another attempt is begun with it.
+    // A node that dies loses its session. When it returns, a new attempt starts.
     world.crash_node(3).await;
     world.start_node(3);
     let end = world.ended(request).await;
@@ -173,7 +173,7 @@ async fn a_lost_node_is_replaced_and_learns_of_it_when_it_comes_back() {
     let mut world = World::new(4).await;
     let key = world.create_key("hot", "ed25519", &[1, 2, 3]).await;
     world.crash_node(3).await;
-    // With it nothing can be done, and no attempt is used up by trying.
+    // Nothing can run with that node, and trying uses up no attempt.
     let with = world.plan(core::slice::from_ref(&key), &[], 0, &[]);
     let request = with.request;
     world.order(with).await;
@@ -205,7 +205,7 @@ async fn a_lost_node_is_replaced_and_learns_of_it_when_it_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_refreshed_by_the_policys_interval_with_nobodys_order() {
+async fn a_key_is_refreshed_on_schedule_without_approvers() {
     let mut world = World::new(3).await;
     let key = world.create_key("hot", "ed25519", &[]).await;
     assert_eq!((key.refresh_every_ms, key.refresh_overdue), (0, false));

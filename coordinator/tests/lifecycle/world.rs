@@ -1,4 +1,4 @@
-//! The cluster that the tests work on: every service in a runtime of its own, so that it can be stopped as suddenly as a process.
+//! The test cluster. Every service has its own runtime, so that it can be killed like a process.
 
 use std::{
     collections::BTreeMap,
@@ -45,7 +45,7 @@ use tonic::{Status, transport::Channel};
 const NAME: &str = "coordinator.test";
 const CLUSTER: &str = "c-test";
 
-/// Nothing in these tests takes longer.
+/// Timeout for anything in these tests.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 pub(crate) fn now_ms() -> u64 {
@@ -80,7 +80,7 @@ impl Service {
         Self { runtime: Some(runtime) }
     }
 
-    /// Ends it like a crash: nothing is finished that was not finished.
+    /// Kills the service, as in a crash.
     async fn crash(mut self) {
         let runtime = self.runtime.take().expect("runs");
         tokio::task::spawn_blocking(move || runtime.shutdown_timeout(Duration::from_secs(10)))
@@ -105,12 +105,14 @@ pub(crate) struct World {
     nodes: BTreeMap<u16, Service>,
     payments: u8,
     policies: Vec<PolicyHash>,
-    /// Bound to the coordinator's port without listening, so that nobody else is given it while no coordinator runs.
+    /// Bound to the coordinator's port without listening, so that the port stays reserved while no
+    /// coordinator runs.
     _port: TcpSocket,
 }
 
 impl World {
-    /// A cluster of so many nodes, two of which sign, all of them running. Two governors have to sign an order.
+    /// Starts a cluster of this many nodes with threshold two. A key operation needs two governors'
+    /// signatures.
     pub(crate) async fn new(nodes: u16) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let base = folder.path().to_path_buf();
@@ -200,7 +202,7 @@ impl World {
         self.coordinator.take().expect("runs").crash().await;
     }
 
-    /// As if the coordinator's disk had died.
+    /// Deletes the coordinator's store, as after a disk failure.
     pub(crate) fn lose_store(&self) {
         for suffix in ["", "-wal", "-shm"] {
             let path = self.path(&format!("coordinator.db{suffix}"));
@@ -218,13 +220,13 @@ impl World {
         self.nodes.insert(index, service);
     }
 
-    /// The store is free again afterwards: a node that finds it taken does not start.
+    /// Also waits until the store is unlocked, because a node does not start on a locked store.
     pub(crate) async fn crash_node(&mut self, index: u16) {
         self.nodes.remove(&index).expect("runs").crash().await;
         self.until_released(index).await;
     }
 
-    /// Waits until the writer of a store, which ends by itself, has let go of it.
+    /// Waits until a store's writer, which ends asynchronously, has released it.
     async fn until_released(&self, node: u16) {
         let path = self.path(&format!("node-{node}.db"));
         let store = std::fs::File::open(path).expect("a store");
@@ -279,14 +281,14 @@ impl World {
         }
     }
 
-    /// What the nodes say of themselves.
+    /// Returns the nodes' reported statuses.
     pub(crate) async fn nodes(&self) -> Vec<v1::NodeInfo> {
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
         let cluster = client.get_cluster(v1::ClusterQuery {}).await;
         cluster.expect("answers").into_inner().nodes
     }
 
-    /// As if a check of a node with a peer had failed at this time. The node does not run.
+    /// Records in a stopped node's store that a check with a peer failed at this time.
     pub(crate) async fn poison(&self, node: u16, peer: u16, at_ms: u64) {
         let identity = |number: u16| {
             let entry = self.file.node(number).expect("a node");
@@ -336,7 +338,7 @@ impl World {
         found.unwrap_or_default()
     }
 
-    /// Waits until the key is as `wanted` says.
+    /// Waits until the key satisfies `wanted`.
     pub(crate) async fn until(
         &self,
         name: &str,
@@ -358,7 +360,7 @@ impl World {
         roster_of(&self.file).expect("a roster")
     }
 
-    /// The order for these keys, with up to four attempts each.
+    /// Builds the operation for these keys, with up to four attempts each.
     pub(crate) fn plan(
         &self,
         keys: &[v1::KeyInfo],
@@ -389,7 +391,7 @@ impl World {
         draft.plan(&self.roster()).expect("a plan")
     }
 
-    /// What these people sign, each their own statement.
+    /// Returns one signed statement for each of these approvers.
     pub(crate) fn signed(matter: &Matter, people: &[&str]) -> v1::KeyOrderRequest {
         let sign = |name: &&str| {
             let statement = matter.clone().statement(common(name));
@@ -407,13 +409,13 @@ impl World {
         answer.map(tonic::Response::into_inner)
     }
 
-    /// Has both governors order it.
+    /// Submits the operation with both governors' signatures.
     pub(crate) async fn order(&self, plan: Plan) -> v1::OrderStatus {
         let order = Self::signed(&Matter::Reshare(plan), &["erin", "frank"]);
         self.submit(order).await.expect("is taken")
     }
 
-    /// Follows an order to its end.
+    /// Watches an operation until it ends.
     pub(crate) async fn ended(&self, request: [u8; 32]) -> v1::OrderStatus {
         let query = v1::OrderQuery { request_id: request.to_vec().into() };
         let follow = async {
@@ -480,7 +482,7 @@ impl World {
         self.policies.push(hash);
     }
 
-    /// Waits until the coordinator would let so many lamports pass, and no more.
+    /// Waits until the coordinator would allow exactly this many lamports.
     pub(crate) async fn until_room(&self, key: &v1::KeyInfo, lamports: u64) {
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
         let end = tokio::time::Instant::now() + PATIENCE;
@@ -501,14 +503,15 @@ impl World {
         }
     }
 
-    /// Has the wallet pay a little, and verifies the signature under the key's public key.
+    /// Makes a small payment and verifies the signature under the key's public key.
     pub(crate) async fn pay(&mut self, key: &v1::KeyInfo) -> v1::RequestStatus {
         let status = self.pay_much(key, 1_000).await;
         assert_eq!(status.state(), v1::RequestState::Released, "{status:?}");
         status
     }
 
-    /// Has the wallet pay so many lamports. How it ended; a signature is verified.
+    /// Pays this many lamports and returns the final status. Verifies the signature, if there is
+    /// one.
     pub(crate) async fn pay_much(&mut self, key: &v1::KeyInfo, lamports: u64) -> v1::RequestStatus {
         self.payments += 1;
         let public: [u8; 32] = key.public_key.as_ref().try_into().expect("32 bytes");

@@ -1,4 +1,4 @@
-//! Requests that wait for people: announced, voted on, cancelled, frozen.
+//! Requests that wait for approvals: announcement, votes, cancellation and freezes.
 
 use quorate_policy::approval::Decision;
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
@@ -28,7 +28,7 @@ async fn a_large_transfer_is_announced_and_signed_after_a_vote() {
         (needs.groups[0].group.as_str(), needs.groups[0].min, needs.groups[0].have),
         ("treasury", 1, 0)
     );
-    // A node that is still being welcomed is told twice.
+    // A node that is still being brought up to date gets the announcement twice.
     until("the announcement", || {
         nodes.iter().all(|node| node.announced.load(std::sync::atomic::Ordering::Relaxed) >= 1)
     })
@@ -72,7 +72,7 @@ async fn a_large_transfer_is_announced_and_signed_after_a_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_no_ends_a_request() {
+async fn one_rejection_ends_a_request() {
     let (cluster, running) = start("");
     let policy = cluster.install_policy(&running).await;
     let mut client = cluster.client(&running).await;
@@ -86,7 +86,7 @@ async fn one_no_ends_a_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_node_hears_of_waiting_requests() {
+async fn waiting_requests_are_announced_to_a_node_that_connects_later() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let mut client = cluster.client(&running).await;
@@ -123,7 +123,7 @@ async fn only_the_initiator_cancels_and_only_before_signing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_person_stops_everything_and_it_stays_stopped_over_a_restart() {
+async fn one_approver_can_freeze_and_the_freeze_survives_a_restart() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;

@@ -1,4 +1,5 @@
-//! Scripted nodes that keep a limit together: they book, vouch, tell, waive and give back as signer nodes do.
+//! Quota accounting for scripted nodes. Like real nodes, they reserve, prove, report and refund
+//! their shares of one limit.
 
 #![expect(clippy::unwrap_in_result, reason = "a test")]
 
@@ -13,22 +14,22 @@ use quorate_proto::{
 
 use super::cluster::{FEE, now_ms};
 
-/// The limit of the tests' policy, which three nodes keep.
+/// The limit of the test policy, which three nodes share.
 pub(crate) const LIMIT: u64 = 20_000_000;
 
-/// What one node has booked on the one meter of the tests' policy, by request.
+/// One node's reservations on the test policy's only limit counter, by request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Books {
     booked: BTreeMap<[u8; 32], Part>,
     signed: BTreeSet<[u8; 32]>,
     waived: BTreeSet<[u8; 32]>,
-    /// How often it was asked to vouch.
+    /// The number of reservation proofs requested from it.
     pub(crate) asked: usize,
-    /// Whether it has said what it has booked.
+    /// Whether it has reported its reservations.
     pub(crate) has_told: bool,
 }
 
-/// What a transfer of lamports takes, fee included.
+/// Returns the lamports that a transfer spends, including the fee.
 fn asked(signed: &SignedIntent) -> Amount {
     // The amount is followed by the empty list of address tables.
     let raw = &signed.intent().raw_tx;
@@ -42,13 +43,13 @@ fn full() -> Failure {
 }
 
 impl Books {
-    /// As if something had been booked by way of another coordinator.
+    /// Adds a reservation, as if made through another coordinator.
     pub(crate) fn fill(&mut self, amount: u64) {
         let part = Part::of(Amount::from_u64(amount), 1);
         self.booked.insert([0xff; 32], part);
     }
 
-    /// What is booked of everything.
+    /// Returns the sum of all reservations.
     pub(crate) fn total(&self) -> Part {
         let all = self.booked.values().copied();
         all.fold(Part::ZERO, Part::saturating_add)
@@ -68,7 +69,7 @@ impl Books {
         Ok(part)
     }
 
-    /// Books a part and vouches for it.
+    /// Reserves a quota share and returns the proof.
     pub(crate) fn vouch(
         &mut self,
         identity: &IdentityKey,
@@ -100,7 +101,7 @@ impl Books {
         Ok(voucher.encode())
     }
 
-    /// Books what a signer must where others have booked the rest.
+    /// Reserves a signer's quota share: whatever the other nodes' proofs do not cover.
     pub(crate) fn sign(&mut self, sign: &v1::Sign) -> Result<(), Failure> {
         let signed = SignedIntent::decode(&sign.signed_intent).expect("decodes");
         let told = sign.vouchers.iter().map(|bytes| {

@@ -1,4 +1,4 @@
-//! What one caller can make the coordinator do.
+//! Limits on the resources that one caller can use.
 
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 use tonic::{
@@ -99,7 +99,7 @@ async fn a96_the_same_key_with_another_body_is_refused_and_changes_nothing() {
     assert_eq!(twin.reasons[0].code, "conflict");
 }
 
-/// Asks for the usual list and leaves it to the caller to read the answer: five zeros are an empty message.
+/// Requests the default list without reading the answer. Five zero bytes are an empty gRPC message.
 fn list() -> http::Request<Body> {
     http::Request::post("/quorate.v1.Quorate/ListRequests")
         .header("content-type", "application/grpc")
@@ -109,12 +109,12 @@ fn list() -> http::Request<Body> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a75_whoever_does_not_read_its_answers_is_given_no_more() {
+async fn a75_a_caller_that_does_not_read_its_responses_gets_no_more() {
     let (cluster, running) = start("[limits]\nunread = \"4MiB\"\n");
     cluster.install_policy(&running).await;
     let mut reader = cluster.client(&running).await;
     for number in 0..100 {
-        // Nobody can read this transaction, so the request is refused at once, and kept.
+        // This transaction does not decode, so the request is denied at once, and stored.
         let mut intent = cluster.intent(number, 1);
         intent.raw_tx = vec![number; 25_000];
         let answer = reader.submit(submission(intent)).await.expect("answers");

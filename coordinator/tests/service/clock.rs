@@ -1,4 +1,4 @@
-//! A coordinator that does not believe its host's clock.
+//! A coordinator that does not trust its host's clock.
 
 use std::process::Command;
 
@@ -14,9 +14,9 @@ use super::{
 
 const HOUR: u64 = 3_600_000;
 
-/// A process has one belief about its clock, so this runs in one of its own: this very test, as a child.
+/// The clock state is global to a process, so this test runs itself again as a child process.
 #[test]
-fn a_clock_behind_the_time_that_has_come_stops_the_coordinator_until_it_is_right() {
+fn a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected() {
     const ROLE: &str = "QUORATE_TEST_CLOCK_CHILD";
     const NAME: &str =
         "clock::a_clock_behind_the_time_that_has_come_stops_the_coordinator_until_it_is_right";
@@ -47,7 +47,7 @@ async fn stopped_and_going_on() {
     drop(nodes);
     running.stop().await;
 
-    // Another start of the machine, whose clock has lost eight hours.
+    // The machine reboots with its clock eight hours behind.
     let later = Reading::new(now_ms() + 8 * HOUR, 1_000, [7; 16]);
     let mark = Clock::resume(ClockLimits::default(), None, later).mark();
     std::fs::write(cluster.clock_file(), mark.encode()).expect("writes");
@@ -66,7 +66,7 @@ async fn stopped_and_going_on() {
     assert_eq!(failure.code(), FailureCode::Unavailable);
     running.stop().await;
 
-    // Nothing was taken in, so the same bytes are signed once the clock is believed.
+    // Nothing was stored, so the same bytes are signed once the clock is trusted again.
     std::fs::remove_file(cluster.clock_file()).expect("removed");
     let running = start_again(&cluster);
     let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;

@@ -1,4 +1,4 @@
-//! A coordinator in a runtime of its own, so that it can be stopped as suddenly as a process.
+//! Runs a coordinator in its own runtime, so that it can be killed like a process.
 
 use std::{
     collections::BTreeMap,
@@ -66,10 +66,12 @@ match = { wallet = "hot", kind = ["transfer"], to = "any", initiator = ["svc:pay
 require = [{ group = "treasury", min = 1, exclude = "initiator" }]
 "#;
 
-/// How often a test looks, some milliseconds apart, for what has to come. A busy machine is slow, and that is no fault.
+/// Maximum polls, a few milliseconds apart, for an expected event. Generous, because a busy machine
+/// is slow.
 pub(crate) const LOOKS: u32 = 2_000;
 
-/// Adds the times that a test does not name itself: a busy machine makes no node late or silent, and what nodes say is soon known.
+/// Adds defaults for the timings that a test does not set: long timeouts, so that a busy machine
+/// makes no node late, and frequent heartbeats.
 fn with_times(options: &str) -> String {
     let mut options = options.to_owned();
     for (table, name, time) in [
@@ -115,13 +117,13 @@ pub(crate) struct Cluster {
     pub(crate) authority: Authority,
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) shares: Vec<Arc<KeyShare>>,
-    /// The dealt ECDSA key that takes the place of the Ed25519 key, and the pair setups that go with it.
+    /// The dealt ECDSA key that replaces the Ed25519 key, and its pair setups.
     pub(crate) signers: Option<Arc<Signers>>,
     file: ClusterFile,
     config: PathBuf,
 }
 
-/// A coordinator that runs.
+/// A running coordinator.
 pub(crate) struct Running {
     pub(crate) address: SocketAddr,
     runtime: Option<Runtime>,
@@ -161,7 +163,7 @@ impl Cluster {
             let bytes = signers.share(&signers.committee.node(index)).dangerous_to_bytes();
             Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share"))
         });
-        // The store keeps parts of certificates; whoever reads a key that is active does not look at them.
+        // The store requires certificate parts, but nothing reads them for an active key.
         let parts = (1..=3).map(|index| (index, vec![1].into())).collect();
         let committee = Committee::new(3, COMMITTEE_SEED);
         Self::with_key(options, &committee, shares.collect(), parts, Some(Arc::new(signers)))
@@ -242,7 +244,7 @@ impl Cluster {
         });
     }
 
-    /// The store of a coordinator that does not run.
+    /// Opens the store of a stopped coordinator.
     pub(crate) fn store(&self) -> Sqlite {
         until_released(&self.store_file());
         Sqlite::open(&self.store_file()).expect("opens")
@@ -252,7 +254,7 @@ impl Cluster {
         self.folder.path().join("coordinator.db")
     }
 
-    /// What a coordinator that runs has stored by now.
+    /// Reads the store of a running coordinator.
     pub(crate) fn copy_of_store(&self) -> Sqlite {
         let name = format!("copy-{}.db", getrandom::u64().expect("random"));
         let copy = self.folder.path().join(name);
@@ -271,17 +273,17 @@ impl Cluster {
         entries.map(|entry| read(entry.expect("lists"))).collect()
     }
 
-    /// Where a coordinator keeps what it believes about its host's clock.
+    /// Returns the path of the coordinator's clock checkpoint.
     pub(crate) fn clock_file(&self) -> PathBuf {
         self.folder.path().join("coordinator.db.clock")
     }
 
-    /// The folder that everything is in.
+    /// Returns the cluster's folder.
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// As if the disk had died.
+    /// Deletes the store, as after a disk failure.
     pub(crate) fn lose_store(&self) {
         until_released(&self.store_file());
         for suffix in ["", "-wal", "-shm"] {
@@ -290,7 +292,7 @@ impl Cluster {
         }
     }
 
-    /// Moves what the store has of keys into a database that coordinators share.
+    /// Copies the store's keys into a database that coordinators share.
     pub(crate) fn share_keys(&self, database: &str) {
         let rows = Runtime::new().expect("runtime").block_on(self.store().keys());
         let address = Postgres::address(database, None).expect("an address");
@@ -542,7 +544,7 @@ pub(crate) fn sign(statement: &Statement) -> prost::bytes::Bytes {
     SignedStatement::sign(statement, &key).expect("signs").encode().into()
 }
 
-/// A vote of `name` on what the coordinator shows.
+/// Signs a vote by `name` on the summary that the coordinator shows.
 pub(crate) fn vote(
     name: &str,
     intent: &Intent,
@@ -578,7 +580,7 @@ pub(crate) fn issue(
 }
 
 impl Running {
-    /// Ends it like a crash: nothing is finished that was not finished.
+    /// Kills the coordinator, as in a crash.
     pub(crate) fn crash(mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_timeout(Duration::from_secs(10));
@@ -604,12 +606,12 @@ impl Drop for Running {
     }
 }
 
-/// A new cluster and its coordinator; made away from the test's own runtime.
+/// Starts a new cluster and its coordinator, outside the test's own runtime.
 pub(crate) fn start(options: &str) -> (Cluster, Running) {
     start_with(options, Cluster::new)
 }
 
-/// As [`start`], for a cluster made in this way.
+/// Like [`start`], with a custom cluster.
 pub(crate) fn start_with(options: &str, make: fn(&str) -> Cluster) -> (Cluster, Running) {
     let options = options.to_owned();
     let made = std::thread::spawn(move || {
@@ -620,7 +622,7 @@ pub(crate) fn start_with(options: &str, make: fn(&str) -> Cluster) -> (Cluster, 
     made.join().expect("starts")
 }
 
-/// Another coordinator over the same store.
+/// Starts another coordinator on the same store.
 pub(crate) fn start_again(cluster: &Cluster) -> Running {
     std::thread::scope(|scope| scope.spawn(|| cluster.start()).join().expect("starts"))
 }

@@ -1,4 +1,5 @@
-//! ECDSA signatures over real links: real shares, real preprocessing, real rounds; only the conduct of the nodes is scripted.
+//! ECDSA signatures over real links, with real shares, preprocessing and rounds. Only the nodes'
+//! behaviour is scripted.
 
 use std::{
     collections::BTreeMap,
@@ -42,17 +43,17 @@ enum Script {
     /// Answers in a later version of the protocol.
     SpeaksLater,
     Refuses(FailureCode),
-    /// Opens, and then says that what this peer opened does not hold.
+    /// Opens, then claims that this peer's opening is invalid.
     Accuses(u32),
     /// Answers the second round with a share of something else, and does not explain it.
     Lies,
     /// The same, with an explanation.
     Excuses,
-    /// Honest, and has almost no room left under the limit, which it keeps together with the others.
+    /// Honest, with almost no remaining quota under the shared limit.
     Keeps,
 }
 
-/// What the nodes do among themselves, over their own connections.
+/// Simulates the preprocessing that nodes run over their own connections.
 struct Peers {
     signers: Arc<Signers>,
     entries: Mutex<BTreeMap<(u16, [u8; 32]), PoolEntry>>,
@@ -60,7 +61,7 @@ struct Peers {
 }
 
 impl Peers {
-    /// The names of this node's entries of a set; one is made if the set shares none.
+    /// Returns the ids of this node's entries for a set, creating one if the set has none.
     fn fill(&self, index: u16, set: &[u16]) -> Vec<[u8; 32]> {
         let nodes = self.signers.set(set);
         let mut entries = self.entries.lock().expect("lock");
@@ -107,7 +108,7 @@ struct Actor {
     books: Books,
     states: BTreeMap<[u8; 32], Opened>,
     answered: BTreeMap<[u8; 32], Responded>,
-    /// Evidence that the coordinator has shown to it.
+    /// Evidence received from the coordinator.
     shown: Arc<Mutex<Vec<Vec<u8>>>>,
 }
 
@@ -161,7 +162,7 @@ impl Actor {
             Call::EcdsaOpen(open) => {
                 self.opened.fetch_add(1, Ordering::Relaxed);
                 match script {
-                    // It needs the word of both other nodes.
+                    // It needs reservation proofs from both other nodes.
                     Script::Keeps if open.vouchers.len() < 2 => no(FailureCode::Limit, Vec::new()),
                     Script::Keeps => self.open(&open),
                     Script::Silent => return None,
@@ -242,7 +243,7 @@ impl Actor {
         })
     }
 
-    /// As honest as it gets: a liar explains what it should have answered.
+    /// Explains honestly: a cheating node explains the answer that it should have given.
     fn explain(&mut self, call: &v1::EcdsaExplain) -> Answer {
         let committee = &self.peers.signers.committee;
         let name: [u8; 32] = call.entry.as_ref().try_into().expect("32 bytes");
@@ -310,7 +311,8 @@ async fn connect(
                 }
             }
         });
-        // A new node is shown all evidence and then asked what it has booked: what comes up before that, it may be shown twice.
+        // A new node is sent all evidence and then queried for its reservations. Evidence that
+        // arises before the query may be sent twice.
         until("the welcome", || welcomed.load(Ordering::Relaxed)).await;
         nodes.push(Node { script, opened, shown, say, task });
     }
@@ -402,7 +404,7 @@ async fn two_of_three_sign_for_ethereum_and_the_answer_survives_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_a_limit_is_signed_with_vouchers_of_all_nodes() {
+async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -436,13 +438,13 @@ async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_accusation_parts_two_nodes_for_good_and_both_go_on_with_others() {
+async fn an_accusation_separates_two_nodes_and_both_still_sign_with_others() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
     let scripts = [Script::Accuses(2), Script::Accuses(1), Script::Honest];
     let nodes = connect(&cluster, &running, &peers, scripts).await;
-    // Whoever accuses may lie: with node 3 neither of them is stopped, and together they are not asked again.
+    // The accuser may be lying, so both still sign with node 3, but never together.
     let alarm = v1::PairAlarm {
         peer: 2,
         generation: 1,
@@ -487,12 +489,13 @@ async fn an_accusation_in_the_second_round_is_followed_by_another_set() {
     }
     assert_eq!(released, 3);
     let total: usize = opened(&nodes).iter().sum();
-    // Two of each payment sign. The first one also spends an entry on each set that node 1 is in, the others on the one that is left.
+    // Two nodes sign each payment. The first payment also spends an entry on each set with node 1;
+    // the others use only the remaining set.
     assert!(total <= 14, "one dispute costs one entry: {total} openings");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signature_that_does_not_verify_is_an_alert_and_never_leaves() {
+async fn an_invalid_signature_raises_an_alert_and_is_never_released() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -503,7 +506,7 @@ async fn a_signature_that_does_not_verify_is_an_alert_and_never_leaves() {
         assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
         assert_eq!(status.signers, [2, 3]);
     }
-    // Three failures of a set stop it, so the liar is soon asked no more.
+    // Three failures stop a set, so the cheating node is soon no longer asked.
     let before = nodes[0].opened.load(Ordering::Relaxed);
     assert!(before <= 6, "{before}");
     drop(nodes);

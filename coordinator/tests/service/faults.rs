@@ -1,4 +1,4 @@
-//! Signatures in spite of faulty nodes, and no signature where there must be none.
+//! Signing succeeds despite faulty nodes, and fails where it must.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{
 
 const QUICK: &str = "[signing]\nretry_first = \"50ms\"\n[links]\nheartbeat = \"100ms\"\n";
 
-/// For tests with silent nodes, which are soon passed over.
+/// Timings for tests with unresponsive nodes, which are then replaced quickly.
 const IMPATIENT: &str =
     "[signing]\nanswer_timeout = \"500ms\"\nlate_after = \"100ms\"\nretry_first = \"50ms\"\n";
 
@@ -102,7 +102,7 @@ async fn a_lying_node_is_named_with_evidence_and_the_signature_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_without_room_is_replaced_and_two_end_the_request() {
+async fn one_node_without_quota_is_replaced_and_two_end_the_request() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
@@ -161,7 +161,7 @@ async fn a18_a_security_abort_is_shown_and_never_tried_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a18_one_node_cannot_veto_by_crying_wolf_but_it_is_heard() {
+async fn a18_one_false_alarm_is_recorded_but_cannot_veto() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let wolf = Script::Refuses(FailureCode::SecurityAbort);
@@ -248,7 +248,8 @@ async fn a_request_without_a_quorum_waits_reserved_and_is_signed_when_nodes_come
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a86_the_limit_holds_for_many_callers_at_once() {
-    // A signer that steps in for a late one books its share as well: with patience nobody does, and all of the limit can be spent.
+    // A substitute for a late signer also reserves a quota share. Long timeouts prevent that, so
+    // the whole limit can be spent.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"20s\"\nlate_after = \"20s\"\n");
     cluster.install_policy(&running).await;
     let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
@@ -273,7 +274,7 @@ async fn a86_the_limit_holds_for_many_callers_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a96_the_same_bytes_have_the_same_answer_though_the_policy_knows_the_wallet_no_more() {
+async fn a96_the_same_bytes_get_the_same_answer_after_the_wallet_is_removed() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
@@ -284,12 +285,12 @@ async fn a96_the_same_bytes_have_the_same_answer_though_the_policy_knows_the_wal
     cluster.rename_wallet(&running).await;
     let again = client.submit(request).await.expect("answers").into_inner();
     assert_eq!(again.signature, first.signature);
-    // Anything new for the old name is refused.
+    // A new request for the old wallet name is refused.
     let fresh = client.submit(submission(cluster.intent(2, 1_000))).await;
     assert_eq!(Failure::from(&fresh.expect_err("no such wallet")).code(), FailureCode::Unknown);
 }
 
-/// No request is tried a second time while this test runs, and no node can be spared.
+/// No request is retried during this test, and every node is needed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_find_the_pools_empty_do_not_take_each_others_commitments() {
     let options =
@@ -309,7 +310,7 @@ async fn requests_that_find_the_pools_empty_do_not_take_each_others_commitments(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signer_that_is_late_is_replaced_before_its_answer_is_given_up() {
+async fn a_late_signer_is_replaced_before_its_call_times_out() {
     // Longer than a submission waits.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"40s\"\nlate_after = \"200ms\"\n");
     cluster.install_policy(&running).await;

@@ -14,7 +14,7 @@ use super::{
     node::{Script, connect_all},
 };
 
-/// Waits until the server and the payment service, and the operator service, report this.
+/// Waits until the server and payment service, and the operator service, report these statuses.
 async fn until_serving(cluster: &Cluster, running: &Running, payments: bool, administration: bool) {
     let mut client = HealthClient::new(cluster.channel(Role::Client, running).await);
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -56,7 +56,7 @@ async fn grpc_health_needs_a_quorum_on_the_policy_and_a_writable_store() {
 }
 
 #[tokio::test]
-async fn a_refused_step_counts_although_its_transaction_commits() {
+async fn a_refused_write_counts_although_its_transaction_commits() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("coordinator.db");
     let store = Sqlite::open(&path).expect("opens");

@@ -1,4 +1,4 @@
-//! The HTTP API and its listener, spoken to byte by byte.
+//! Tests the HTTP API and its listener with raw requests.
 
 mod calls;
 mod config;
@@ -35,7 +35,8 @@ struct Served {
 
 /// `options` are further lines of `[http]`.
 fn serve(options: &str) -> Served {
-    // Bound and not listening: the coordinator may take the port, and the system gives it to nobody else.
+    // Bound but not listening: the coordinator can take the port, and the system assigns it to
+    // nobody else.
     let claim = TcpSocket::new_v4().expect("a socket");
     claim.set_reuseaddr(true).expect("an option");
     claim.bind(([127, 0, 0, 1], 0).into()).expect("a port");
@@ -129,7 +130,7 @@ impl Answer {
     }
 }
 
-/// The header, made as docs/reference/http-api.md says and without the code under test.
+/// Builds the header as docs/reference/http-api.md specifies, without the code under test.
 fn token([cluster, name, method, target]: [&str; 4], expires_ms: u64, body: &[u8]) -> String {
     let (tag, body) = (Sha256::digest("quorate/policy/v1/http-token"), Sha256::digest(body));
     let mut hash = Sha256::new().chain_update(tag).chain_update(tag);

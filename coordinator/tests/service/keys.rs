@@ -1,4 +1,4 @@
-//! Key generation: the certificate is kept before it is handed out, and nobody is left without it.
+//! Key generation: the certificate is stored before it is distributed, and reaches every node.
 
 use std::{
     sync::{Arc, Mutex},
@@ -23,7 +23,7 @@ use super::{
 
 type Memory = Arc<Mutex<Option<Generation>>>;
 
-/// What each node has to contribute to a new key; the same people as in the cluster, another session.
+/// Returns each node's contribution to a new key: the cluster's identities in a new session.
 fn memories() -> Vec<Memory> {
     memories_of(3)
 }
@@ -118,7 +118,7 @@ async fn until_active(cluster: &Cluster, running: &Running, nodes: &[u32]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_active_once_all_parts_are_kept() {
+async fn a_key_is_active_once_all_certificate_parts_are_stored() {
     let (cluster, running) = start("[links]\nheartbeat = \"100ms\"\n");
     let memories = memories();
     let _nodes = connect(&cluster, &running, &memories).await;
@@ -132,7 +132,7 @@ async fn a_key_is_active_once_all_parts_are_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_word_of_an_importing_dealer_may_come_when_the_key_is_made() {
+async fn the_last_import_message_may_arrive_after_the_key_is_active() {
     let (cluster, running) = start("[links]\nheartbeat = \"100ms\"\n");
     let memories = memories();
     let _nodes = connect(&cluster, &running, &memories).await;
@@ -166,7 +166,8 @@ async fn a_node_that_missed_the_certificate_gets_it_when_it_comes_back() {
     until_active(&cluster, &running, &[1, 2, 3]).await;
 }
 
-/// Its disk was slow, or the answer came too late: nobody waits for it to connect anew.
+/// The node's disk was slow or its answer was late. The coordinator retries without waiting for a
+/// reconnect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_could_not_take_the_certificate_gets_it_again() {
     let (cluster, running) = start("[links]\nheartbeat = \"100ms\"\n");
@@ -239,9 +240,10 @@ async fn a_node_that_leaves_ends_a_generation_soon() {
     assert_eq!(end.stage, "aborted");
 }
 
-/// The last part of the certificate had reached the other nodes when its sender died, and never came here.
+/// The last certificate part reached the other nodes, but not the coordinator, before its sender
+/// died.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_that_the_nodes_finished_among_themselves_is_everywhere_after_all() {
+async fn a_generation_that_the_nodes_finished_among_themselves_is_recovered() {
     let (cluster, running) = start("[links]\nheartbeat = \"100ms\"\n");
     let memories = memories();
     change(&memories[2], |generation| generation.aborts = true);

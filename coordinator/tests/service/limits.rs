@@ -1,4 +1,4 @@
-//! A limit that three nodes keep together: spent in full, divided anew, and given back.
+//! A limit shared by three nodes: spent in full, divided again, and refunded.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ async fn get(client: &mut QuorateClient<Channel>, of: &v1::RequestStatus) -> v1:
     answer.expect("answers").into_inner()
 }
 
-/// Waits until a request is as it should be.
+/// Waits until a request satisfies a condition.
 async fn until(
     client: &mut QuorateClient<Channel>,
     of: &v1::RequestStatus,
@@ -44,7 +44,7 @@ async fn until(
     panic!("{what}: {:?}", get(client, of).await);
 }
 
-/// Submits a payment and has alice approve it if it is large; how it ended.
+/// Submits a payment, has alice approve it if it is large, and returns its final status.
 async fn pay(
     cluster: &Cluster,
     running: &Running,
@@ -120,7 +120,7 @@ async fn with_one_node_away_two_thirds_pass_and_the_refusal_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_approved_payment_waits_for_the_node_that_has_its_room() {
+async fn an_approved_payment_waits_for_the_node_with_the_remaining_quota() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
@@ -144,11 +144,11 @@ async fn an_approved_payment_waits_for_the_node_that_has_its_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_less_room_than_was_thought_are_asked_for_less() {
+async fn nodes_with_less_quota_than_estimated_get_smaller_shares() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-    // By way of another coordinator.
+    // Reserved through another coordinator.
     for node in [0, 2] {
         nodes[node].books.lock().expect("lock").fill(6_000_000);
     }
@@ -160,7 +160,7 @@ async fn nodes_with_less_room_than_was_thought_are_asked_for_less() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voucher_that_nobody_signed_is_dropped_and_others_have_the_room() {
+async fn an_unsigned_reservation_proof_is_dropped_and_others_supply_the_quota() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let forges = Script::KeepsAndForges;
@@ -174,8 +174,8 @@ async fn a_voucher_that_nobody_signed_is_dropped_and_others_have_the_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_refuses_has_booked_nothing() {
-    // Nobody is late, so that no third signer books anything.
+async fn a_node_that_refuses_has_reserved_nothing() {
+    // No node is late, so no third signer reserves anything.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"20s\"\nlate_after = \"20s\"\n");
     let policy = cluster.install_policy(&running).await;
     let refuses = Script::KeepsAndRefuses(FailureCode::Denied);
@@ -197,7 +197,7 @@ async fn a_node_that_refuses_has_booked_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_pass_at_all_ends_with_what_would() {
+async fn a_request_over_the_limit_fails_and_names_the_amount_that_would_pass() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
@@ -221,7 +221,7 @@ async fn what_cannot_pass_at_all_ends_with_what_would() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_failed_is_given_back_when_the_last_member_is_back_and_can_be_asked_for_again() {
+async fn a_failed_request_is_refunded_when_the_last_member_reconnects_and_can_be_resubmitted() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let refuses = Script::KeepsAndRefuses(FailureCode::Denied);
@@ -240,7 +240,7 @@ async fn what_failed_is_given_back_when_the_last_member_is_back_and_can_be_asked
     let twin = submit(&mut client, &again).await;
     assert_eq!(twin.state(), RequestState::Denied, "the same bytes may be signed");
 
-    // The coordinator has not forgotten it when the third node is back.
+    // The refund is still outstanding when the third node reconnects.
     drop(nodes);
     running.stop().await;
     let running = start_again(&cluster);
@@ -259,7 +259,7 @@ async fn what_failed_is_given_back_when_the_last_member_is_back_and_can_be_asked
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_may_have_been_signed_stays_booked_and_says_until_when() {
+async fn a_possibly_signed_request_stays_reserved_and_reports_until_when() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let refuses = Script::KeepsAndRefuses(FailureCode::Denied);
@@ -267,7 +267,7 @@ async fn what_may_have_been_signed_stays_booked_and_says_until_when() {
     let intent = cluster.intent(1, 900_000);
     let failed = pay(&cluster, &running, &policy, &intent).await;
     assert_eq!(failed.state(), RequestState::Failed, "{failed:?}");
-    // The nodes are asked to waive it after it has ended.
+    // The nodes are asked for non-signing commitments after the request has ended.
     for _ in 0..LOOKS {
         let stored = cluster.copy_of_store();
         let owed = coordinator::store::Store::owed(&stored, 0).await;

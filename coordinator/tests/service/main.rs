@@ -1,5 +1,5 @@
-//! A whole coordinator over real TLS, with a real store and real key shares; only the nodes are scripted, so that they
-//! can be silent, refuse or lie on purpose.
+//! Tests a whole coordinator over real TLS, with a real store and real key shares. Only the nodes
+//! are scripted, so that they can time out, refuse or cheat.
 #![expect(
     clippy::expect_used,
     clippy::panic,

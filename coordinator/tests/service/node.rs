@@ -1,4 +1,4 @@
-//! A node that follows a script. Its cryptography is real; what it does with it is up to the test.
+//! A scripted node. Its cryptography is real; the test chooses its behaviour.
 
 use std::{
     collections::BTreeMap,
@@ -44,17 +44,18 @@ pub(crate) enum Script {
     Lies,
     /// Sends shares in a later version of the protocol.
     SpeaksLater,
-    /// Says no to every signature.
+    /// Refuses every signature.
     Refuses(FailureCode),
-    /// Takes questions and answers nothing but heartbeats and announcements.
+    /// Answers only heartbeats and announcements.
     Silent,
     /// Gives commitments, and then no share.
     Stalls,
-    /// Honest, and keeps the limit of the policy together with the others. All others are as nodes were before that.
+    /// Honest, and holds quota of the policy's limit. The other behaviours model builds without
+    /// quota accounting.
     Keeps,
-    /// The same, but says no to every signature.
+    /// The same, but refuses every signature.
     KeepsAndRefuses(FailureCode),
-    /// The same, but what it vouches with is not signed.
+    /// The same, but its reservation proofs are not signed.
     KeepsAndForges,
 }
 
@@ -64,10 +65,10 @@ impl Script {
     }
 }
 
-/// What a node does in key generations.
+/// A node's behaviour in key generations.
 #[derive(Clone, Debug)]
 pub(crate) struct Generation {
-    /// Its part of the certificate, if it gives it away at once.
+    /// Its part of the certificate, if it sends it at once.
     pub(crate) part: Vec<u8>,
     pub(crate) gives_part: bool,
     pub(crate) aborts: bool,
@@ -75,21 +76,21 @@ pub(crate) struct Generation {
     pub(crate) package: Vec<u8>,
     /// The generation it takes part in.
     pub(crate) request_id: Option<Vec<u8>>,
-    /// Everybody who takes part in it.
+    /// The generation's participants.
     pub(crate) nodes: Vec<u32>,
     pub(crate) active: bool,
-    /// Whether it says that a dealer brought the key.
+    /// Whether it reports the key as imported.
     pub(crate) imported: bool,
 }
 
 /// A connected scripted node.
 pub(crate) struct Node {
     script: Arc<Mutex<Script>>,
-    /// How often it was asked for a share.
+    /// The number of signature shares requested from it.
     pub(crate) asked: Arc<AtomicUsize>,
-    /// How many intents were announced to it.
+    /// The number of intents announced to it.
     pub(crate) announced: Arc<AtomicUsize>,
-    /// What it has booked; survives a new connection if it is handed on.
+    /// Its quota reservations, which a test can carry over to a new connection.
     pub(crate) books: Arc<Mutex<Books>>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -124,7 +125,7 @@ pub(crate) fn roster(cluster: &Cluster) -> Roster {
     Roster::new(members).expect("valid")
 }
 
-/// What node `index` says of itself first, as a build that names no version.
+/// Builds the hello of node `index`, as a build that names no version.
 pub(crate) fn hello(cluster: &Cluster, index: u16, boot_id: [u8; 16]) -> v1::Hello {
     let identity = &cluster.identities[usize::from(index) - 1];
     v1::Hello {
@@ -137,7 +138,8 @@ pub(crate) fn hello(cluster: &Cluster, index: u16, boot_id: [u8; 16]) -> v1::Hel
     }
 }
 
-/// Greets as node `index`, signing with `identity`; the stream is what the coordinator sends after that.
+/// Runs the handshake as node `index`, signing with `identity`. Returns the coordinator's later
+/// frames as a stream.
 pub(crate) async fn greet(
     cluster: &Cluster,
     running: &Running,
@@ -150,7 +152,7 @@ pub(crate) async fn greet(
     Ok((out, stream))
 }
 
-/// Greets with these words; also returns the coordinator's first ones.
+/// Runs the handshake with this hello, and also returns the coordinator's first answer.
 pub(crate) async fn greet_with(
     cluster: &Cluster,
     running: &Running,
@@ -197,7 +199,7 @@ impl Node {
         Self::connect_as(cluster, running, index, script, (generation, books)).await
     }
 
-    /// Connects with these books.
+    /// Connects with these quota reservations.
     pub(crate) async fn connect_as(
         cluster: &Cluster,
         running: &Running,
@@ -239,7 +241,7 @@ impl Node {
     }
 }
 
-/// Connects all three, and waits until the coordinator has heard from each, also what it has booked.
+/// Connects all three nodes, and waits until the coordinator has their status and reservations.
 pub(crate) async fn connect_all(
     cluster: &Cluster,
     running: &Running,
@@ -267,7 +269,8 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     panic!("{what} did not happen");
 }
 
-/// Waits until so many nodes are there, and none seems far away for a slow first heartbeat: it would not be asked to sign.
+/// Waits until this many nodes are connected and none looks far because of a slow first heartbeat,
+/// which would exclude it from signing.
 pub(crate) async fn wait_connected(cluster: &Cluster, running: &Running, count: usize) {
     let mut client = cluster.client(running).await;
     for _ in 0..LOOKS {

@@ -1,4 +1,4 @@
-//! Answers of passkeys as they come in: their sign counters, and nodes that could not read them.
+//! Passkey assertions: their signature counters, and nodes whose build cannot read them.
 
 use prost::bytes::Bytes;
 use quorate_policy::{
@@ -74,7 +74,7 @@ fn refused(outcome: Result<(), Failure>, code: FailureCode, words: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
+async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
     let (cluster, running) = start("");
     let (text, phone) = (policy(&cluster), phone());
     let hash = PolicyHash::of(text.as_bytes());
@@ -108,7 +108,8 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
     behind(vote(&running, 2, Decision::Approve, 6).await);
     vote(&running, 3, Decision::Reject, 6).await.expect("a no always counts");
 
-    // A consent may be lower, or the owner of a copied passkey could not replace it, and a forged one moves nothing.
+    // A consent may have a lower counter, or the owner of a cloned passkey could not replace it. A
+    // forged one changes nothing.
     let next = text.replace("version = 1", &format!("version = 2\nprev_hash = \"{hash}\""));
     let fresh = || Common { issued_ms: now_ms(), ..common("heidi") };
     let late = consent(&next, 2, fresh());

@@ -11,7 +11,8 @@ use super::{
     server,
 };
 
-/// Both of them, with three nodes that have a link to each; `None` without a server for the database.
+/// Starts two coordinators and three nodes linked to both. Returns `None` without a database
+/// server.
 async fn pair(options: &'static str) -> Option<(Cluster, [Running; 2], [Vec<Node>; 2])> {
     let database = server::database()?;
     let (cluster, one, two) = tokio::task::spawn_blocking(move || {
@@ -66,7 +67,7 @@ async fn until(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_coordinator_is_told_both_know() {
+async fn changes_at_one_coordinator_reach_the_other() {
     let Some((cluster, [one, two], _nodes)) = pair("").await else {
         return;
     };
@@ -78,7 +79,7 @@ async fn what_one_coordinator_is_told_both_know() {
     let announced = announced.expect("taken in").into_inner();
     assert_eq!(announced.state(), RequestState::Announced);
 
-    // The vote goes to the other one, which then has it signed; both say how it ends.
+    // The vote goes to the other coordinator, which then signs. Both report the result.
     let statement = vote("alice", &intent, &policy, Decision::Approve, &announced.intent_lines);
     let approve = v1::ApproveRequest {
         request_id: announced.request_id.clone(),
@@ -89,7 +90,7 @@ async fn what_one_coordinator_is_told_both_know() {
     for running in [&one, &two] {
         until(&cluster, running, &announced.request_id, RequestState::Released).await;
     }
-    // Each copies the whole trail into a log of its own.
+    // Each copies the whole event table into its own log.
     for name in ["one", "two"] {
         let folder = cluster.folder().join(format!("{name}.db.audit"));
         let is_recorded = || {

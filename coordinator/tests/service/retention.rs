@@ -1,4 +1,4 @@
-//! What a coordinator does with requests that ended long ago, and how it stops.
+//! Archiving of old requests, and shutdown.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::cluster::{Cluster, LOOKS, start, start_with, submission};
 
 const OLD: [u8; 32] = [3; 32];
 
-/// A cluster whose store has nothing but a request of 1970 that was cancelled.
+/// Creates a cluster whose store has only a cancelled request from 1970.
 fn old(options: &str) -> Cluster {
     let cluster = Cluster::new(options);
     cluster.lose_store();
@@ -55,10 +55,10 @@ async fn until(holds: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_ended_long_ago_is_in_the_archive_and_nowhere_else() {
+async fn old_requests_move_from_the_store_to_the_archive() {
     let (cluster, running) = start_with("", old);
     let archive = cluster.folder().join("archive");
-    // The trail comes last.
+    // The event table is archived last.
     let trail = archive.join("events-1970-01-01.jsonl");
     until(|| trail.exists()).await;
     let lines = std::fs::read_to_string(archive.join("requests-1970-01-01.jsonl"));

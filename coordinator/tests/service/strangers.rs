@@ -1,4 +1,4 @@
-//! Callers that ask for what is not theirs: wrong roles, wrong ids, other clusters, other nodes' places.
+//! Unauthorised callers: wrong roles, wrong ids, other clusters, and other nodes' indices.
 
 use quorate_policy::approval::Decision;
 use quorate_proto::{
@@ -23,7 +23,7 @@ async fn a99_an_unknown_id_is_not_found_and_says_no_more() {
     let (cluster, running) = start("");
     let policy = cluster.install_policy(&running).await;
     let mut client = cluster.client(&running).await;
-    // A request that somebody made elsewhere: well formed, signed, and not here.
+    // A well-formed, signed request that was never submitted here.
     let elsewhere = cluster.intent(7, 5_000_000);
     let id = signed(elsewhere.clone()).digest();
     let query = || v1::RequestQuery { request_id: id.to_vec().into() };
@@ -84,7 +84,7 @@ async fn a99_an_intent_for_another_cluster_wallet_or_key_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a99_every_rpc_is_closed_to_roles_that_have_no_business_there() {
+async fn a99_every_rpc_refuses_unauthorised_roles() {
     let (cluster, running) = start("");
     let client = cluster.channel(Role::Client, &running).await;
     let node = cluster.channel(Role::Node(1), &running).await;
@@ -118,7 +118,7 @@ async fn a99_every_rpc_is_closed_to_roles_that_have_no_business_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a71_a_certificate_without_the_roster_key_gets_no_place() {
+async fn a71_a_certificate_without_the_roster_key_gets_no_link() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let honest = Node::connect(&cluster, &running, 1, Script::Honest).await;
@@ -139,7 +139,7 @@ async fn a_newer_link_of_a_node_replaces_the_older() {
     cluster.install_policy(&running).await;
     let (_out, mut old) =
         node::greet(&cluster, &running, 1, &cluster.identities[0], [1; 16]).await.expect("greets");
-    // It has its place once it is asked something.
+    // The link is registered once the node receives a call.
     old.message().await.expect("open").expect("a frame");
     let _new = Node::connect(&cluster, &running, 1, Script::Honest).await;
     let ended = tokio::time::timeout(std::time::Duration::from_secs(60), async {
@@ -150,7 +150,7 @@ async fn a_newer_link_of_a_node_replaces_the_older() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_only_begun_when_every_node_is_there() {
+async fn key_generation_starts_only_when_every_node_is_connected() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let _one = Node::connect(&cluster, &running, 1, Script::Honest).await;

@@ -1,4 +1,5 @@
-//! Nodes of other builds: the highest common version is used, and what this build does not know is held against nobody.
+//! Nodes of other builds: the highest common version is used, and no node is blamed for a version
+//! that this build does not know.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ async fn first_node(cluster: &Cluster, running: &Running) -> v1::NodeInfo {
     info.expect("answers").into_inner().nodes.remove(0)
 }
 
-/// Waits until the coordinator knows whether the first node is there.
+/// Waits until the coordinator knows whether the first node is connected.
 pub(crate) async fn connected(
     cluster: &Cluster,
     running: &Running,
@@ -37,9 +38,9 @@ pub(crate) async fn connected(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_link_speaks_the_highest_version_that_both_sides_know() {
+async fn a_link_uses_the_highest_common_version() {
     let (cluster, running) = start(QUICK);
-    // What the node says, what is chosen, what the operator is told.
+    // The node's versions, the version chosen, and the message for the operator.
     for (said, chosen, shown) in [
         ((0, 0), 1, (1, 1)),
         ((1, 2), 2, (1, 2)),
@@ -57,7 +58,7 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
             greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
         assert_eq!(challenge.version, chosen);
         let asked = stream.message().await.expect("open").expect("a frame");
-        assert_eq!(asked.version, chosen, "after the greeting");
+        assert_eq!(asked.version, chosen, "after the handshake");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
         assert_eq!(node.behind.is_empty(), chosen == 6, "{:?}", node.behind);
@@ -75,7 +76,7 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
     let (cluster, running) = start(QUICK);
-    let greeting = |versions: (u32, u32)| {
+    let handshake = |versions: (u32, u32)| {
         let hello = v1::Hello {
             lowest_version: versions.0,
             highest_version: versions.1,
@@ -83,12 +84,12 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = greeting((7, 8)).await.expect_err("too new");
+    let refused = handshake((7, 8)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 speaks versions 7 to 8 of the frames, this coordinator versions 1 to 6"
+        "node 1 supports frame versions 7 to 8, this coordinator versions 1 to 6"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
@@ -97,18 +98,18 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
     assert_eq!(
         node.behind,
         [
-            "it speaks versions 7 to 8 of the frames and the coordinator versions 1 to 6",
+            "it supports frame versions 7 to 8 and the coordinator versions 1 to 6",
             "upgrade the coordinator"
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = greeting((1, 6)).await.expect("greets");
+    let _link = handshake((1, 6)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
     assert_eq!((node.highest_version, node.behind), (6, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a62_a_share_in_a_later_version_of_the_protocol_convicts_nobody() {
+async fn a62_a_share_in_a_later_protocol_version_blames_nobody() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let scripts = [Script::Honest, Script::SpeaksLater, Script::Honest];

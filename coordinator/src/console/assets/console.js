@@ -1,4 +1,4 @@
-// What the buttons and forms do: each names its deed in `data-do`.
+// The actions of buttons and forms. Each names its action in `data-do`.
 import { follow, pause, refresh } from "./live.js";
 import { Refusal, element, notify, post, say } from "./page.js";
 import { create, sign, signIn } from "./passkey.js";
@@ -43,7 +43,7 @@ const DEEDS = {
   async enrol({ algorithms = "[]" }) {
     const person = input("person").value;
     const invitation = location.hash.slice(1) || undefined;
-    // Nobody is to be left with a passkey for a link that has expired.
+    // Check first, so that no passkey is created for an expired link.
     if (invitation) await post("invitations/check", { person, invitation });
     const passkey = await create(person, JSON.parse(algorithms));
     const { entry = "", code = "" } = await post("enrolments", { ...passkey, person, name: input("name").value, invitation });

@@ -1,9 +1,9 @@
-// Keeps the parts marked `data-live` as the server has them, without taking away focus, selection or what was unfolded.
+// Refreshes the parts marked `data-live`, preserving focus, selection and expanded sections.
 import { element, say } from "./page.js";
 
 const PAUSE_MS = 2000;
 const PATIENCE_MS = 15000;
-/** Attributes that say what the reader has done. */
+/** Attributes that hold the user's own state. */
 const READERS_OWN = ["open", "aria-busy"];
 
 let etag = "";
@@ -12,7 +12,7 @@ let latest = 0;
 /** @param {Node} node */
 const identity = (node) => (node instanceof Element ? `${node.nodeName}#${node.id}` : node.nodeName);
 
-/** Changes what differs and no more. An element with an id never turns into another. @param {Node} node @param {Node} wanted */
+/** Patches only what differs. An element with an id is never reused for another. @param {Node} node @param {Node} wanted */
 function patch(node, wanted) {
   if (node.isEqualNode(wanted)) return;
   if (!(node instanceof Element && wanted instanceof Element)) {
@@ -51,7 +51,7 @@ function countDown(page) {
   }
 }
 
-/** The page as it is now; nothing if it has not changed. */
+/** Fetches the current page; returns nothing if it has not changed. */
 async function load() {
   const response = await fetch(location.href, {
     headers: { "If-None-Match": etag, "X-Background": "1" },

@@ -1,6 +1,6 @@
-// What every part of the script needs: the page's words, its notices, and calls to its server.
+// Shared helpers: translations, notices, and calls to the server.
 
-/** Something that did not work, in the reader's language, with what the server said about it. */
+/** An error in the user's language, with the server's detail. */
 export class Refusal extends Error {
   /** @param {string} key @param {string} [detail] */
   constructor(key, detail = "") {
@@ -23,7 +23,7 @@ const WORDS = JSON.parse(document.body.dataset.words ?? "{}");
 /** @param {string} key */
 export const say = (key) => WORDS[key] ?? WORDS["script.failed"] ?? key;
 
-/** Shows one notice in the place of the last one, or none. @param {string | Refusal} [what] */
+/** Replaces the current notice, or clears it. @param {string | Refusal} [what] */
 export function notify(what) {
   const failed = what instanceof Refusal;
   element("notice").textContent = failed ? "" : (what ?? "");

@@ -1,7 +1,7 @@
-// Everything that a passkey is asked to sign. No challenge comes from the server: each is hashed here, from text that was checked first.
+// All passkey operations. The server supplies no challenge: each is hashed here, from checked text.
 import { Refusal, element, post } from "./page.js";
 
-// Of the authenticator data: WebAuthn, section 6.1.
+// Layout of the authenticator data: WebAuthn, section 6.1.
 const FLAGS_AT = 32;
 const BACKUP_ELIGIBLE = 1 << 3;
 
@@ -35,7 +35,7 @@ async function tagged(tag, text) {
   return sha256(prefix, prefix, length, bytes);
 }
 
-/** @param {ArrayBuffer} challenge @param {string} [id] Of the one passkey that may answer. */
+/** @param {ArrayBuffer} challenge @param {string} [id] The only passkey that may answer. */
 async function assertion(challenge, id) {
   const credential = await navigator.credentials.get({
     publicKey: {
@@ -57,7 +57,7 @@ async function assertion(challenge, id) {
   };
 }
 
-/** Whether a statement says what the button and the page say. @param {string} text @param {string} action @param {string} subject */
+/** Returns whether a statement matches the button and the page. @param {string} text @param {string} action @param {string} subject */
 async function isOnDisplay(text, action, subject) {
   const [kind, ...rest] = text.split("\n");
   /** @param {string} key @param {(string | null | undefined)[]} values */
@@ -73,7 +73,7 @@ async function isOnDisplay(text, action, subject) {
   if (action === "suspend") return ["holder", "suspended"].every((key, at) => says(key, [subject.split("/")[at]]));
   if (action === "freeze" || action === "lift") return true;
   if (!says("request", [subject]) || !says("decision", [action])) return false;
-  // A no counts whatever its lines.
+  // A rejection counts whatever its summary lines are.
   return action === "reject" || says("line", shown("[data-line]"));
 }
 
@@ -90,14 +90,14 @@ export async function signIn(despite_counter) {
   await post("sessions", { ticket, despite_counter, answer: await assertion(await sha256("quorate/console/v1/sign-in\n", ticket)) });
 }
 
-/** Makes a passkey; gives its public side. @param {string} person @param {number[]} algorithms */
+/** Creates a passkey and returns its public data. @param {string} person @param {number[]} algorithms */
 export async function create(person, algorithms) {
   const random = () => crypto.getRandomValues(new Uint8Array(32));
   const credential = await navigator.credentials.create({
     publicKey: {
       challenge: random(),
       rp: { id: location.hostname, name: "Quorate" },
-      // With an id that is used again, the device would overwrite a passkey that the policy still has.
+      // With a reused id, the device would overwrite a passkey that the policy still has.
       user: { id: random(), name: person, displayName: person },
       pubKeyCredParams: algorithms.map((alg) => ({ type: "public-key", alg })),
       authenticatorSelection: { residentKey: "required", userVerification: "required" },

@@ -1,4 +1,4 @@
-//! Stopping everything or one credential, and going on.
+//! The page for freezing, unfreezing and suspending a credential.
 
 use std::sync::Arc;
 
@@ -8,11 +8,11 @@ use quorate_proto::{convert::waiting::WaitingChange, v1};
 
 use super::policy::may_withdraw;
 use crate::console::{
-    aside,
+    display::{self, Time},
     quorum::{self, Quorum},
+    run_blocking,
     text::Text,
     visit::{Outcome, Visit},
-    words::{self, Time},
 };
 
 #[derive(Template)]
@@ -29,7 +29,7 @@ struct Page {
     vetoes: Vec<Veto>,
 }
 
-/// A waiting change that a suspended credential signed.
+/// A pending change that was signed with a suspended credential.
 pub(super) struct Veto {
     pub(super) warning: String,
     pub(super) effective: Time,
@@ -68,10 +68,10 @@ pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
             is_allowed,
         })
     };
-    visit.calls.waiting_changes().into_iter().filter_map(veto).collect()
+    visit.calls.pending_changes().into_iter().filter_map(veto).collect()
 }
 
-/// Those that count, as `holder/credential`.
+/// Returns the active credentials, as `holder/credential`.
 fn credentials(document: &Document) -> Vec<String> {
     let people = document
         .people()
@@ -89,7 +89,7 @@ fn credentials(document: &Document) -> Vec<String> {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let asking = Arc::clone(&visit);
-    let vetoes = aside(move || vetoes(&asking)).await?;
+    let vetoes = run_blocking(move || vetoes(&asking)).await?;
     let (t, authority) = (visit.guest.t, visit.document().authority());
     let page = Page {
         t,
@@ -100,7 +100,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         vetoes,
         credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),
-        clause: words::clause(t, &authority.unfreeze),
+        clause: display::clause(t, &authority.unfreeze),
     };
     visit.show("", t.say("frame.freeze"), &page).await
 }

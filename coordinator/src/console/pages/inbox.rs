@@ -1,4 +1,4 @@
-//! What waits for me.
+//! The inbox: requests and proposals that wait for the signed-in approver.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use quorate_proto::v1;
 use super::proposal;
 use crate::{
     console::{
-        quorum::{self, Matter, Quorum},
+        display::{self, Mark, Summary, Tone},
+        quorum::{self, Quorum, Subject},
         text::Text,
         visit::{Outcome, Visit},
-        words::{self, Mark, Summary, Tone},
     },
     store::{
         Record, RequestId,
@@ -20,7 +20,8 @@ use crate::{
     },
 };
 
-/// So many payments that wait for me are listed, and so many that wait for others: the page stays below 100 kB.
+/// Maximum payments listed as waiting for this approver, and for others. This keeps the page below
+/// 100 kB.
 const MINE: usize = 30;
 const OTHERS: usize = 10;
 
@@ -47,7 +48,7 @@ impl Item {
     pub(super) fn of_quorum(t: Text, quorum: &Quorum) -> Self {
         let id = quorum.subject.clone();
         let state = Tone::Wait.says(t.count("inbox.signatures", quorum.signed.len()));
-        let Matter::Policy(proposed) = &quorum.matter else {
+        let Subject::Policy(proposed) = &quorum.matter else {
             let [title, about] = ["freeze.lift", "freeze.frozen"].map(|key| t.say(key).to_owned());
             return Self {
                 id,
@@ -72,7 +73,7 @@ impl Item {
         }
     }
 
-    /// A request that the index has not reached yet is listed all the same.
+    /// Builds a request's item. A request that is not indexed yet is listed without details.
     fn of_request(
         visit: &Visit,
         labels: &Labels<'_>,
@@ -86,7 +87,7 @@ impl Item {
         let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
             Some([group]) => Tone::Wait.says(t.fill("inbox.approvals", &[&group.have, &group.min])),
-            _ => words::state(t, record.state),
+            _ => display::state(t, record.state),
         };
         Self {
             id: record.id.to_string(),
@@ -113,7 +114,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     for (records, most, list) in
         [(&mut mine, MINE, &mut page.mine), (&mut others, OTHERS, &mut page.others)]
     {
-        // Oldest first: what arrives moves nothing under somebody's finger.
+        // Oldest first, so that a new request does not shift the item that the user is about to
+        // tap.
         records.sort_by_key(|record| record.status.created_ms);
         let mut found = Vec::new();
         for record in records.iter().take(most) {
@@ -130,7 +132,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
 }
 
 impl Visit {
-    /// What a request moves, from the index: large transactions are not decoded again at every look.
+    /// Returns a request's transfers from the index, so that large transactions are not decoded on
+    /// every view.
     pub(super) async fn payment(
         &self,
         id: RequestId,

@@ -1,4 +1,4 @@
-//! Which nodes are there, and what is amiss with them.
+//! The page that lists the nodes and their problems.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use askama::Template;
 use quorate_proto::v1;
 
 use crate::console::{
+    display::{Fact, Mark, Tone},
     text::Text,
     visit::{Outcome, Visit},
-    words::{Fact, Mark, Tone},
 };
 
 #[derive(Template)]

@@ -1,4 +1,4 @@
-//! All payments, page by page.
+//! The paginated list of payments.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,10 +13,10 @@ use quorate_policy::{
 
 use crate::{
     console::{
+        display::{self, Fact, Summary, Time},
         filter::Filter,
         text::Text,
         visit::{Outcome, Visit},
-        words::{self, Fact, Summary, Time},
     },
     http::Problem,
     state::State,
@@ -24,7 +24,7 @@ use crate::{
 };
 
 const ROWS: u32 = 25;
-/// Labels that are suggested; others can be typed.
+/// Maximum recipient labels suggested; others can be typed.
 const LABELS: usize = 200;
 
 #[derive(Template)]
@@ -36,7 +36,7 @@ struct Page<'a> {
     states: Vec<Fact>,
     assets: Vec<Fact>,
     labels: BTreeSet<&'a str>,
-    /// Recipients whose label was searched for: the store knows only addresses.
+    /// The recipients whose label matches the search text. The store knows only addresses.
     named: Vec<&'a AddressEntry>,
     retention: String,
     fault: Option<String>,
@@ -55,7 +55,7 @@ fn assets(document: &Document) -> Vec<Fact> {
     }
     let choice = |(chain, asset)| {
         Fact::new(
-            format!("{} ({chain})", words::asset(document, chain, asset)),
+            format!("{} ({chain})", display::asset(document, chain, asset)),
             format!("{chain}/{asset}"),
         )
     };
@@ -72,10 +72,10 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             .iter()
             .filter(|entry| entry.label.eq_ignore_ascii_case(filter.get("text")))
             .collect(),
-        retention: words::period(t, Period::from_ms(visit.api().config().retention.requests_ms)),
+        retention: display::period(t, Period::from_ms(visit.api().config().retention.requests_ms)),
         filter,
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
-        states: State::ALL.map(|state| Fact::new(words::state(t, state).text, state)).into(),
+        states: State::ALL.map(|state| Fact::new(display::state(t, state).text, state)).into(),
         assets: assets(document),
         labels: document
             .addresses()
@@ -102,7 +102,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             page.next = found.next.map(|place| hex::encode(place.to_bytes()));
             StatusCode::OK
         }
-        // What was typed stays in the form.
+        // Render the page anyway, so that the form keeps its input.
         Err(problem) if visit.guest.wants_page() => {
             page.fault = Some(problem.detail().to_owned());
             problem.status()

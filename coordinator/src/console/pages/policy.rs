@@ -1,4 +1,4 @@
-//! The policy in force, the one that waits, and those that are proposed.
+//! The page with the policy in force, the pending policy and the proposals.
 
 use std::sync::Arc;
 
@@ -11,19 +11,19 @@ use super::{
 };
 use crate::{
     console::{
-        aside,
         changes::{Changes, Wording},
+        display::{self, Fact, Mark, Time, Tone},
         enrolment, internal, proposals,
-        quorum::{self, Matter, Quorum},
+        quorum::{self, Quorum, Subject},
+        run_blocking,
         text::Text,
         visit::{Outcome, Visit},
-        words::{self, Fact, Mark, Time, Tone},
     },
     http::Problem,
 };
 
-/// The keys that say most about a rule; they are in sight while it is folded.
-const GIST: [&str; 4] = ["match.amount_over", "limits", "require", "delay"];
+/// The most informative keys of a rule, which stay visible while it is collapsed.
+const SUMMARY_KEYS: [&str; 4] = ["match.amount_over", "limits", "require", "delay"];
 
 #[derive(Template)]
 #[template(path = "policy.html")]
@@ -83,7 +83,7 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
         let (mut facts, mut gist) = (Vec::new(), Vec::new());
         for field in &entry.fields {
             let fact = Fact::new(t.name("key", field.key), wording.values(field.key, &field.after));
-            if GIST.contains(&field.key) {
+            if SUMMARY_KEYS.contains(&field.key) {
                 gist.push(t.fill("value.named", &[&fact.name, &t.list(fact.value.lines())]));
             }
             facts.push(fact);
@@ -113,7 +113,7 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
     }
 }
 
-/// With the records by which a document reinstates them.
+/// Lists the suspended credentials, each with the record id by which a policy reinstates it.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
     let all = visit.calls.suspended().into_iter();
     all.map(|one| Fact::new(format!("{}/{}", one.person, one.credential), hex::encode(&one.record)))
@@ -128,7 +128,7 @@ pub(super) fn may_withdraw(visit: &Visit) -> bool {
 fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
     let (t, document) = (visit.guest.t, visit.document());
     let (authority, info) = (document.authority(), visit.calls.policy(0)?);
-    let proposed = quorums.iter().filter(|quorum| matches!(quorum.matter, Matter::Policy(_)));
+    let proposed = quorums.iter().filter(|quorum| matches!(quorum.matter, Subject::Policy(_)));
     Ok(Page {
         t,
         version: document.version(),
@@ -141,10 +141,10 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         people: document.people().values().map(|one| person(visit, one)).collect(),
         suspensions: suspensions(visit),
         authority: [
-            Fact::new(t.say("policy.tighten"), words::clause(t, &authority.tighten)),
-            Fact::new(t.say("policy.loosen"), words::clause(t, &authority.loosen)),
+            Fact::new(t.say("policy.tighten"), display::clause(t, &authority.tighten)),
+            Fact::new(t.say("policy.loosen"), display::clause(t, &authority.loosen)),
             Fact::new(t.say("frame.freeze"), t.one("policy.anyone", t.list(&authority.freeze))),
-            Fact::new(t.say("freeze.lift"), words::clause(t, &authority.unfreeze)),
+            Fact::new(t.say("freeze.lift"), display::clause(t, &authority.unfreeze)),
         ],
         governs: proposals::may_propose(visit),
         may_withdraw: may_withdraw(visit),
@@ -154,6 +154,6 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (quorums, asking) = (quorum::open(&visit).await?, Arc::clone(&visit));
-    let page = aside(move || page(&asking, &quorums)).await??;
+    let page = run_blocking(move || page(&asking, &quorums)).await??;
     visit.show("policy", page.t.say("section.policy"), &page).await
 }

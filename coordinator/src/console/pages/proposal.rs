@@ -1,4 +1,4 @@
-//! A policy that gathers signatures.
+//! The page of a policy proposal that is collecting signatures.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use quorate_policy::document::Document;
 
 use crate::{
     console::{
-        aside,
         changes::Changes,
         internal, proposals,
-        quorum::{self, Matter, Quorum},
+        quorum::{self, Quorum, Subject},
+        run_blocking,
         text::Text,
         visit::{Outcome, Visit},
     },
@@ -40,17 +40,18 @@ pub(super) fn author(t: Text, proposal: &Proposal) -> String {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let found = quorum::find(&visit, visit.id()?).await?;
-    let Some(quorum @ Quorum { matter: Matter::Policy(proposal), .. }) = &found else {
-        // It is complete, discarded or overtaken, and that page shows what holds now.
+    let Some(quorum @ Quorum { matter: Subject::Policy(proposal), .. }) = &found else {
+        // The proposal is complete, discarded or superseded; the policy page shows the current
+        // state.
         return Ok(Redirect::to("/console/policy").into_response());
     };
     let (t, asking) = (visit.guest.t, Arc::clone(&visit));
-    let text = visit.calls.proposed(proposal.id).await?;
+    let text = visit.calls.proposal_text(proposal.id).await?;
     let compare = move || {
         Document::parse(text.as_bytes())
             .map(|new| (new.version(), Changes::new(&asking, &new), text))
     };
-    let (version, changes, text) = aside(compare).await?.map_err(internal)?;
+    let (version, changes, text) = run_blocking(compare).await?.map_err(internal)?;
     let page = Page {
         t,
         version,

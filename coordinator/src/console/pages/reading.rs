@@ -1,10 +1,10 @@
-//! The lines of a request, and which nodes read the same.
+//! A request's transaction summary, and which nodes agree with it.
 
 use quorate_policy::reading::{Readings, Verdict};
 
 use crate::console::{
+    display::{Mark, Tone},
     text::Text,
-    words::{Mark, Tone},
 };
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct Reading {
 pub(super) struct Node {
     pub(super) number: u16,
     pub(super) verdict: Mark,
-    /// Its own text, and its signature over it.
+    /// The node's own text, and its signature.
     pub(super) signed: Option<String>,
 }
 
@@ -62,7 +62,8 @@ impl Reading {
         }
     }
 
-    /// The first headline, cut before an address that ends it. A warning at its end is never set small.
+    /// Splits the first headline before a trailing address, which is set in small type. A trailing
+    /// warning is never split off.
     pub(super) fn headline(&self) -> Option<(&str, &str)> {
         let line = self.headlines.first()?;
         line.split_at_checked(

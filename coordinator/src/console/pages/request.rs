@@ -1,4 +1,4 @@
-//! One request: what it does, how it stands, and the decision.
+//! The page of one request: its content, its status, and the buttons to approve or reject it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,9 +21,9 @@ use super::{
 use crate::{
     clock,
     console::{
+        display::{self, Fact, Mark, Summary, Time, Tone},
         text::Text,
         visit::{Outcome, Visit},
-        words::{self, Fact, Mark, Summary, Time, Tone},
     },
     state::State,
     store::{Record, RequestId, search::Payment},
@@ -69,7 +69,7 @@ fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
     needs.flat_map(|needs| &needs.groups)
 }
 
-/// Why it waits, or how it has ended.
+/// Explains why a request is waiting, or how it ended.
 fn why(t: Text, record: &Record) -> Vec<Fact> {
     let status = &record.status;
     if record.state == State::Released {
@@ -81,18 +81,18 @@ fn why(t: Text, record: &Record) -> Vec<Fact> {
     let missing = groups(record).map(|need| {
         Fact::new(
             t.fill("request.progress", &[&need.have, &need.min, &need.group]),
-            words::candidates(t, &need.candidates),
+            display::candidates(t, &need.candidates),
         )
     });
     let reasons = status.reasons.iter().filter_map(|reason| {
         let is = |code: Code| reason.code == code.as_str();
-        // Of these the page has the facts in the reader's language.
+        // For these codes the page already shows the details in the reader's language.
         let detail = if is(Code::Delay) || is(Code::Rejected) || is(Code::Frozen) {
             ""
         } else {
             &reason.message
         };
-        // What is said of missing approvals without naming anybody is the risk gate's word.
+        // Missing approvals without named approvers are a demand of the risk gate.
         if is(Code::ApprovalsMissing) && reason.remedy.is_empty() {
             return Some(Fact::new(t.say("request.gate"), detail));
         }
@@ -106,12 +106,12 @@ fn why(t: Text, record: &Record) -> Vec<Fact> {
     missing.chain(reasons).chain(failure).collect()
 }
 
-/// Whether a group still lacks this person's approval.
+/// Returns whether a group still lacks this person's approval.
 fn is_missing(record: &Record, person: &String) -> bool {
     groups(record).any(|need| need.candidates.contains(person))
 }
 
-/// Each person's last word.
+/// Returns each person's latest vote.
 fn votes(t: Text, record: &Record) -> Vec<Vote<'_>> {
     let votes = record.status.approvals.iter().filter_map(|vote| {
         let (tone, key) = match vote.decision.as_str() {
@@ -168,7 +168,7 @@ fn facts(t: Text, payment: &Payment) -> Vec<Fact> {
         .collect()
 }
 
-/// What each meter that a payment can touch is about, by the text of its scope.
+/// Maps the scope text of each limit counter that a payment can affect to its scope and asset.
 fn scopes(payment: &Payment, chain: Chain) -> BTreeMap<String, (Scope, Option<Asset>)> {
     let mut all = BTreeMap::new();
     let fee = (Asset::Native, None);
@@ -215,7 +215,7 @@ fn limits(
                 &[
                     &said(*limit),
                     &t.name("scope", scope.as_str()),
-                    &words::period(t, meter.window()),
+                    &display::period(t, meter.window()),
                 ],
             ),
             percent_before: percent(*left),
@@ -234,7 +234,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (status, waits) = (&record.status, record.state == State::Announced);
     let reading = match calls.readings(id).await {
         Ok(readings) => Reading::new(t, &readings),
-        // It does not decode, or today's policy has its wallet or initiator no more.
+        // It does not decode, or its wallet or initiator is no longer in the policy.
         Err(_) => Reading { details: status.intent_lines.clone(), ..Reading::default() },
     };
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
@@ -255,7 +255,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             |it| Summary::of(t, document, &Labels::new(document), it),
         ),
         facts: payment.map(|it| facts(t, it)).unwrap_or_default(),
-        state: words::state(t, record.state),
+        state: display::state(t, record.state),
         why,
         votes: votes(t, &record),
         inherited_approvers: version

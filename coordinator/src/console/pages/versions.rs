@@ -4,8 +4,8 @@ use quorate_policy::{document::Document, reading::Labels};
 
 use crate::{
     console::{
+        display::{self, Mark, Summary, Time},
         text::Text,
-        words::{self, Mark, Summary, Time},
     },
     store::{
         RequestId,
@@ -36,7 +36,7 @@ pub(super) fn rows(t: Text, document: &Document, payment: &Payment) -> Vec<Versi
         VersionRow {
             id: version.id,
             title: t.one(key, number),
-            state: words::state(t, version.state),
+            state: display::state(t, version.state),
             time: Time::at(version.created_ms),
             summary: summary.sentence(t),
             approvers: approvers(t, version),

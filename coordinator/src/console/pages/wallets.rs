@@ -1,4 +1,4 @@
-//! Our wallets, and where they may pay to.
+//! The page that lists the wallets and the allowed recipients.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use quorate_proto::v1;
 use crate::{
     clock,
     console::{
-        aside,
+        display::{self, Time},
+        run_blocking,
         text::Text,
         visit::{Outcome, Visit},
-        words::{self, Time},
     },
 };
 
@@ -21,16 +21,16 @@ use crate::{
 struct Page<'a> {
     t: Text,
     wallets: Vec<v1::WalletInfo>,
-    /// With the names of their assets.
+    /// Each allowed recipient, with the names of its assets.
     recipients: Vec<(&'a AddressEntry, String)>,
     now_ms: u64,
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document, asking) = (visit.guest.t, visit.document(), Arc::clone(&visit));
-    let wallets = aside(move || asking.calls.wallets()).await??;
+    let wallets = run_blocking(move || asking.calls.wallets()).await??;
     let assets = |entry: &AddressEntry| {
-        t.list(entry.assets.iter().map(|asset| words::asset(document, entry.chain, *asset)))
+        t.list(entry.assets.iter().map(|asset| display::asset(document, entry.chain, *asset)))
     };
     let recipients = document.addresses().iter().map(|entry| (entry, assets(entry))).collect();
     visit

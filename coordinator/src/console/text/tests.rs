@@ -8,7 +8,7 @@ use quorate_policy::{
 use super::*;
 use crate::state::State;
 
-/// Every key with the blanks of its sentence, without the sentences for single numbers.
+/// Returns every key with its placeholders, leaving out the special forms for single numbers.
 fn shape(file: &str) -> BTreeSet<(String, Vec<usize>)> {
     DeTable::parse(file).unwrap();
     let blanks = |text: &str| (0..10).filter(|n| text.contains(&format!("{{{n}}}"))).collect();
@@ -17,7 +17,7 @@ fn shape(file: &str) -> BTreeSet<(String, Vec<usize>)> {
 }
 
 #[test]
-fn every_language_says_everything() {
+fn every_language_has_every_key() {
     let english = shape(LANGUAGES[0].1);
     for (tag, file) in LANGUAGES {
         let own = shape(file);
@@ -27,7 +27,7 @@ fn every_language_says_everything() {
 }
 
 #[test]
-fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
+fn every_used_key_exists_and_none_is_unused() {
     let mut source = String::new();
     for folder in ["templates", "src/console", "src/console/assets", "src/console/pages"] {
         for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
@@ -56,8 +56,8 @@ fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
 }
 
 #[test]
-fn the_language_is_the_most_wanted_one_that_there_is() {
-    for (wishes, tag) in [
+fn the_most_preferred_available_language_is_chosen() {
+    for (preferences, tag) in [
         ("", "en"),
         ("de, ZH-cn;q=0.8, en;q=0.75", "zh-Hans"),
         ("en;q=0.5,zh", "zh-Hans"),
@@ -65,11 +65,11 @@ fn the_language_is_the_most_wanted_one_that_there_is() {
         ("zh;q=0.0", "en"),
         (";;,<b>", "en"),
     ] {
-        assert_eq!(Text::choose(wishes).tag(), tag, "{wishes}");
+        assert_eq!(Text::choose(preferences).tag(), tag, "{preferences}");
     }
 }
 
 #[test]
-fn a_value_fills_no_blank() {
+fn placeholders_in_values_are_not_expanded() {
     assert_eq!(Text(ENGLISH).fill("payment.to", &[&"{1}", &"{0}"]), "{1} to {0}");
 }

@@ -1,6 +1,8 @@
-//! Rounds of cosigning: each log's latest checkpoint goes to every other party, and their cosignatures go back.
+//! Cosigning rounds: each log's latest checkpoint is sent to every other party, and their
+//! cosignatures are sent back.
 //!
-//! The coordinator only carries signed texts. What it keeps here saves calls; a witness that holds something else says so.
+//! The coordinator only relays signed texts. The state kept here is a cache that saves calls; a
+//! witness that holds a different checkpoint reports it.
 
 use std::{
     collections::BTreeMap,
@@ -14,41 +16,44 @@ use quorate_proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, Witnes
 
 use super::Audit;
 
-/// The coordinator among the numbers of the nodes.
+/// The coordinator's party number. Nodes are numbered from 1.
 pub(super) const COORDINATOR: u16 = 0;
-/// Between two rounds that nobody has asked for.
-const PAUSE: Duration = Duration::from_secs(5);
-/// Between the beginnings of two rounds that callers have asked for: a receipt for every payment must not make a round for each.
-const SPACING: Duration = Duration::from_millis(250);
-/// A party that takes longer over one call is left out of the round.
-const CALL: Duration = Duration::from_secs(3);
-/// How often a round is gone through while witnesses hold other checkpoints than was thought: other coordinators have rounds too.
+/// Interval between periodic rounds.
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+/// Minimum interval between the starts of on-demand rounds, so that fetching a signing receipt for
+/// every payment does not cause a round for each.
+const MIN_ROUND_SPACING: Duration = Duration::from_millis(250);
+/// A party that takes longer to answer one call is left out of the round.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum passes per round. A pass is repeated when a witness holds an unexpected checkpoint,
+/// which happens because other coordinators run rounds too.
 const PASSES: usize = 3;
 
-/// What a witness has last said of a log.
+/// A witness's last reported state for one log.
 #[derive(Default)]
-struct Word {
-    /// The checkpoint that it holds; empty for none.
+struct WitnessState {
+    /// The checkpoint that the witness holds; empty for none.
     held: String,
     cosignature: Option<Cosignature>,
     refusal: WitnessRefusal,
-    /// The root of the checkpoint about which nothing is left to be done with this witness.
+    /// The root of the checkpoint for which the exchange with this witness is complete.
     settled: Option<[u8; 32]>,
 }
 
-struct Known {
+struct LogState {
     checkpoint: Checkpoint,
-    words: BTreeMap<u16, Word>,
+    witnesses: BTreeMap<u16, WitnessState>,
 }
 
 #[derive(Default)]
 pub(super) struct Rounds {
-    /// Held during a round. When the last one began that had everything published first.
+    /// Locked during a round. Holds the start time of the last round that had all logs published
+    /// first.
     fresh: tokio::sync::Mutex<Option<Instant>>,
-    logs: Mutex<BTreeMap<u16, Known>>,
+    logs: Mutex<BTreeMap<u16, LogState>>,
 }
 
-/// An offer on its way to a witness: whose log, and the offer.
+/// An offer for a witness, with the party number of the log's owner.
 type Offered = (u16, Offer);
 
 fn party(number: u16) -> Party {
@@ -59,13 +64,14 @@ fn party(number: u16) -> Party {
 }
 
 impl Rounds {
-    fn logs(&self) -> MutexGuard<'_, BTreeMap<u16, Known>> {
+    fn logs(&self) -> MutexGuard<'_, BTreeMap<u16, LogState>> {
         self.logs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a party's word for its latest checkpoint. A node must not pass a log off as another's, least of all as a coordinator's, which
-    /// no cluster file vouches for.
-    fn look(&self, number: u16, text: &str) -> Option<()> {
+    /// Records a party's latest checkpoint. Rejects a checkpoint of another party's log: a node
+    /// must not impersonate anyone, least of all a coordinator, whose key is not in the cluster
+    /// file.
+    fn record_checkpoint(&self, number: u16, text: &str) -> Option<()> {
         let checkpoint: Checkpoint = text.parse().ok()?;
         if checkpoint.origin().party() != party(number) {
             return None;
@@ -73,19 +79,20 @@ impl Rounds {
         let mut logs = self.logs();
         let before = logs.remove(&number);
         let before = before.filter(|known| known.checkpoint.origin() == checkpoint.origin());
-        let words = before.map(|known| known.words).unwrap_or_default();
-        logs.insert(number, Known { checkpoint, words });
+        let witnesses = before.map(|known| known.witnesses).unwrap_or_default();
+        logs.insert(number, LogState { checkpoint, witnesses });
         Some(())
     }
 
-    /// The witnesses that have not seen a log as it is, each with what it holds.
+    /// Returns the witnesses that have not seen a log's latest checkpoint, each with the one it
+    /// holds.
     fn due(&self, log: u16, present: &[u16]) -> Vec<(u16, String)> {
         let logs = self.logs();
         let Some(known) = logs.get(&log) else {
             return Vec::new();
         };
         let others = present.iter().filter(|witness| **witness != log);
-        let due = others.filter_map(|witness| match known.words.get(witness) {
+        let due = others.filter_map(|witness| match known.witnesses.get(witness) {
             Some(word) if word.settled.as_ref() == Some(known.checkpoint.root()) => None,
             word => Some((*witness, word.map(|it| it.held.clone()).unwrap_or_default())),
         });
@@ -98,14 +105,14 @@ impl Rounds {
         is_own.then_some(offer)
     }
 
-    fn change(&self, log: u16, witness: u16, change: impl FnOnce(&mut Word)) {
+    fn update_witness(&self, log: u16, witness: u16, change: impl FnOnce(&mut WitnessState)) {
         if let Some(known) = self.logs().get_mut(&log) {
-            change(known.words.entry(witness).or_default());
+            change(known.witnesses.entry(witness).or_default());
         }
     }
 
-    /// Takes a verdict in. The cosignature, if there is one for the log to keep.
-    fn hear(
+    /// Records a witness's verdict. Returns the cosignature to pass to the log, if any.
+    fn record_verdict(
         &self,
         witness: u16,
         (log, offer): &Offered,
@@ -116,9 +123,9 @@ impl Rounds {
         let cosignature = cosignature.filter(|it| {
             it.witness() == party(witness) && it.checkpoint().root() == checkpoint.root()
         });
-        // Nobody could tell a coordinator's cosignature from anybody's.
+        // A coordinator's cosignature is not passed on, because nobody could authenticate it.
         let passed_on = cosignature.clone().filter(|_| witness != COORDINATOR);
-        self.change(*log, witness, |word| {
+        self.update_witness(*log, witness, |word| {
             word.refusal = refusal;
             match refusal {
                 WitnessRefusal::Stale => {
@@ -140,7 +147,7 @@ impl Rounds {
     }
 
     fn list(&self) -> Vec<v1::LogInfo> {
-        let witness = |(node, word): (&u16, &Word)| {
+        let witness = |(node, word): (&u16, &WitnessState)| {
             let cosignature = word.cosignature.as_ref();
             v1::LogWitness {
                 node: (*node).into(),
@@ -149,8 +156,8 @@ impl Rounds {
                 refusal: word.refusal.into(),
             }
         };
-        let log = |(node, known): (&u16, &Known)| {
-            let nodes = known.words.iter().filter(|(by, _)| **by != COORDINATOR);
+        let log = |(node, known): (&u16, &LogState)| {
+            let nodes = known.witnesses.iter().filter(|(by, _)| **by != COORDINATOR);
             v1::LogInfo {
                 node: (*node).into(),
                 origin: known.checkpoint.origin().to_string(),
@@ -164,43 +171,43 @@ impl Rounds {
 }
 
 impl Audit {
-    /// The logs as the last round has left them.
+    /// Returns the state of all logs after the last round.
     pub(crate) fn logs(&self) -> Vec<v1::LogInfo> {
         self.rounds.list()
     }
 
-    pub(super) async fn keep_cosigned(&self) {
+    pub(super) async fn cosign_periodically(&self) {
         loop {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ROUND_INTERVAL).await;
             let _turn = self.rounds.fresh.lock().await;
             self.round(false).await;
         }
     }
 
-    /// Has everything cosigned that any party has appended by now. Callers that wait together share a round.
+    /// Collects cosignatures for everything appended so far. Concurrent callers share a round.
     pub(super) async fn cosign_now(&self) {
         let asked = Instant::now();
         let mut fresh = self.rounds.fresh.lock().await;
         if fresh.is_none_or(|begun| begun <= asked) {
-            let since = fresh.map_or(SPACING, |begun| begun.elapsed());
-            tokio::time::sleep(SPACING.saturating_sub(since)).await;
+            let since = fresh.map_or(MIN_ROUND_SPACING, |begun| begun.elapsed());
+            tokio::time::sleep(MIN_ROUND_SPACING.saturating_sub(since)).await;
             let begun = Instant::now();
             self.round(true).await;
             *fresh = Some(begun);
         }
     }
 
-    /// This coordinator and every node of its cluster file.
+    /// Returns the party numbers of this coordinator and of every node in the cluster file.
     pub(super) fn parties(&self) -> impl Iterator<Item = u16> {
         let nodes = self.cluster.nodes.iter().map(|node| node.index);
         core::iter::once(COORDINATOR).chain(nodes)
     }
 
-    /// Makes calls side by side. The answers of those that have given one in time.
+    /// Makes the calls concurrently and returns the answers that arrive in time.
     async fn ask_parties(&self, calls: Vec<(u16, WitnessCall)>) -> BTreeMap<u16, WitnessAnswer> {
         let mut asked = Vec::new();
         for (number, call) in calls {
-            asked.push(tokio::time::timeout(CALL, self.ask_party(number, call)));
+            asked.push(tokio::time::timeout(CALL_TIMEOUT, self.ask_party(number, call)));
         }
         let answers = join_all(asked).await.into_iter();
         answers.flatten().flatten().collect()
@@ -227,19 +234,20 @@ impl Audit {
         let mut present: Vec<u16> = answers
             .iter()
             .filter_map(|(number, answer)| {
-                let looked = self.rounds.look(*number, &answer.checkpoint);
+                let looked = self.rounds.record_checkpoint(*number, &answer.checkpoint);
                 looked.map(|()| *number)
             })
             .collect();
         for _ in 0..PASSES {
             let offers = self.gather_offers(&mut present).await;
-            if !self.have_cosigned(offers, &mut present).await {
+            if !self.exchange_cosignatures(offers, &mut present).await {
                 return;
             }
         }
     }
 
-    /// As [`Self::ask_parties`]. Who does not answer is not waited for again in this round.
+    /// Like [`Self::ask_parties`], and drops parties that do not answer from `present` for this
+    /// round.
     async fn ask_present(
         &self,
         calls: Vec<(u16, WitnessCall)>,
@@ -253,7 +261,7 @@ impl Audit {
         answers
     }
 
-    /// The offers that are due, by witness.
+    /// Collects the outstanding offers, by witness.
     async fn gather_offers(&self, present: &mut Vec<u16>) -> BTreeMap<u16, Vec<Offered>> {
         let rounds = &self.rounds;
         let (mut calls, mut due) = (Vec::new(), BTreeMap::new());
@@ -267,22 +275,24 @@ impl Audit {
         }
         let mut offers: BTreeMap<u16, Vec<Offered>> = BTreeMap::new();
         for (log, answer) in self.ask_present(calls, present).await {
-            // It may have grown since.
-            rounds.look(log, &answer.checkpoint);
+            // The log may have grown in the meantime.
+            rounds.record_checkpoint(log, &answer.checkpoint);
             let witnesses = due.remove(&log).unwrap_or_default();
             for (witness, text) in witnesses.into_iter().zip(&answer.offers) {
                 match rounds.offer(log, text) {
                     Some(offer) => offers.entry(witness).or_default().push((log, offer)),
-                    // What the witness said that it holds may be the reason; it is asked again.
-                    None => rounds.change(log, witness, |word| word.held.clear()),
+                    // The checkpoint that the witness reported may be the cause, so it is asked
+                    // again.
+                    None => rounds.update_witness(log, witness, |word| word.held.clear()),
                 }
             }
         }
         offers
     }
 
-    /// Takes offers to their witnesses, and cosignatures back. Whether some witness wants an offer from another checkpoint.
-    async fn have_cosigned(
+    /// Sends offers to their witnesses and cosignatures back to the logs. Returns whether a witness
+    /// needs an offer from a different checkpoint.
+    async fn exchange_cosignatures(
         &self,
         mut offers: BTreeMap<u16, Vec<Offered>>,
         present: &mut Vec<u16>,
@@ -302,7 +312,7 @@ impl Audit {
             let offers = offers.remove(&witness).unwrap_or_default();
             for (offered, verdict) in offers.iter().zip(&answer.verdicts) {
                 is_stale |= verdict.refusal() == WitnessRefusal::Stale;
-                if let Some(cosignature) = rounds.hear(witness, offered, verdict) {
+                if let Some(cosignature) = rounds.record_verdict(witness, offered, verdict) {
                     let of_log = given.entry(offered.0).or_default();
                     of_log.push((witness, cosignature));
                 }
@@ -319,7 +329,7 @@ impl Audit {
         for log in self.ask_present(calls, present).await.into_keys() {
             for (witness, cosignature) in given.remove(&log).unwrap_or_default() {
                 let root = *cosignature.checkpoint().root();
-                rounds.change(log, witness, |word| word.settled = Some(root));
+                rounds.update_witness(log, witness, |word| word.settled = Some(root));
             }
         }
         is_stale

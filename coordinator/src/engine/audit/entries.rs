@@ -1,4 +1,4 @@
-//! The entry for a row of the trail: the row, and what the store knows beside it.
+//! Builds the audit entry for a row of the event table, adding details from the store.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,7 +14,7 @@ use crate::{
     store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
 };
 
-/// What kind of entry the trail's word for a step makes.
+/// Maps an event name to the kind of its audit entry.
 fn kind(word: &str) -> Kind {
     match word {
         "submit" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
@@ -32,14 +32,14 @@ fn kind(word: &str) -> Kind {
     }
 }
 
-/// Reads what one batch of rows is about, each request once.
-pub(super) struct Sources<'e> {
+/// Builds the entries of one batch of rows, reading each request at most once.
+pub(super) struct EntryBuilder<'e> {
     store: &'e dyn Store,
-    /// `None` for one that the store has archived or forgotten.
+    /// `None` for a request that the store has archived or deleted.
     requests: BTreeMap<RequestId, Option<Arc<Record>>>,
 }
 
-impl<'e> Sources<'e> {
+impl<'e> EntryBuilder<'e> {
     pub(super) const fn new(store: &'e dyn Store) -> Self {
         Self { store, requests: BTreeMap::new() }
     }
@@ -88,7 +88,7 @@ impl<'e> Sources<'e> {
             ("freeze" | "unfreeze" | "suspend" | "retire", _) => {
                 let rows = store.orders().await?;
                 let mut orders = rows.iter().filter(|order| order.accepted_ms == row.at_ms);
-                // Of two in one millisecond it is not known which this is.
+                // Two actions in the same millisecond cannot be told apart.
                 match (orders.next(), orders.next()) {
                     (Some(order), None) => by(entry, people(&order.statements)),
                     _ => entry,
@@ -117,7 +117,7 @@ impl<'e> Sources<'e> {
         if let Some(known) = self.requests.get(&id) {
             return Ok(known.clone());
         }
-        // From the store: what is in memory may be older than the row.
+        // Read from the store, because the copy in memory may be older than the row.
         let record = match self.store.request(id).await {
             Ok(record) => Some(Arc::new(record)),
             Err(error @ StoreError::Unavailable(_)) => return Err(error),
@@ -152,7 +152,7 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
         "deny" => {
             let reasons = status.reasons.iter().map(|reason| reason.message.as_str());
             let reason = reasons.collect::<Vec<_>>().join("; ");
-            // One that a freeze refused may have been submitted again since.
+            // A request denied because of a freeze may have been submitted again since.
             let is_denied = record.state == crate::state::State::Denied;
             entry.with("reason", is_denied.then_some(reason))
         }

@@ -1,26 +1,27 @@
-//! Copies the store's audit trail into the log, row by row and each row once.
+//! Copies the store's event table into the audit log, each row exactly once.
 //!
-//! The trail is written in the same transaction as what it tells of, and has the steps of all coordinators of a database. With each entry the
-//! log keeps the number and the hash of its row, so after a crash the copy goes on exactly where the log ends.
+//! An event is written in the same transaction as the change it describes, and the table has the
+//! events of all coordinators that share the database. Each log entry carries the number and hash
+//! of its row, so after a crash the copy resumes exactly where the log ends.
 
 use quorate_audit::{Kind, Log, Query};
 
-use super::{Audit, entries::Sources};
+use super::{Audit, entries::EntryBuilder};
 use crate::store::{EventRow, StoreError};
 
-/// Rows that are read at one time.
+/// Rows read per query.
 const BATCH: u32 = 256;
 
-/// How far the copy has come.
+/// Progress of the copy.
 #[derive(Default)]
-pub(super) struct Copied {
-    /// The mark of the log that was found not to be of this trail, and the row after which the two part.
-    parted: Option<(u128, u64)>,
+pub(super) struct CopyProgress {
+    /// The log's mark that did not match this event table, and the last row that both share.
+    diverged: Option<(u128, u64)>,
     is_failing: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Halt {
+enum CopyError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
@@ -29,7 +30,7 @@ enum Halt {
     Task(#[from] tokio::task::JoinError),
 }
 
-/// The number of a row, then the beginning of its hash.
+/// Packs a row's number and the first 8 bytes of its hash.
 fn mark(row: &EventRow) -> u128 {
     let hash = row.hash.first_chunk().copied().unwrap_or_default();
     (u128::from(row.seq) << 64) | u128::from(u64::from_be_bytes(hash))
@@ -39,12 +40,12 @@ fn number(mark: u128) -> u64 {
     u64::try_from(mark >> 64).unwrap_or(u64::MAX)
 }
 
-/// What an entry keeps of the hash of its row.
+/// Returns the hash prefix that an entry stores for its row.
 pub(super) fn short_hash(row: &EventRow) -> String {
     hex::encode(row.hash.first_chunk::<8>().copied().unwrap_or_default())
 }
 
-/// Blocks.
+/// Returns whether the log has an entry for the row. Does blocking I/O.
 fn has(log: &Log, row: &EventRow) -> Result<bool, quorate_audit::Error> {
     let mut query = Query::default();
     query.since_ms = Some(row.at_ms);
@@ -59,8 +60,8 @@ fn has(log: &Log, row: &EventRow) -> Result<bool, quorate_audit::Error> {
 }
 
 impl Audit {
-    /// Copies all rows that are there. False if it could not; the next call goes on.
-    pub(super) async fn copy_trail(&self) -> bool {
+    /// Copies all outstanding rows. Returns false on failure; the next call resumes.
+    pub(super) async fn copy_events(&self) -> bool {
         let Some(log) = self.recorder.log() else {
             return true;
         };
@@ -69,18 +70,18 @@ impl Audit {
         if let Err(error) = &outcome
             && !copied.is_failing
         {
-            tracing::error!(%error, "the audit log falls behind the trail in the store; it catches up by itself");
+            tracing::error!(%error, "failed to copy events to the audit log; will retry");
         }
         copied.is_failing = outcome.is_err();
         outcome.is_ok()
     }
 
-    /// Whether the log has, on disk, all that the trail has: only then may the store let go of anything.
-    pub(in crate::engine) async fn trail_is_copied(&self) -> bool {
-        self.copy_trail().await && self.recorder.flush().await.is_ok()
+    /// Returns whether every event is durably in the log. Only then may the store delete anything.
+    pub(in crate::engine) async fn events_are_copied(&self) -> bool {
+        self.copy_events().await && self.recorder.flush().await.is_ok()
     }
 
-    async fn copy_rows(&self, log: &Log, copied: &mut Copied) -> Result<(), Halt> {
+    async fn copy_rows(&self, log: &Log, copied: &mut CopyProgress) -> Result<(), CopyError> {
         loop {
             let (after, rows) = self.next_rows(log, copied).await?;
             let missed = rows.first().map(|first| first.seq.saturating_sub(1));
@@ -93,11 +94,11 @@ impl Audit {
                     .with("until", until);
                 self.recorder.note_folded(entry);
             }
-            let mut sources = Sources::new(&*self.store);
+            let mut sources = EntryBuilder::new(&*self.store);
             for row in &rows {
                 let entry = sources.entry(row).await?;
                 if log.append_marked(entry.clone(), mark(row)).is_err() {
-                    // A long trail is read faster than it is written.
+                    // A long event table is read faster than the log can write it.
                     log.flush().await?;
                     drop(log.append_marked(entry, mark(row))?);
                 }
@@ -108,17 +109,17 @@ impl Audit {
         }
     }
 
-    /// The last row that the log has of this trail, and rows that follow it.
+    /// Returns the number of the last row copied from this event table, and the rows after it.
     async fn next_rows(
         &self,
         log: &Log,
-        copied: &mut Copied,
-    ) -> Result<(u64, Vec<EventRow>), Halt> {
-        let after = match (log.mark(), copied.parted) {
+        copied: &mut CopyProgress,
+    ) -> Result<(u64, Vec<EventRow>), CopyError> {
+        let after = match (log.mark(), copied.diverged) {
             (None, _) => 0,
-            (Some(last), Some((parted, after))) if parted == last => after,
+            (Some(last), Some((diverged, after))) if diverged == last => after,
             (Some(last), _) => {
-                // With the last one that was copied, to see that it is still the same trail.
+                // Include the last copied row, to check that this is still the same table.
                 let after = number(last);
                 let mut rows = self.store.events(after.saturating_sub(1), BATCH).await?;
                 let is_same = |first: &EventRow| first.seq > after || mark(first) == last;
@@ -127,16 +128,17 @@ impl Audit {
                     return Ok((after, rows));
                 }
                 let common = self.last_common_row(log, after).await?;
-                self.note_other_trail(after, common);
-                copied.parted = Some((last, common));
+                self.alert_event_table_replaced(after, common);
+                copied.diverged = Some((last, common));
                 common
             }
         };
         Ok((after, self.store.events(after, BATCH).await?))
     }
 
-    /// Of a store that was lost or put back: the last row that the log has, below one that it has not. Zero for none.
-    async fn last_common_row(&self, log: &Log, differs: u64) -> Result<u64, Halt> {
+    /// Finds the last row before `differs` that the log has, after the store was lost or restored.
+    /// Returns zero for none.
+    async fn last_common_row(&self, log: &Log, differs: u64) -> Result<u64, CopyError> {
         log.flush().await?;
         let first = self.store.events(0, 1).await?;
         let archived = first.first().map_or(0, |first| first.seq.saturating_sub(1));
@@ -155,7 +157,7 @@ impl Audit {
         Ok(common)
     }
 
-    fn note_other_trail(&self, copied: u64, common: u64) {
+    fn alert_event_table_replaced(&self, copied: u64, common: u64) {
         let reason = "the trail in the store does not continue the one in this log: the store was lost, put back or edited";
         tracing::error!(copied, common, "alert: {reason}");
         let entry = self

@@ -1,4 +1,5 @@
-//! What all logs say about one request, with proofs. The coordinator gathers them and vouches for nothing.
+//! Collects the entries of all logs about one request, with inclusion proofs. The coordinator is
+//! not trusted for any of them.
 
 use std::{
     collections::BTreeMap,
@@ -20,62 +21,63 @@ use crate::{
     store::{Record, RequestId, StoreError},
 };
 
-/// How long fresh cosignatures are waited for. After that, entries are proved against the checkpoints that there are.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long a party's search may take, with the wait for its turn.
-const SEARCH: Duration = Duration::from_secs(10);
-/// Searches that one party is asked for at a time, so that the calls of a round never wait behind many.
-const TURNS: usize = 2;
+/// Time to wait for fresh cosignatures. After that, the existing checkpoints are used.
+const COSIGN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for one party's search, including the wait for a slot.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum concurrent searches per party, so that cosigning calls never queue behind many.
+const SLOTS_PER_PARTY: usize = 2;
 
-/// Each party has turns of its own: a slow one keeps nobody from asking the others.
+/// Search slots per party, so that a slow party does not delay the others.
 #[derive(Default)]
-pub(super) struct Searches(Mutex<BTreeMap<u16, Arc<Semaphore>>>);
+pub(super) struct SearchSlots(Mutex<BTreeMap<u16, Arc<Semaphore>>>);
 
-impl Searches {
-    fn turns(&self, party: u16) -> Arc<Semaphore> {
+impl SearchSlots {
+    fn slots(&self, party: u16) -> Arc<Semaphore> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Arc::new(Semaphore::new(TURNS));
+        let new = || Arc::new(Semaphore::new(SLOTS_PER_PARTY));
         Arc::clone(all.entry(party).or_insert_with(new))
     }
 
-    /// What a party answers in time.
+    /// Runs a search in one of the party's slots. Returns `None` on timeout.
     async fn run<T>(&self, party: u16, search: impl Future<Output = Option<T>>) -> Option<T> {
         let in_turn = async {
-            let _turn = self.turns(party).acquire_owned().await.ok()?;
+            let _turn = self.slots(party).acquire_owned().await.ok()?;
             search.await
         };
-        tokio::time::timeout(SEARCH, in_turn).await.ok()?
+        tokio::time::timeout(SEARCH_TIMEOUT, in_turn).await.ok()?
     }
 }
 
 impl Audit {
-    /// Has the logs cosigned, and asks each party for its proofs. The coordinator's log contains the
-    /// signature, so it is left out unless `may_see_signatures` accepts the initiator.
+    /// Has the logs cosigned, and asks each party for its proofs. The coordinator's log contains
+    /// the signature, so it is left out unless `may_see_signatures` accepts the initiator.
     ///
     /// # Errors
-    /// `UNKNOWN` if neither the store nor a log has heard of the request; `UNAVAILABLE` for the store.
+    /// `UNKNOWN` if neither the store nor a log has heard of the request; `UNAVAILABLE` for the
+    /// store.
     pub(crate) async fn prove(
         &self,
         id: RequestId,
         may_see_signatures: impl FnOnce(Option<&str>) -> bool,
     ) -> Result<v1::RequestProof, Failure> {
         let fresh = async {
-            self.copy_trail().await;
+            self.copy_events().await;
             self.cosign_now().await;
         };
-        let _late = tokio::time::timeout(PATIENCE, fresh).await;
+        let _late = tokio::time::timeout(COSIGN_TIMEOUT, fresh).await;
         let mut proof = v1::RequestProof::default();
-        let record = self.stored(id).await?;
+        let record = self.read_request(id).await?;
         if let Some(record) = &record {
             proof.statements.clone_from(&record.approvals);
             if let Ok(replaced) = record.status.replaces.as_ref().try_into()
-                && let Some(earlier) = self.stored(RequestId::from_bytes(replaced)).await?
+                && let Some(earlier) = self.read_request(RequestId::from_bytes(replaced)).await?
             {
                 proof.replaced_intent = earlier.status.signed_intent;
                 proof.replaced_statements = earlier.approvals;
             }
         }
-        // An equal part for each, so that no node crowds the others out.
+        // Each party gets an equal share of the response size, so that none crowds out the others.
         let room = limits::ANSWER.saturating_sub(limits::SMALL);
         let room = room.saturating_sub(proof.encoded_len());
         let room = room.checked_div(self.parties().count()).unwrap_or_default();
@@ -109,8 +111,8 @@ impl Audit {
         Ok(proof)
     }
 
-    /// The logs outlive what the store has archived or lost.
-    async fn stored(&self, id: RequestId) -> Result<Option<Record>, Failure> {
+    /// Reads a request, which may be missing: the logs outlive archived and lost requests.
+    async fn read_request(&self, id: RequestId) -> Result<Option<Record>, Failure> {
         match self.store.request(id).await {
             Ok(record) => Ok(Some(record)),
             Err(StoreError::NotFound | StoreError::Archived { .. }) => Ok(None),
@@ -128,10 +130,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_slow_party_takes_only_its_own_turns() {
-        let searches = Searches::default();
+    async fn a_slow_party_blocks_only_its_own_slots() {
+        let searches = SearchSlots::default();
         let mut slow = Vec::new();
-        for _ in 0..TURNS {
+        for _ in 0..SLOTS_PER_PARTY {
             let mut search = Box::pin(searches.run(1, pending::<Option<()>>()));
             assert_eq!((&mut search).now_or_never(), None);
             slow.push(search);

@@ -1,4 +1,5 @@
-//! Orders of people: one of them stops everything or suspends a credential, a quorum resumes.
+//! Governance actions: one approver can freeze signing or suspend a credential; lifting a freeze
+//! takes a quorum.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,19 +15,19 @@ use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 use super::{Governance, decode_statement, verify_statement};
 use crate::{clock, engine::deadlines::Wake, links::Link};
 
-/// Statements in one order at most.
-const STATEMENTS_BOUND: usize = 64;
-/// The most freezes that a state names.
-const STANDING_BOUND: usize = 32;
-/// How long a node may take to judge and store an order.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum statements in one governance action.
+const MAX_STATEMENTS: usize = 64;
+/// Maximum freezes listed in a `FreezeState`.
+const MAX_LISTED_FREEZES: usize = 32;
+/// Timeout for a node to verify and store a governance action.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn name(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
 }
 
-/// The word for an order in the audit trail.
-pub(super) const fn word(kind: StatementKind) -> &'static str {
+/// Returns the name of a governance action in the event table.
+pub(super) const fn event_name(kind: StatementKind) -> &'static str {
     match kind {
         StatementKind::Freeze => "freeze",
         StatementKind::Suspend => "suspend",
@@ -35,19 +36,20 @@ pub(super) const fn word(kind: StatementKind) -> &'static str {
     }
 }
 
-pub(super) async fn give_order(link: &Link, statements: Vec<Bytes>) {
+pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
     if statements.is_empty() {
         return;
     }
     let order = coordinator_frame::Body::Order(v1::Order { statements });
-    if let Err(error) = link.call(order, ORDER_TIMEOUT).await {
-        tracing::warn!(node = link.index(), %error, "order not taken by the node");
+    if let Err(error) = link.call(order, ACTION_TIMEOUT).await {
+        tracing::warn!(node = link.index(), %error, "failed to send a governance action to the node");
     }
 }
 
 impl Governance {
-    /// Who stopped signing and since when, as long as it is stopped.
-    pub(in crate::engine) fn freeze_remark(&self) -> Option<String> {
+    /// Describes the current freeze: by whom and since when. Returns `None` if signing is not
+    /// frozen.
+    pub(in crate::engine) fn freeze_description(&self) -> Option<String> {
         let state = self.freeze_state();
         let end = match (state.frozen, state.lifts_ms) {
             (false, _) => return None,
@@ -59,7 +61,7 @@ impl Governance {
         Some(format!("signing was stopped by {by} at {since}{end}"))
     }
 
-    /// The state of the switch.
+    /// Returns the current freeze state.
     pub(crate) fn freeze_state(&self) -> v1::FreezeState {
         let now = Moment::of_wall(clock::now_ms());
         let records = self.policies.records();
@@ -70,7 +72,7 @@ impl Governance {
         };
         let standing = records.standing(&now);
         let by = standing.last().map(|last| last.by.clone());
-        let standing = standing.into_iter().take(STANDING_BOUND);
+        let standing = standing.into_iter().take(MAX_LISTED_FREEZES);
         let standing = standing.map(|one| v1::Standing {
             record: name(&one.record),
             by: one.by,
@@ -85,7 +87,7 @@ impl Governance {
         }
     }
 
-    /// The credentials whose word does not count.
+    /// Returns the suspended credentials.
     pub(crate) fn suspended(&self) -> Vec<v1::Suspended> {
         let now = Moment::of_wall(clock::now_ms());
         let records = self.policies.records();
@@ -99,30 +101,32 @@ impl Governance {
         suspended.collect()
     }
 
-    /// Follows an order, durably, and passes it to every connected node. Exactly the statements of `kinds` are accepted.
+    /// Applies a governance action durably and sends it to every connected node. Only statements of
+    /// `kinds` are accepted.
     ///
     /// # Errors
     /// `MALFORMED`, `NOT_AUTHORISED`, `REPLAYED`, or `CONFLICT` if nothing is frozen.
-    pub(crate) async fn order(
+    pub(crate) async fn apply_actions(
         self: &Arc<Self>,
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
     ) -> Result<(), Failure> {
         let resumes = kinds.contains(&StatementKind::Unfreeze);
-        if resumes || statements.is_empty() || statements.len() > STATEMENTS_BOUND {
-            return self.follow_order_of(statements, kinds).await;
+        if resumes || statements.is_empty() || statements.len() > MAX_STATEMENTS {
+            return self.apply_action(statements, kinds).await;
         }
-        // What one person may order alone is an order of its own, however many come together.
+        // A statement that needs no quorum is an action of its own, even if several arrive
+        // together.
         let mut outcome = Ok(());
         for alone in statements.chunks(1) {
-            let done = self.follow_order_of(alone.to_vec(), kinds).await;
-            // One that is refused keeps none of the others from stopping something.
+            let done = self.apply_action(alone.to_vec(), kinds).await;
+            // A refused statement must not keep the others from taking effect.
             outcome = outcome.and(done);
         }
         outcome
     }
 
-    async fn follow_order_of(
+    async fn apply_action(
         self: &Arc<Self>,
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
@@ -130,8 +134,8 @@ impl Governance {
         let malformed = |message: String| {
             Failure::new(FailureCode::Malformed, message).hint("do not send it again")
         };
-        if statements.is_empty() || statements.len() > STATEMENTS_BOUND {
-            let message = format!("an order has 1 to {STATEMENTS_BOUND} statements");
+        if statements.is_empty() || statements.len() > MAX_STATEMENTS {
+            let message = format!("a governance action must have 1 to {MAX_STATEMENTS} statements");
             return Err(malformed(message));
         }
         let signed = statements
@@ -139,46 +143,47 @@ impl Governance {
             .map(|bytes| decode_statement(bytes))
             .collect::<Result<Vec<_>, _>>()?;
         if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
-            return Err(malformed("a statement is of another kind".to_owned()));
+            return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
         }
         let record = Record::order(signed.clone());
         let record = record.ok_or_else(|| {
             malformed(
-                "an order is one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
+                "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
             )
         })?;
         let _one_at_a_time = self.lock_administration().await;
         let now_ms = clock::now_ms();
         let (id, kind) = (record.id(), record.kind());
         if self.policies.records().follows(&id) {
-            let failure = Failure::new(FailureCode::Replayed, "this order was followed before");
-            return Err(failure.hint("sign a new one"));
+            let failure =
+                Failure::new(FailureCode::Replayed, "this governance action was already applied");
+            return Err(failure.hint("sign a new statement"));
         }
         if let [alone] = signed.as_slice()
             && record.only_stops()
             && alone.assertion().is_some()
         {
-            // The records would refuse it too, without saying what is wrong with the answer.
+            // The records would refuse it too, but without saying what is wrong with the assertion.
             verify_statement(&*self.policies.in_force(now_ms)?, alone)?;
         }
         let after = self.policies.with(record, now_ms)?;
-        self.note_sign_counts(&signed).await?;
-        self.keep_records(after, &[id]).await?;
+        self.record_sign_counts(&signed).await?;
+        self.store_records(after, &[id]).await?;
         let by = signed.first().map(SignedStatement::person);
-        tracing::warn!(order = word(kind), by, "order followed");
+        tracing::warn!(order = event_name(kind), by, "governance action applied");
         let resumes_ms = self.freeze_state().lifts_ms;
-        // Whoever waits for an approval hears that one of them counts no more.
-        self.deadlines.add(resumes_ms.max(now_ms), Wake::Everything);
+        // Evaluate waiting requests again, because one of their approvals may no longer count.
+        self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
         let told = self.links.all().into_iter().map(|link| {
             let statements = statements.clone();
-            async move { give_order(&link, statements).await }
+            async move { send_action(&link, statements).await }
         });
         futures_util::future::join_all(told).await;
         Ok(())
     }
 
-    /// Brings a node that knows of no records to the same position of the switch.
-    pub(super) async fn send_orders(&self, link: &Arc<Link>) {
+    /// Sends the current freeze state to a node whose build has no governance records.
+    pub(super) async fn send_freeze_state(&self, link: &Arc<Link>) {
         let theirs = link.status().and_then(|status| status.freeze.clone()).unwrap_or_default();
         let records = self.policies.records();
         let phase = records.phase(&Moment::of_wall(clock::now_ms()));
@@ -193,11 +198,11 @@ impl Governance {
             statements.map(|one| one.encode().into()).collect::<Vec<Bytes>>()
         };
         if !theirs.frozen && phase != Phase::Running {
-            give_order(link, latest(StatementKind::Freeze)).await;
+            send_action(link, latest(StatementKind::Freeze)).await;
         }
         let lifted = !matches!(phase, Phase::Frozen { .. });
         if lifted && theirs.lifts_ms == 0 && (theirs.frozen || phase != Phase::Running) {
-            give_order(link, latest(StatementKind::Unfreeze)).await;
+            send_action(link, latest(StatementKind::Unfreeze)).await;
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Sign counters of passkeys, checked where fresh answers come in.
+//! Checks the signature counters of passkeys when fresh assertions arrive.
 //!
-//! A counter that does not rise is a sign of a copied authenticator. Nodes cannot judge that: they verify a statement many times, long
-//! after, and in any order. Against replay they need no counter, since the challenge names one statement.
+//! A counter that does not increase indicates a cloned authenticator. Nodes cannot check this,
+//! because they verify a statement repeatedly, long afterwards and in any order. They need no
+//! counter against replay, since the challenge identifies one statement.
 
 use quorate_policy::{
     approval::Decision,
@@ -14,11 +15,12 @@ use super::Governance;
 use crate::{clock, error::from_store};
 
 impl Governance {
-    /// Notes the counter of a verified answer that was given just now, as for a sign-in. The latest answer may come again.
+    /// Records the counter of a verified, fresh assertion, such as a sign-in. The latest assertion
+    /// may be repeated.
     ///
     /// # Errors
-    /// `REPLAYED` if the counter has not risen.
-    pub(crate) async fn note_sign_count(
+    /// `REPLAYED` if the counter has not increased.
+    pub(crate) async fn record_sign_count(
         &self,
         passkey: &Passkey,
         assertion: &Assertion,
@@ -26,28 +28,31 @@ impl Governance {
         self.advance_sign_count(passkey, assertion, None).await
     }
 
-    /// Notes the counters of those statements that an enrolled passkey has signed. Whether any counts is for others to say.
+    /// Records the counters of the statements signed by an enrolled passkey. Does not check whether
+    /// a statement is authorised.
     ///
     /// # Errors
-    /// `REPLAYED` if a counter has not risen.
-    pub(in crate::engine) async fn note_sign_counts(
+    /// `REPLAYED` if a counter has not increased.
+    pub(in crate::engine) async fn record_sign_counts(
         &self,
         statements: &[SignedStatement],
     ) -> Result<(), Failure> {
         for signed in statements {
-            let Some((passkey, assertion)) = self.verified_answer(signed) else {
+            let Some((passkey, assertion)) = self.verified_assertion(signed) else {
                 continue;
             };
             let noted = match signed.statement() {
                 Statement::Approval(vote) if vote.decision == Decision::Approve => {
-                    self.note_sign_count(&passkey, &assertion).await
+                    self.record_sign_count(&passkey, &assertion).await
                 }
-                // If a copy has run ahead, the owner is the one who is behind, and must still be able to stop things.
+                // If a clone has advanced the counter, the owner is behind and must still be able
+                // to reject, cancel, freeze and suspend.
                 Statement::Approval(_)
                 | Statement::Cancel(_)
                 | Statement::Freeze(_)
                 | Statement::Suspend(_) => continue,
-                // A quorum's statements are collected for hours, while their signers go on using their passkeys.
+                // A quorum's statements are collected over hours, while their signers keep using
+                // their passkeys.
                 collected => {
                     self.advance_sign_count(
                         &passkey,
@@ -66,8 +71,9 @@ impl Governance {
         Ok(())
     }
 
-    /// A forged answer must not move a counter, or anybody could lock a passkey out.
-    fn verified_answer(&self, signed: &SignedStatement) -> Option<(Passkey, Assertion)> {
+    /// Verifies a statement's assertion. A forged one must not advance a counter, or anyone could
+    /// lock a passkey out.
+    fn verified_assertion(&self, signed: &SignedStatement) -> Option<(Passkey, Assertion)> {
         let assertion = signed.assertion()?;
         let policy = self.policy().ok()?;
         let (_, key) = policy.document().enrolled(signed.person(), signed.credential())?;
@@ -92,9 +98,9 @@ impl Governance {
             return Ok(());
         }
         let count = assertion.sign_count();
-        tracing::warn!(count, "the sign counter of a passkey has not risen");
+        tracing::warn!(count, "a passkey's signature counter did not increase");
         let message = format!(
-            "the sign counter in authenticator_data is {count}, and the passkey has shown as much before"
+            "the sign counter in authenticator_data is {count}, which is not above the passkey's previous value"
         );
         Err(Failure::new(FailureCode::Replayed, message).hint(
             "sign again; if that is refused too, the passkey may have been copied: suspend it",

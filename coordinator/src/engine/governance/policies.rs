@@ -1,4 +1,5 @@
-//! What people have decided, the policy in force, and handing documents to the nodes.
+//! The governance records in memory, the policy in force, and the installation of policies on the
+//! coordinator and the nodes.
 
 use std::{
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
@@ -36,32 +37,33 @@ use crate::{
 
 mod restrictions;
 
-/// Of the parts that make a change a loosening, so many are told.
+/// Maximum loosened items listed in the explanation of a delay.
 const MAX_PARTS: usize = 8;
-/// How long a node may take to judge and store a policy.
+/// Timeout for a node to verify and store a policy.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All that people have decided: the chain of policies, the switch, suspended credentials.
+/// The governance records in memory: the policy chain, freezes and suspended credentials.
 #[derive(Debug)]
-pub(super) struct Book(RwLock<Pages>);
+pub(super) struct RecordCache(RwLock<CacheState>);
 
 #[derive(Debug)]
-struct Pages {
+struct CacheState {
     records: records::Book,
-    /// The policy in force, shared; replaced when another comes into force or a credential is suspended.
+    /// Cache of the policy in force. Reset when another policy takes effect or a credential is
+    /// suspended.
     current: Option<Arc<Installed>>,
     rows: Vec<PolicyRow>,
     history: History,
-    /// Made of the history.
+    /// Derived from `history`.
     keepers: Arc<Keepers>,
 }
 
-fn none_yet() -> Failure {
+fn no_policy() -> Failure {
     Failure::new(FailureCode::NotYet, "no policy is installed")
-        .hint("an operator installs the first one")
+        .hint("ask an operator to install the first policy")
 }
 
-/// Reads a row back into what governance works with.
+/// Decodes a policy document's signatures and checks the size limits.
 fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocument, Failure> {
     let malformed = |message: String| {
         Failure::new(FailureCode::Malformed, message).hint("do not send it again")
@@ -77,14 +79,14 @@ fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocum
     Ok(SignedDocument { document: document.to_vec(), signatures })
 }
 
-/// What a refused record means to whoever handed it in.
+/// Converts the error of a refused record into a failure for the caller.
 fn refused(error: &RecordError) -> Failure {
     let code = match error {
         RecordError::Policy(GovernanceError::Document(_))
         | RecordError::Freeze(FreezeError::WrongKind { .. }) => FailureCode::Malformed,
         RecordError::Policy(GovernanceError::AlreadyInstalled { .. })
         | RecordError::Freeze(FreezeError::Replayed) => FailureCode::Replayed,
-        // Who has signed may; others have to as well.
+        // The signatures so far are valid, but more are needed.
         RecordError::Policy(GovernanceError::Quorum { ignored, .. })
         | RecordError::Freeze(FreezeError::Quorum { ignored, .. })
             if ignored.is_empty() =>
@@ -104,10 +106,10 @@ fn refused(error: &RecordError) -> Failure {
         RecordError::Freeze(_) | RecordError::Order(_) => FailureCode::NotAuthorised,
     };
     Failure::new(code, error.to_string())
-        .hint("what is in force stays; see what the message asks for")
+        .hint("nothing was changed; correct what the message describes")
 }
 
-/// The row of a policy document, as of the moment from which it counts.
+/// Builds the store row of a policy document accepted at `at_ms`.
 fn policy_row(signed: &SignedDocument, version: u64, at_ms: u64) -> PolicyRow {
     let signatures = signed.signatures.iter().map(|one| one.encode().into());
     PolicyRow {
@@ -123,15 +125,15 @@ fn check_is_version(request: &v1::InstallPolicy) -> Result<(), Failure> {
     if !Restriction::is_one(&request.document) {
         return Ok(());
     }
-    let message = "this is a restriction and no version of the policy";
-    Err(Failure::new(FailureCode::Malformed, message).hint("hand it in as a restriction"))
+    let message = "this document is a restriction, not a policy version";
+    Err(Failure::new(FailureCode::Malformed, message).hint("submit it as a restriction"))
 }
 
-impl Book {
-    /// Takes up what was decided before.
+impl RecordCache {
+    /// Restores the records from stored rows.
     ///
     /// # Errors
-    /// [`RunError::Mismatch`] if no policy follows from the cluster file, or one does not read any more.
+    /// [`RunError::Mismatch`] if no policy follows from the cluster file, or one cannot be parsed.
     pub(super) fn load(
         cluster: &ClusterFile,
         rows: Vec<(PolicyRow, Bytes)>,
@@ -163,7 +165,8 @@ impl Book {
             known.extend(orders.into_iter().map(|order| (order, at, decision.clone())));
         }
         let records = records::Book::restore(cluster.clone(), known);
-        // Who cannot read a document any more must not go on under the one before, which may permit more.
+        // If a document cannot be parsed, do not fall back to its predecessor, which may permit
+        // more.
         let lost = records.left_out().find(|(_, error)| match error {
             RecordError::Policy(GovernanceError::Document(_)) => true,
             RecordError::Policy(_) => records.newest().is_none(),
@@ -177,28 +180,28 @@ impl Book {
             let expected = &cluster.cluster_id;
             return Err(mismatch(format!("they are for cluster {found}, this is {expected}")));
         }
-        let mut pages = Pages {
+        let mut state = CacheState {
             records,
             current: None,
             rows: rows.into_iter().map(|(row, _)| row).collect(),
             history,
             keepers: Arc::default(),
         };
-        pages.follow();
-        Ok(Self(RwLock::new(pages)))
+        state.follow();
+        Ok(Self(RwLock::new(state)))
     }
 
-    /// Goes on with what is stored: another coordinator has added to it.
+    /// Replaces the records with the stored ones, after another coordinator has added to them.
     ///
     /// # Errors
-    /// `VERSION` if something of it does not read here.
+    /// `VERSION` if this build cannot read one of them.
     pub(super) fn reload(
         &self,
         cluster: &ClusterFile,
         rows: Vec<(PolicyRow, Bytes)>,
         orders: &[OrderRow],
     ) -> Result<(), Failure> {
-        let history = self.pages().history.of_nodes();
+        let history = self.state().history.of_nodes();
         let read = Self::load(cluster, rows, orders, history).map_err(|error| {
             Failure::new(FailureCode::Version, error.to_string()).hint("upgrade this coordinator")
         })?;
@@ -207,73 +210,73 @@ impl Book {
         Ok(())
     }
 
-    fn pages(&self) -> RwLockReadGuard<'_, Pages> {
+    fn state(&self) -> RwLockReadGuard<'_, CacheState> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Which nodes keep the limits, and have kept them.
+    /// Returns the current and past quota holders.
     pub(super) fn keepers(&self) -> Arc<Keepers> {
-        Arc::clone(&self.pages().keepers)
+        Arc::clone(&self.state().keepers)
     }
 
-    /// The policy in force.
+    /// Returns the policy in force.
     ///
     /// # Errors
     /// `NOT_YET` before the first one.
     pub(super) fn in_force(&self, now_ms: u64) -> Result<Arc<Installed>, Failure> {
         let now = Moment::of_wall(now_ms);
         {
-            let pages = self.pages();
-            let found = pages.records.in_force(&now).ok_or_else(none_yet)?;
-            let current = pages.current.as_ref();
+            let state = self.state();
+            let found = state.records.in_force(&now).ok_or_else(no_policy)?;
+            let current = state.current.as_ref();
             if let Some(current) = current.filter(|current| current.hash() == found.hash()) {
                 return Ok(Arc::clone(current));
             }
         }
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let found = pages.records.in_force(&now).ok_or_else(none_yet)?;
+        let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let found = state.records.in_force(&now).ok_or_else(no_policy)?;
         let current = Arc::new(found.clone());
-        pages.current = Some(Arc::clone(&current));
+        state.current = Some(Arc::clone(&current));
         Ok(current)
     }
 
-    /// The records as they are now.
+    /// Returns a copy of the current records.
     pub(super) fn records(&self) -> records::Book {
-        self.pages().records.clone()
+        self.state().records.clone()
     }
 
-    /// One hash over them; nodes that agree have the same.
-    pub(super) fn summary(&self) -> [u8; 32] {
-        self.pages().records.digest(&Moment::of_wall(clock::now_ms()))
+    /// Returns the digest of the records. Nodes with the same records report the same digest.
+    pub(super) fn digest(&self) -> [u8; 32] {
+        self.state().records.digest(&Moment::of_wall(clock::now_ms()))
     }
 
-    /// What the records would be with one that somebody hands in now.
+    /// Returns a copy of the records with a newly submitted one added.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why the record is refused.
     pub(super) fn with(&self, record: Record, now_ms: u64) -> Result<records::Book, Failure> {
         let after = self.records().with(record, Moment::of_wall(now_ms));
         after.map_err(|error| refused(&error))
     }
 
-    /// Goes on with these records.
+    /// Replaces the records and adds the rows of new policies.
     fn replace(&self, records: records::Book, rows: Vec<PolicyRow>) {
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        pages.records = records;
-        pages.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
-        pages.rows.extend(rows);
-        pages.follow();
+        let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        state.records = records;
+        state.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
+        state.rows.extend(rows);
+        state.follow();
     }
 
-    /// When the waiting policy comes into force, if one waits.
+    /// Returns the time at which the pending policy takes effect, if there is one.
     fn next_change(&self, now_ms: u64) -> Option<u64> {
-        let pages = self.pages();
-        let pending = pages.records.pending(&Moment::of_wall(now_ms))?;
+        let state = self.state();
+        let pending = state.records.pending(&Moment::of_wall(now_ms))?;
         Some(pending.effective_ms())
     }
 }
 
-impl Pages {
+impl CacheState {
     fn follow(&mut self) {
         self.current = None;
         self.history.follow(self.records.versions());
@@ -281,7 +284,8 @@ impl Pages {
     }
 }
 
-/// Runs a long computation, such as parsing or comparing policies, where it does not delay heartbeats.
+/// Runs a long computation, such as parsing or comparing policies, where it does not delay
+/// heartbeats.
 pub(super) async fn off_runtime<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
@@ -291,7 +295,7 @@ pub(super) async fn off_runtime<T: Send + 'static>(
     })
 }
 
-/// Why a document is not in force at once, one sentence each.
+/// Explains why a document does not take effect at once, one sentence per reason.
 fn waits(before: Option<&Installed>, installed: &Installed, now_ms: u64) -> Vec<String> {
     let document = installed.document();
     let mut waits = Vec::new();
@@ -332,12 +336,12 @@ fn info(row: &PolicyRow, effective_ms: u64, active: bool) -> v1::PolicyInfo {
 }
 
 impl Governance {
-    /// Stores the records that `after` has accepted, in this order, and goes on with `after`. The
-    /// caller holds the lock for administration.
+    /// Stores the `accepted` records in order, then makes `after` the current records. The caller
+    /// holds the administration lock.
     ///
     /// # Errors
-    /// Those of the store. The coordinator then goes on with what is stored.
-    pub(super) async fn keep_records(
+    /// A store failure. The coordinator then continues with the records that are stored.
+    pub(super) async fn store_records(
         self: &Arc<Self>,
         after: records::Book,
         accepted: &[RecordId],
@@ -363,7 +367,7 @@ impl Governance {
                         statements: statements.iter().map(|one| one.encode().into()).collect(),
                         state: decision,
                     };
-                    self.store.add_order(row, freeze::word(record.kind())).await
+                    self.store.add_order(row, freeze::event_name(record.kind())).await
                 }
             };
             if let Err(error) = stored {
@@ -377,7 +381,7 @@ impl Governance {
         Ok(())
     }
 
-    /// The policy in force, for the interface.
+    /// Returns the policy in force now.
     ///
     /// # Errors
     /// `NOT_YET` before the first one.
@@ -385,14 +389,14 @@ impl Governance {
         self.policies.in_force(clock::now_ms())
     }
 
-    /// Wakes everything when the waiting policy comes into force.
+    /// Schedules a new evaluation of all waiting requests for when the pending policy takes effect.
     pub(in crate::engine) fn schedule_policy(&self) {
         if let Some(at_ms) = self.policies.next_change(clock::now_ms()) {
-            self.deadlines.add(at_ms, Wake::Everything);
+            self.deadlines.add(at_ms, Wake::AllRequests);
         }
     }
 
-    /// The state of the chain as one line for `GetCluster`.
+    /// Returns the active and pending policy versions, for `GetCluster`.
     pub(crate) fn policy_state(&self) -> v1::PolicyState {
         let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
@@ -410,7 +414,8 @@ impl Governance {
         }
     }
 
-    /// A policy by version; 0 is the one in force. Of several with a version the latest accepted counts.
+    /// Returns a policy by version; 0 is the one in force. If several have the same version,
+    /// returns the last one accepted.
     ///
     /// # Errors
     /// `UNKNOWN`.
@@ -418,10 +423,10 @@ impl Governance {
         let now_ms = clock::now_ms();
         let now = Moment::of_wall(now_ms);
         let (policies, rows) = {
-            let pages = self.policies.pages();
-            (pages.records.clone(), pages.rows.clone())
+            let state = self.policies.state();
+            (state.records.clone(), state.rows.clone())
         };
-        let active = policies.in_force(&now).ok_or_else(none_yet)?;
+        let active = policies.in_force(&now).ok_or_else(no_policy)?;
         let wanted = if version == 0 { active.document().version() } else { version };
         let by_hash = |row: &&PolicyRow| row.hash.as_ref() == active.hash().as_bytes();
         let found = if version == 0 {
@@ -442,7 +447,7 @@ impl Governance {
         Ok(info(row, effective_ms, is_active && now_ms >= effective_ms))
     }
 
-    /// The records with a document, and a description of the change.
+    /// Validates a document. Returns the records with it added, and a description of the change.
     fn prepare(
         &self,
         request: &v1::InstallPolicy,
@@ -456,7 +461,7 @@ impl Governance {
         let is_it = |one: &&Installed| *one.hash() == hash;
         let pending = after.pending(&now).filter(is_it);
         let installed = pending.or_else(|| after.in_force(&now).filter(is_it));
-        let installed = installed.ok_or_else(none_yet)?;
+        let installed = installed.ok_or_else(no_policy)?;
         check_keepers(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
         self.check_builds(before.as_ref(), installed, now_ms)?;
@@ -467,8 +472,9 @@ impl Governance {
         Ok((after, info))
     }
 
-    /// Refuses a document that a connected node could not read, since that node would go on under the one before. Once such a document is
-    /// in force nothing is left to prevent, and a node must not be able to hold up every change by claiming to be old.
+    /// Refuses a document that a connected node cannot read, since that node would keep using the
+    /// previous one. Once such a document is in force the check is skipped: it would prevent
+    /// nothing, and a node must not be able to block every change by claiming an old build.
     fn check_builds(
         &self,
         before: Option<&Installed>,
@@ -482,7 +488,7 @@ impl Governance {
             let what = "a policy with passkeys, [[group]] or [[asset]]";
             self.check_links(versions::PASSKEYS, what)?;
         }
-        if after.needs_defence_support() && !self.has_defence(now_ms) {
+        if after.needs_defence_support() && !self.uses_restrictions(now_ms) {
             let what = "a policy with [[guardian]], [gate] or lift";
             self.check_links(versions::DEFENCE, what)?;
         }
@@ -497,12 +503,12 @@ impl Governance {
             let message =
                 "the policy names a risk gate, and this coordinator has no address for it";
             return Err(Failure::new(FailureCode::Conflict, message)
-                .hint("give every coordinator.toml a [gate] with its url, and start them again"));
+                .hint("add a [gate] with its url to every coordinator.toml, then restart the coordinators"));
         }
         Ok(())
     }
 
-    /// Refuses what a connected node could not read, which needs this version of the frames.
+    /// Fails if a connected node's frame version is below `needed`.
     fn check_links(&self, needed: u32, what: &str) -> Result<(), Failure> {
         let links = self.links.all();
         let older = links.iter().filter(|link| link.version() < needed);
@@ -515,7 +521,7 @@ impl Governance {
             .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
     }
 
-    /// Says what installing a document would do, without doing it.
+    /// Reports the effect of installing a document, without installing it.
     ///
     /// # Errors
     /// As [`Governance::install_policy`].
@@ -528,10 +534,11 @@ impl Governance {
         Ok(info)
     }
 
-    /// Installs a document here, durably, and on every connected node.
+    /// Installs a document durably on the coordinator and on every connected node.
     ///
     /// # Errors
-    /// What governance refuses. A document that is here already is handed to the nodes again and is no error.
+    /// Any refusal by the governance rules. A document that is already installed is sent to the
+    /// nodes again without error.
     pub(crate) async fn install_policy(
         self: &Arc<Self>,
         request: v1::InstallPolicy,
@@ -541,8 +548,8 @@ impl Governance {
         let now_ms = clock::now_ms();
         let hash = PolicyHash::of(&request.document);
         let known = {
-            let pages = self.policies.pages();
-            let mut versions = pages.records.versions().iter();
+            let state = self.policies.state();
+            let mut versions = state.records.versions().iter();
             versions.find(|it| it.hash == hash).map(|it| it.version)
         };
         let record = RecordId::from_bytes(*hash.as_bytes());
@@ -558,20 +565,20 @@ impl Governance {
             let (governance, document) = (Arc::clone(self), request.clone());
             let (after, told) = off_runtime(move || governance.prepare(&document, now_ms)).await?;
             let signed = signed_document(&request.document, &request.signatures)?;
-            self.note_sign_counts(&signed.signatures).await?;
-            self.keep_records(after, &[record]).await?;
+            self.record_sign_counts(&signed.signatures).await?;
+            self.store_records(after, &[record]).await?;
             let version = told.version;
             let effective_ms = told.effective_ms;
             tracing::info!(version, effective_ms, "policy installed");
-            self.deadlines.add(effective_ms, Wake::Everything);
+            self.deadlines.add(effective_ms, Wake::AllRequests);
             v1::PolicyInfo { change: told.change, waits: told.waits, ..self.policy_info(version)? }
         };
-        info.nodes = self.give_policy(&request).await;
+        info.nodes = self.broadcast_policy(&request).await;
         Ok(info)
     }
 
-    /// Hands a document to every connected node; what each says.
-    async fn give_policy(&self, request: &v1::InstallPolicy) -> Vec<v1::NodePolicy> {
+    /// Sends a document to every connected node and returns their answers.
+    async fn broadcast_policy(&self, request: &v1::InstallPolicy) -> Vec<v1::NodePolicy> {
         let asked = self.links.all().into_iter().map(|link| {
             let frame = coordinator_frame::Body::InstallPolicy(request.clone());
             async move { (link.index(), link.call(frame, INSTALL_TIMEOUT).await) }
@@ -581,7 +588,7 @@ impl Governance {
             let (state, failure) = match answer {
                 Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),
                 Ok(_) => {
-                    let message = "an answer of the wrong kind";
+                    let message = "unexpected response type";
                     (None, Some(Failure::new(FailureCode::Malformed, message)))
                 }
                 Err(CallError::Refused(failure)) => (None, Some(failure)),
@@ -595,11 +602,11 @@ impl Governance {
         told.collect()
     }
 
-    /// Hands a node that knows of no records the documents that it does not have, oldest first.
+    /// Sends the missing documents, oldest first, to a node whose build has no governance records.
     pub(super) async fn send_policies(&self, link: &Arc<Link>) {
         let known = link.status().and_then(|status| status.policy.clone()).unwrap_or_default();
         let have = known.version.max(known.pending_version);
-        let (rows, vetoed) = (self.policies.pages().rows.clone(), self.policies.records().vetoed());
+        let (rows, vetoed) = (self.policies.state().rows.clone(), self.policies.records().vetoed());
         let is_vetoed =
             |row: &PolicyRow| vetoed.iter().any(|id| row.hash.as_ref() == id.as_bytes());
         for row in rows.into_iter().filter(|row| row.version > have && !is_vetoed(row)) {
@@ -608,7 +615,7 @@ impl Governance {
             {
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::warn!(node = link.index(), version = row.version, %error, "policy not taken by the node");
+                    tracing::warn!(node = link.index(), version = row.version, %error, "failed to send a policy to the node");
                     break;
                 }
             }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl Governance {
-    /// The proposals that continue a policy, and all statements that wait for others.
+    /// Returns the proposals based on a policy, and all statements that wait for a quorum.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
@@ -23,19 +23,19 @@ impl Governance {
         self.store.proposals(*base.as_bytes(), now_ms).await.map_err(from_store)
     }
 
-    /// The text of a proposal.
+    /// Returns the text of a proposal.
     ///
     /// # Errors
     /// `UNKNOWN`.
-    pub(crate) async fn proposed(&self, id: [u8; 32]) -> Result<String, Failure> {
+    pub(crate) async fn proposal_text(&self, id: [u8; 32]) -> Result<String, Failure> {
         self.store.proposed(id).await.map_err(from_store)
     }
 
-    /// Changes what is gathered, durably.
+    /// Durably changes the proposals or their collected signatures.
     ///
     /// # Errors
     /// `LIMIT`, `UNAVAILABLE`.
-    pub(crate) async fn gather_consent(&self, step: Step) -> Result<(), Failure> {
+    pub(crate) async fn update_proposals(&self, step: Step) -> Result<(), Failure> {
         self.store.gather_consent(step, clock::now_ms()).await.map_err(from_store)
     }
 }

@@ -1,4 +1,5 @@
-//! Which nodes keep the limits over time: those that a policy names, or all of the cluster file.
+//! The history of quota holders: the nodes that a policy names, or else all nodes of the cluster
+//! file.
 
 use std::collections::BTreeSet;
 
@@ -6,16 +7,17 @@ use quorate_policy::{keepers::Keepers, records::Version};
 
 type Nodes = BTreeSet<u16>;
 
-/// What policies and cluster files have said, oldest first, each with the time from which it counts, Unix milliseconds.
+/// The node sets of past policies and cluster files, oldest first, each with the time from which it
+/// applies, in Unix milliseconds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// The nodes of the cluster file.
     nodes: Vec<(u64, Nodes)>,
-    /// The keepers that each policy names, if it does.
+    /// The quota holders that each policy names, if any.
     named: Vec<(u64, Option<Nodes>)>,
 }
 
-/// What counts at a moment; the first has always counted.
+/// Returns the value that applies at `at_ms`. The first value also applies to all earlier times.
 fn at<T>(all: &[(u64, T)], at_ms: u64) -> Option<&T> {
     let count = all.partition_point(|(from, _)| *from <= at_ms);
     let latest = all.get(count.saturating_sub(1));
@@ -23,17 +25,18 @@ fn at<T>(all: &[(u64, T)], at_ms: u64) -> Option<&T> {
 }
 
 impl History {
-    /// No policies yet.
+    /// Creates a history without policies.
     pub(super) const fn new(nodes: Vec<(u64, Nodes)>) -> Self {
         Self { nodes, named: Vec::new() }
     }
 
-    /// The same without the policies.
+    /// Returns a copy without the policies.
     pub(super) fn of_nodes(&self) -> Self {
         Self::new(self.nodes.clone())
     }
 
-    /// These policies were taken in, in that order. Whatever was to come into force later has lost its place to the next one.
+    /// Replaces the policies with `versions`, given in order of acceptance. A version supersedes
+    /// earlier ones that would have taken effect later.
     pub(super) fn follow(&mut self, versions: &[Version]) {
         self.named.clear();
         for version in versions {
@@ -43,7 +46,7 @@ impl History {
         }
     }
 
-    /// Both together.
+    /// Combines policies and cluster files into the quota holders over time.
     pub(super) fn keepers(&self) -> Keepers {
         let of_nodes = self.nodes.iter().map(|(from, _)| *from);
         let of_policies = self.named.iter().map(|(from, _)| *from);
@@ -68,11 +71,12 @@ mod tests {
     }
 
     #[test]
-    fn policies_name_keepers_and_the_cluster_file_has_the_rest() {
+    fn quota_holders_come_from_policies_or_else_the_cluster_file() {
         let mut history = History::new(vec![(0, nodes(&[1, 2, 3])), (500, nodes(&[1, 2, 3, 4]))]);
         assert_eq!(history.keepers().at(100), Some(&nodes(&[1, 2, 3])));
         assert_eq!(history.keepers().most(100, 600), 4);
-        // From the first policy on nodes 1 and 2 keep the limits, and always have; later all do.
+        // Nodes 1 and 2 hold quota throughout, and alone from the first policy on; later all nodes
+        // do.
         history.named = vec![(200, Some(nodes(&[1, 2]))), (400, None)];
         let keepers = history.keepers();
         assert_eq!(keepers.since(1, 450), Some(0));

@@ -1,5 +1,6 @@
-//! Replication of governance records between the coordinator and its nodes. Each side gives the other what it lacks, with the nodes'
-//! attestations. So a coordinator whose store is lost learns again what is in force, and a node that was away too.
+//! Replication of governance records between the coordinator and its nodes. Each side sends what
+//! the other lacks, with the nodes' attestations. This restores the records of a coordinator that
+//! has lost its store, and of a node that was offline.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,17 +20,17 @@ use quorate_proto::{
 use super::{Governance, freeze, policies};
 use crate::{clock, engine::deadlines::Wake, links::Link};
 
-/// How long a node may take to judge and store records.
+/// Timeout for a node to verify and store records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between two looks whether a node knows less or more.
-const COMPARE: Duration = Duration::from_secs(60);
-/// Bytes of records in one message.
-const ROOM: usize = 3 << 20;
-/// Messages to one node at a time; the rest follows at the next look.
-const ROUNDS: usize = 8;
-/// The most disagreements that are remembered.
+/// Interval between comparisons with the nodes' records.
+const SYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum bytes of records in one message.
+const MESSAGE_BYTES: usize = 3 << 20;
+/// Maximum exchanges with one node per comparison. The rest follows at the next one.
+const MAX_EXCHANGES: usize = 8;
+/// Maximum disagreements kept in memory.
 const MAX_DISAGREEMENTS: usize = 1_024;
-/// Of them so many are named for one node.
+/// Maximum disagreements reported for one node.
 const MAX_NAMED: usize = 8;
 
 /// The coordinator's knowledge of the nodes' records.
@@ -41,55 +42,59 @@ pub(super) struct ReplicationState {
     disagreements: BTreeMap<RecordId, Disagreement>,
 }
 
-pub(super) type Heard = std::sync::Mutex<ReplicationState>;
+pub(super) type SharedReplicationState = std::sync::Mutex<ReplicationState>;
 
-/// Whether a node keeps records; earlier builds say nothing of them.
-fn keeps_records(status: &v1::NodeStatus) -> bool {
+/// Returns whether a node supports governance records. Older builds report no digest.
+fn supports_records(status: &v1::NodeStatus) -> bool {
     !status.records.is_empty()
 }
 
 impl Governance {
-    fn heard(&self) -> std::sync::MutexGuard<'_, ReplicationState> {
-        self.heard.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn replication(&self) -> std::sync::MutexGuard<'_, ReplicationState> {
+        self.replication.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Looks again and again whether the nodes know the same as the coordinator.
-    pub(in crate::engine) async fn compare_records(self: Arc<Self>) {
+    /// Periodically synchronises records with every connected node.
+    pub(in crate::engine) async fn sync_periodically(self: Arc<Self>) {
         loop {
             tokio::select! {
-                () = tokio::time::sleep(COMPARE) => {}
+                () = tokio::time::sleep(SYNC_INTERVAL) => {}
                 () = self.stopping.cancelled() => return,
             }
             for link in self.links.all() {
-                self.share_records(&link).await;
+                self.sync_records(&link).await;
             }
         }
     }
 
-    /// Gives a node what it lacks, and takes from it what is missing here.
-    pub(in crate::engine) async fn share_records(self: &Arc<Self>, link: &Arc<Link>) {
+    /// Sends a node the records it lacks, and fetches those that the coordinator lacks.
+    pub(in crate::engine) async fn sync_records(self: &Arc<Self>, link: &Arc<Link>) {
         let Some(status) = link.status() else {
             return;
         };
-        if !keeps_records(&status) {
+        if !supports_records(&status) {
             self.send_policies(link).await;
-            self.send_orders(link).await;
+            self.send_freeze_state(link).await;
             return;
         }
         let mut theirs = status.records.clone();
-        if theirs.as_ref() == self.policies.summary() {
-            self.hear_testimony(link).await;
+        if theirs.as_ref() == self.policies.digest() {
+            self.fetch_attestation(link).await;
             return;
         }
-        for _ in 0..ROUNDS {
-            if theirs.as_ref() == self.policies.summary() {
+        for _ in 0..MAX_EXCHANGES {
+            if theirs.as_ref() == self.policies.digest() {
                 return;
             }
             match self.exchange_records(link).await {
                 Ok(now) if now == theirs => break,
                 Ok(now) => theirs = now,
                 Err(reason) => {
-                    tracing::warn!(node = link.index(), reason, "records were not exchanged");
+                    tracing::warn!(
+                        node = link.index(),
+                        reason,
+                        "failed to exchange governance records"
+                    );
                     return;
                 }
             }
@@ -97,8 +102,8 @@ impl Governance {
         self.send_fresh_records(link).await;
     }
 
-    /// Gives a node at first hand the records that it lacks and can still evaluate itself: they may
-    /// still wait, or too few nodes may attest them.
+    /// Submits directly the records that a node lacks and can still verify itself. They may still
+    /// be pending, or too few nodes may attest them.
     async fn send_fresh_records(&self, link: &Link) {
         let (own, now_ms) = (self.policies.records(), clock::now_ms());
         let (said, vetoed) = (self.attestation_of(link.index()), own.vetoed());
@@ -109,7 +114,7 @@ impl Governance {
             own.follows(id)
                 && !vetoed.contains(id)
                 && !said.as_ref().is_some_and(|said| said.mentions(id))
-                // An order about a key takes its own way.
+                // A key retirement is delivered as a key operation.
                 && record.kind() != StatementKind::Retire
                 && is_fresh
                 && is_readable
@@ -119,42 +124,48 @@ impl Governance {
         for (id, record, _) in due {
             let v1::Record { document, statements } = record.into();
             if document.is_empty() {
-                freeze::give_order(link, statements).await;
+                freeze::send_action(link, statements).await;
                 continue;
             }
             let install = v1::InstallPolicy { document, signatures: statements };
             let frame = coordinator_frame::Body::InstallPolicy(install);
             if let Err(error) = link.call(frame, RECORDS_TIMEOUT).await {
-                tracing::warn!(node = link.index(), record = %id, %error, "policy not taken by the node");
+                tracing::warn!(node = link.index(), record = %id, %error, "failed to send a policy to the node");
             }
         }
     }
 
     fn attestation_of(&self, node: u16) -> Option<Testimony> {
-        self.heard().attestations.get(&node).cloned()
+        self.replication().attestations.get(&node).cloned()
     }
 
-    /// Has a node that knows the same testify to all of it, for those who are late and believe only nodes.
-    async fn hear_testimony(self: &Arc<Self>, link: &Arc<Link>) {
-        let can = link.status().is_some_and(|status| keeps_records(&status));
-        if !can || self.has_testified(link.index()) {
+    /// Fetches a complete attestation from a node that has the same records. Nodes that are behind
+    /// need it, because they trust only other nodes.
+    async fn fetch_attestation(self: &Arc<Self>, link: &Arc<Link>) {
+        let can = link.status().is_some_and(|status| supports_records(&status));
+        if !can || self.has_attested(link.index()) {
             return;
         }
-        let summary = self.records_summary();
+        let summary = self.records_digest();
         let late = self.links.all().into_iter().filter(|other| {
             let status = other.status();
-            status.is_some_and(|status| keeps_records(&status) && status.records != summary)
+            status.is_some_and(|status| supports_records(&status) && status.records != summary)
         });
-        // Those who are late may have come before this node.
+        // Nodes that are behind may have connected before this one.
         for link in core::iter::once(Arc::clone(link)).chain(late) {
             if let Err(reason) = self.exchange_records(&link).await {
-                tracing::warn!(node = link.index(), reason, "records were not exchanged");
+                tracing::warn!(
+                    node = link.index(),
+                    reason,
+                    "failed to exchange governance records"
+                );
             }
         }
     }
 
-    /// Whether a node's newest attestation has every record that is applied here, and mentions those that wait.
-    fn has_testified(&self, node: u16) -> bool {
+    /// Returns whether a node's newest attestation has every record applied here, and mentions the
+    /// pending ones.
+    fn has_attested(&self, node: u16) -> bool {
         let (own, said) = (self.policies.records(), self.attestation_of(node));
         let (applied, vetoed) = (own.attestation(&Moment::of_wall(clock::now_ms())), own.vetoed());
         let mut ids = own.records().map(|(id, ..)| id);
@@ -166,7 +177,7 @@ impl Governance {
         })
     }
 
-    /// One question and one answer; what the node says of its records afterwards.
+    /// Exchanges records once in each direction. Returns the node's new records digest.
     async fn exchange_records(self: &Arc<Self>, link: &Arc<Link>) -> Result<Bytes, String> {
         let own = self.policies.records();
         let have = own.records().map(|(id, ..)| Bytes::copy_from_slice(id.as_bytes()));
@@ -174,9 +185,9 @@ impl Governance {
         let query = coordinator_frame::Body::RecordsQuery(query);
         let answer = link.call(query, RECORDS_TIMEOUT).await;
         let node_frame::Body::Records(told) = answer.map_err(|error| error.to_string())? else {
-            return Err("an answer of the wrong kind".to_owned());
+            return Err("unexpected response type".to_owned());
         };
-        let learnt = self.take_records(&told).await;
+        let learnt = self.accept_records(&told).await;
         learnt.map_err(|failure| failure.message)?;
         let said = self.attestation_of(link.index());
         let records = self.bundle(|id| !said.as_ref().is_some_and(|said| said.mentions(id)));
@@ -188,12 +199,12 @@ impl Governance {
                 link.note_status(status);
                 Ok(records)
             }
-            _ => Err("an answer of the wrong kind".to_owned()),
+            _ => Err("unexpected response type".to_owned()),
         }
     }
 
-    /// The wanted records, oldest first and as many as fit, with all attestations that are known here. A vetoed version is never among
-    /// them: whoever got it without its veto might apply it.
+    /// Returns the wanted records, oldest first and as many as fit, with all known attestations. A
+    /// vetoed version is never included: a node that received it without its veto might apply it.
     fn bundle(&self, wanted: impl Fn(&RecordId) -> bool) -> v1::Records {
         let own = self.policies.records();
         let vetoed = own.vetoed();
@@ -203,11 +214,11 @@ impl Governance {
             .map(|(_, record, at)| (at, record))
             .collect();
         wanted.sort_unstable_by_key(|(at, _)| at.wall_ms);
-        let said = self.heard().attestations.clone();
+        let said = self.replication().attestations.clone();
         let testimonies: Vec<Bytes> = said.values().map(|said| said.encode().into()).collect();
         // The oldest record always fits, or replication would stop at it.
         let used: usize = testimonies.iter().map(Bytes::len).sum();
-        let mut left = ROOM.saturating_sub(used).max(ROOM / 2);
+        let mut left = MESSAGE_BYTES.saturating_sub(used).max(MESSAGE_BYTES / 2);
         let mut records = Vec::new();
         for (_, record) in wanted {
             let record = v1::Record::from(record);
@@ -220,29 +231,34 @@ impl Governance {
         v1::Records { records, testimonies }
     }
 
-    /// Takes records that enough nodes testify to, as of the moment that they name. How many were new.
+    /// Accepts the records that enough nodes attest, as of the attested times. Returns the number
+    /// of new records.
     ///
     /// # Errors
-    /// Those of the store.
-    async fn take_records(self: &Arc<Self>, told: &v1::Records) -> Result<usize, Failure> {
+    /// A store failure.
+    async fn accept_records(self: &Arc<Self>, told: &v1::Records) -> Result<usize, Failure> {
         let latest_ms = clock::now_ms().saturating_add(MAX_SKEW_MS);
         let mut said = testimonies(told, &self.cluster);
-        // One that a wrong clock has dated ahead would hide all later ones.
+        // An attestation dated ahead by a wrong clock would hide all later ones.
         said.retain(|_, said| said.said_ms <= latest_ms);
         let attestations: Vec<Testimony> = {
-            let newest = &mut self.heard().attestations;
+            let newest = &mut self.replication().attestations;
             for (node, said) in &said {
                 if newest.get(node).is_none_or(|known| known.said_ms <= said.said_ms) {
                     newest.insert(*node, said.clone());
                 }
             }
-            // A node that has lost its store attests less than it did. Its older attestations stay true.
+            // A node that has lost its store attests less than it did. Its older attestations stay
+            // true.
             newest.values().cloned().chain(said.into_values()).collect()
         };
         let shown = told.records.iter().map(Record::try_from);
         let shown = shown.filter_map(|record| {
             let warn = |failure: &Failure| {
-                tracing::warn!(reason = failure.message, "a record that does not read is left out");
+                tracing::warn!(
+                    reason = failure.message,
+                    "skipped a governance record that cannot be decoded"
+                );
             };
             record.inspect_err(warn).ok()
         });
@@ -253,62 +269,64 @@ impl Governance {
         let replicate = move || Ok(before.replicate(shown, &attestations, Role::Coordinator, now));
         let result = policies::off_runtime(replicate).await?;
         for (record, error) in &result.refused {
-            // Nodes have read it; where this build cannot, it must not go on as if there were none.
+            // The nodes accepted this policy. If this build cannot read it, it must not continue as
+            // if the policy did not exist.
             if let RecordError::Policy(GovernanceError::Document(error)) = error {
-                let message = format!("a policy of the nodes does not read here: {error}");
+                let message =
+                    format!("this coordinator cannot read a policy that the nodes have: {error}");
                 let failure = Failure::new(FailureCode::Version, message);
                 return Err(failure.hint("upgrade the coordinator"));
             }
-            tracing::warn!(%record, %error, "a governance record of the nodes is refused");
+            tracing::warn!(%record, %error, "refused a governance record from the nodes");
         }
         {
-            let known = &mut self.heard().disagreements;
+            let known = &mut self.replication().disagreements;
             let room = MAX_DISAGREEMENTS.saturating_sub(known.len());
             known.extend(result.disagreements.into_iter().take(room).map(|one| (one.record, one)));
         }
         if result.accepted.is_empty() {
             return Ok(0);
         }
-        self.keep_records(result.book, &result.accepted).await?;
+        self.store_records(result.book, &result.accepted).await?;
         for record in &result.accepted {
             tracing::warn!(%record, "governance record learnt from the nodes");
         }
         self.schedule_policy();
-        self.deadlines.add(now_ms, Wake::Everything);
-        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::Everything);
+        self.deadlines.add(now_ms, Wake::AllRequests);
+        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::AllRequests);
         Ok(result.accepted.len())
     }
 
-    /// All records with what nodes testify, as many as fit; the caller says what it has.
+    /// Returns the records that the caller lacks, as many as fit, with the nodes' attestations.
     ///
     /// # Errors
-    /// `MALFORMED` for what names no records.
+    /// `MALFORMED` for an invalid record id.
     pub(crate) async fn export_records(
         self: &Arc<Self>,
         query: &v1::RecordsQuery,
     ) -> Result<v1::Records, Failure> {
         let have = quorate_proto::convert::records::record_names(query)?;
-        // When the nodes are lost, what was kept is worth as much as they have testified to.
+        // If the nodes are lost, an export can restore only the records that they have attested.
         let links = self.links.all();
-        let asked = links.iter().map(|link| self.hear_testimony(link));
+        let asked = links.iter().map(|link| self.fetch_attestation(link));
         futures_util::future::join_all(asked).await;
         Ok(self.bundle(|id| !have.contains(id)))
     }
 
-    /// Takes records that an operator has kept, and has the nodes take them.
+    /// Imports records that an operator has exported, and sends them to the nodes.
     ///
     /// # Errors
-    /// Those of [`Governance::take_records`].
+    /// Those of [`Self::accept_records`].
     pub(crate) async fn import_records(
         self: &Arc<Self>,
         told: v1::Records,
     ) -> Result<v1::PolicyInfo, Failure> {
-        self.take_records(&told).await?;
+        self.accept_records(&told).await?;
         let given = self.links.all().into_iter().map(|link| {
             let give = coordinator_frame::Body::Records(told.clone());
             async move {
                 if let Err(error) = link.call(give, RECORDS_TIMEOUT).await {
-                    tracing::warn!(node = link.index(), %error, "records not taken by the node");
+                    tracing::warn!(node = link.index(), %error, "failed to send governance records to the node");
                 }
             }
         });
@@ -316,13 +334,14 @@ impl Governance {
         self.policy_info(0)
     }
 
-    /// One hash over what is known here.
-    pub(crate) fn records_summary(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.policies.summary())
+    /// Returns the digest of the coordinator's records.
+    pub(crate) fn records_digest(&self) -> Bytes {
+        Bytes::copy_from_slice(&self.policies.digest())
     }
 
-    /// In which way a node differs from what is known here, and what to do; empty if it does not.
-    pub(crate) fn behind(&self, status: &v1::NodeStatus) -> Vec<String> {
+    /// Describes how a node's governance state differs from the coordinator's, then what to do.
+    /// Empty if there is no difference.
+    pub(crate) fn differences(&self, status: &v1::NodeStatus) -> Vec<String> {
         let mut behind = Vec::new();
         let (ours, theirs) = (self.policy_state(), status.policy.clone().unwrap_or_default());
         if ours.hash != theirs.hash {
@@ -345,7 +364,7 @@ impl Governance {
         }
         for ours in self.suspended() {
             if status.suspended.iter().all(|theirs| theirs.record != ours.record)
-                && keeps_records(status)
+                && supports_records(status)
             {
                 behind.push(format!("it lacks a suspension of {}", ours.person));
             }
@@ -358,13 +377,14 @@ impl Governance {
         behind
     }
 
-    /// The records that a node has applied and the coordinator has not, one sentence each.
+    /// Describes the records that a node has applied and the coordinator has not, one sentence
+    /// each.
     fn disagreements_with(&self, node: u32) -> Vec<String> {
         let (own, now) = (self.policies.records(), Moment::of_wall(clock::now_ms()));
-        let mut heard = self.heard();
-        heard.disagreements.retain(|_, one| !own.has_settled(one, &now));
-        let said = u16::try_from(node).ok().and_then(|node| heard.attestations.get(&node));
-        let all = heard.disagreements.values();
+        let mut replication = self.replication();
+        replication.disagreements.retain(|_, one| !own.has_settled(one, &now));
+        let said = u16::try_from(node).ok().and_then(|node| replication.attestations.get(&node));
+        let all = replication.disagreements.values();
         all.filter(|one| said.is_some_and(|said| said.entries.contains_key(&one.record)))
             .take(MAX_NAMED)
             .map(|one| {

@@ -25,7 +25,8 @@ pub(in crate::engine) fn decode_statement(bytes: &[u8]) -> Result<SignedStatemen
     SignedStatement::decode(bytes).map_err(|error| malformed(error.to_string()))
 }
 
-/// Whether the statement is by whom it says, by a credential that the policy has.
+/// Verifies that a statement is signed by its named author, with a credential that the policy
+/// lists.
 pub(in crate::engine) fn verify_statement(
     policy: &Installed,
     statement: &SignedStatement,
@@ -41,27 +42,31 @@ pub(in crate::engine) fn verify_statement(
         .ok_or_else(stranger)?;
     match statement.authenticate(&key) {
         Ok(_) => Ok(()),
-        // The enrolled key did sign, so the reason tells a stranger nothing.
+        // The enrolled key did sign, so the reason reveals nothing to an unknown party.
         Err(error @ AuthenticationError::Passkey(why)) if why != AssertionError::Signature => {
             Err(Failure::new(FailureCode::NotAuthorised, error.to_string())
-                .hint("sign anew, on a page that the policy lists for this passkey"))
+                .hint("sign again, on a page that the policy lists for this passkey"))
         }
         Err(_) => Err(stranger()),
     }
 }
 
-/// How long a statement that is worded here stays valid, in milliseconds: a day.
+/// Validity of a statement drafted by the coordinator, in milliseconds: one day.
 const LIFETIME_MS: u64 = 24 * 3_600_000;
 
 impl Governance {
-    /// What every statement says that is worded here now.
+    /// Returns the common fields of a new statement.
     ///
     /// # Errors
-    /// `UNAVAILABLE` without randomness.
-    pub(crate) fn common(&self, person: &str, credential: &str) -> Result<Common, Failure> {
+    /// `UNAVAILABLE` if the random number generator fails.
+    pub(crate) fn statement_header(
+        &self,
+        person: &str,
+        credential: &str,
+    ) -> Result<Common, Failure> {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(|_| {
-            Failure::new(FailureCode::Unavailable, "no randomness for a nonce").hint("ask again")
+            Failure::new(FailureCode::Unavailable, "failed to generate a nonce").hint("try again")
         })?;
         let issued_ms = clock::now_ms();
         Ok(Common {

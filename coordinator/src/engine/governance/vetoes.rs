@@ -1,4 +1,4 @@
-//! Waiting governance changes, which people can still veto.
+//! Pending governance changes, which approvers can still veto.
 
 use quorate_policy::{governance::Change, records::Moment};
 use quorate_proto::convert::waiting::WaitingChange;
@@ -7,8 +7,8 @@ use super::Governance;
 use crate::clock;
 
 impl Governance {
-    /// The waiting loosening and the waiting unfreeze, where there is one.
-    pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
+    /// Returns the pending loosening and the pending unfreeze, if any.
+    pub(crate) fn pending_changes(&self) -> Vec<WaitingChange> {
         let book = self.policies.records();
         let pending = book.pending(&Moment::of_wall(clock::now_ms()));
         let pending = pending.filter(|pending| pending.change() == Change::Loosen);

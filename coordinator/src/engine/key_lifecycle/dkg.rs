@@ -1,8 +1,9 @@
-//! Key generation: started on all nodes at once, its certificate kept here for whoever missed it.
+//! Distributed key generation: starts it on all members and keeps its certificate for nodes that
+//! missed it.
 //!
-//! The coordinator cannot influence the key. It collects the signed parts of the certificate, stores them before it
-//! hands them out, and believes a public key package only if `threshold` nodes report the same one for the certified
-//! key: at least one of them is honest.
+//! The coordinator cannot influence the key. It collects the signed parts of the certificate and
+//! stores them before it distributes them. It trusts a public key package only if `threshold` nodes
+//! report the same one for the certified key, since at least one of them is honest.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,7 @@ use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 use tokio::sync::mpsc;
 
 pub(super) use self::ceremony::Ceremonies;
-use self::ceremony::{Ceremony, Heard};
+use self::ceremony::{Ceremony, NodeProgress};
 use super::KeyLifecycle;
 use crate::{
     clock,
@@ -34,14 +35,14 @@ mod ceremony;
 mod list;
 mod recovery;
 
-/// Progress messages that wait for whoever asked for the key; it may be slow, the generation is not held up.
-const PROGRESS: usize = 256;
-/// How long a node may take to answer the start of a generation or to activate a key.
+/// Capacity of a progress queue. A slow caller does not delay the generation.
+const PROGRESS_QUEUE: usize = 256;
+/// Timeout for a node to answer the start of a generation or to activate a key.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest name of a key, in bytes.
+/// Maximum length of a key's name, in bytes.
 const NAME_BYTES: usize = 64;
 
-/// What whoever asked for a key hears.
+/// The progress messages for the caller of `CreateKey`.
 pub(crate) type Progress = mpsc::Receiver<v1::DkgProgress>;
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -53,19 +54,20 @@ fn stage(name: &str) -> v1::DkgProgress {
 }
 
 impl KeyLifecycle {
-    /// Passes a broadcast of an import's dealer on to the members that are connected. They authenticate it.
+    /// Relays a broadcast from an import's dealer to the connected members, which authenticate it.
     ///
-    /// The last one may come when every member has confirmed its share already; then nobody needs it.
+    /// The last broadcast may arrive after every member has confirmed its share; it is then
+    /// dropped.
     ///
     /// # Errors
-    /// `UNKNOWN` if there is no such import, or it has ended without a key.
-    pub(crate) fn pass_import(&self, message: &v1::ImportMessage) -> Result<(), Failure> {
+    /// `UNKNOWN` if there is no such import, or it was aborted.
+    pub(crate) fn relay_import(&self, message: &v1::ImportMessage) -> Result<(), Failure> {
         let request_id = <[u8; 32]>::try_from(message.request_id.as_ref()).unwrap_or_default();
         let row = self.ceremonies.rows().get(&request_id).cloned();
         let row = row.filter(|row| row.imported && row.stage != KeyStage::Aborted);
         let row = row.ok_or_else(|| {
-            let what = "there is no such import under way";
-            refuse(FailureCode::Unknown, what, "start another one")
+            let what = "no such import is in progress";
+            refuse(FailureCode::Unknown, what, "start a new import")
         })?;
         if row.stage != KeyStage::Running {
             return Ok(());
@@ -74,17 +76,17 @@ impl KeyLifecycle {
             let body = coordinator_frame::Body::ImportMessage(message.clone());
             let told = self.links.get(index).map(|link| link.tell(body));
             if !matches!(told, Some(Ok(()))) {
-                tracing::warn!(node = index, "a message of an import was not passed on");
+                tracing::warn!(node = index, "failed to relay an import message");
             }
         }
         Ok(())
     }
 
-    /// Begins a key generation on all nodes.
+    /// Starts a key generation on all members.
     ///
     /// # Errors
-    /// `MALFORMED` for a name, scheme or threshold that cannot be; `CONFLICT` for a name in use; `UNAVAILABLE` unless
-    /// every node is connected.
+    /// `MALFORMED` for an invalid name, scheme or threshold; `CONFLICT` if the name is in use;
+    /// `UNAVAILABLE` unless every member is connected.
     pub(crate) async fn create_key(
         self: &Arc<Self>,
         request: v1::CreateKeyRequest,
@@ -112,7 +114,7 @@ impl KeyLifecycle {
             return Err(refuse(
                 FailureCode::Unavailable,
                 message,
-                "start the missing nodes, then ask again",
+                "start the missing nodes, then try again",
             ));
         }
         self.store.add_key(row.clone()).await.map_err(from_store)?;
@@ -120,14 +122,14 @@ impl KeyLifecycle {
             name = row.name,
             scheme = row.scheme,
             generation = hex::encode(row.request_id),
-            "key generation begins"
+            "key generation started"
         );
-        self.ceremonies.note(row.clone());
+        self.ceremonies.record(row.clone());
         let members: Vec<Arc<Link>> =
             numbers.iter().filter_map(|index| self.links.get(*index)).collect();
         let boots = members.iter().map(|link| (link.index(), *link.boot_id())).collect();
         let heard = self.ceremonies.open(row.request_id, boots);
-        let (out, progress) = mpsc::channel(PROGRESS);
+        let (out, progress) = mpsc::channel(PROGRESS_QUEUE);
         let deadline = self.config.links.dkg_timeout;
         for link in members {
             self.start_on(link, &row, request.import.clone());
@@ -142,7 +144,7 @@ impl KeyLifecycle {
 
     fn read_key_request(&self, request: &v1::CreateKeyRequest) -> Result<KeyRow, Failure> {
         let malformed =
-            |message: &str| refuse(FailureCode::Malformed, message, "correct it and ask again");
+            |message: &str| refuse(FailureCode::Malformed, message, "correct it and try again");
         let allowed = |byte: u8| {
             byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._:-".contains(&byte)
         };
@@ -164,11 +166,13 @@ impl KeyLifecycle {
         Params::new(threshold, parties)
             .map_err(|_| malformed("the threshold must be from 2 to the number of nodes"))?;
         let mut request_id = [0; 32];
-        // Nodes that came out of a backup make no key that was asked for before.
+        // The id starts with the time, because a node restored from a backup refuses generations
+        // requested before the restore.
         let (made, fresh) = request_id.split_at_mut(8);
         made.copy_from_slice(&clock::now_ms().to_be_bytes());
-        getrandom::fill(fresh)
-            .map_err(|_| refuse(FailureCode::Unavailable, "no randomness", "ask again"))?;
+        getrandom::fill(fresh).map_err(|_| {
+            refuse(FailureCode::Unavailable, "failed to generate a request id", "try again")
+        })?;
         Ok(KeyRow {
             request_id,
             name: request.name.clone(),
@@ -183,7 +187,7 @@ impl KeyLifecycle {
         })
     }
 
-    /// Numbers of nodes to make a key on, ascending; empty for all of them.
+    /// Validates the requested node numbers. Returns them ascending, or empty for all nodes.
     fn read_nodes(&self, asked: &[u32]) -> Result<Vec<u16>, Failure> {
         let numbers: Option<BTreeSet<u16>> =
             asked.iter().map(|number| u16::try_from(*number).ok()).collect();
@@ -199,12 +203,12 @@ impl KeyLifecycle {
             _ => Err(refuse(
                 FailureCode::Malformed,
                 "the nodes must be distinct numbers of the cluster file",
-                "correct it and ask again",
+                "correct it and try again",
             )),
         }
     }
 
-    /// The nodes that a key is made on, by number, ascending.
+    /// Returns the numbers of the nodes that generate a key, ascending.
     fn committee(&self, row: &KeyRow) -> Vec<u16> {
         if row.nodes.is_empty() {
             let all = self.links.roster().by_index();
@@ -214,7 +218,7 @@ impl KeyLifecycle {
         }
     }
 
-    /// These nodes with the indices that they have in the key: 1, 2, and so on.
+    /// Returns the roster of those nodes with their indices in the key: 1, 2, and so on.
     fn committee_roster(&self, row: &KeyRow) -> Result<Roster, Failure> {
         let cluster = self.links.roster();
         let members = self
@@ -247,7 +251,7 @@ impl KeyLifecycle {
         };
         let (lifecycle, request_id) = (Arc::clone(self), start.request_id.clone());
         self.tasks.spawn(async move {
-            // The answer itself is heard like every other progress message.
+            // A successful answer is routed like any other progress message.
             if let Err(error) =
                 link.call(coordinator_frame::Body::StartDkg(start), NODE_TIMEOUT).await
             {
@@ -258,7 +262,7 @@ impl KeyLifecycle {
                 );
                 let aborted =
                     v1::DkgProgress { request_id, failure: Some(failure), ..stage("aborted") };
-                lifecycle.ceremonies.hear(link.index(), aborted);
+                lifecycle.ceremonies.route_progress(link.index(), aborted);
             }
         });
     }
@@ -266,7 +270,7 @@ impl KeyLifecycle {
     async fn run_ceremony(
         self: Arc<Self>,
         mut ceremony: Ceremony,
-        mut heard: mpsc::Receiver<Heard>,
+        mut heard: mpsc::Receiver<NodeProgress>,
         deadline: Option<Duration>,
     ) {
         let request_id = ceremony.row.request_id;
@@ -285,11 +289,11 @@ impl KeyLifecycle {
             }
             tokio::select! {
                 () = self.stopping.cancelled() => return,
-                () = &mut end => break Err(self.too_late(&ceremony)),
+                () = &mut end => break Err(self.timeout_failure(&ceremony)),
                 said = heard.recv() => {
-                    // The key was taken up with its history meanwhile.
+                    // The key was recovered from the nodes' history in the meantime.
                     let Some((index, progress)) = said else { return };
-                    if let Err(failure) = self.take_progress(&mut ceremony, index, progress).await {
+                    if let Err(failure) = self.record_dkg_progress(&mut ceremony, index, progress).await {
                         break Err(failure);
                     }
                 }
@@ -297,33 +301,34 @@ impl KeyLifecycle {
         };
         self.ceremonies.close(&request_id);
         if let Err(failure) = result {
-            self.end_without_key(&ceremony, failure).await;
+            self.abort_generation(&ceremony, failure).await;
         }
     }
 
-    fn too_late(&self, ceremony: &Ceremony) -> Failure {
+    fn timeout_failure(&self, ceremony: &Ceremony) -> Failure {
         let missing: Vec<u16> = self
             .committee(&ceremony.row)
             .into_iter()
             .filter(|index| !ceremony.parts.contains_key(index))
             .collect();
         let message =
-            format!("the key generation took too long; no certificate part of nodes {missing:?}");
+            format!("the key generation timed out; no certificate part from nodes {missing:?}");
         refuse(
             FailureCode::TimedOut,
             message,
-            "these nodes may be waiting for a peer: check the logs of all members, then ask for a new key",
+            "these nodes may be waiting for a peer: check the logs of all members, then create a new key",
         )
     }
 
-    /// Keeps what a node has said; an abort before its part is there ends the generation.
-    async fn take_progress(
+    /// Records a node's progress. An abort before the node has sent its certificate part ends the
+    /// generation.
+    async fn record_dkg_progress(
         &self,
         ceremony: &mut Ceremony,
         index: u16,
         progress: v1::DkgProgress,
     ) -> Result<(), Failure> {
-        // Whoever is no member has no say in it: neither a part, nor a vote for the record, nor an end.
+        // Ignore non-members: they may not contribute a part, vote for a package or abort.
         if !self.committee(&ceremony.row).contains(&index) {
             return Ok(());
         }
@@ -334,21 +339,21 @@ impl KeyLifecycle {
             ceremony.packages.insert(index, progress.public_package.clone());
         }
         if !progress.said.is_empty() {
-            ceremony.tell(progress);
+            ceremony.report(progress);
             return Ok(());
         }
         if progress.stage != "aborted" {
-            // How it ends is said once, at the end, for all nodes together.
+            // The final stage is reported once, at the end, for all nodes together.
             let shown = if progress.stage == "active" {
                 "certified".to_owned()
             } else {
                 progress.stage.clone()
             };
-            ceremony.tell(v1::DkgProgress { stage: shown, ..Default::default() });
+            ceremony.report(v1::DkgProgress { stage: shown, ..Default::default() });
             return Ok(());
         }
         if !progress.evidence.is_empty() {
-            self.keep_evidence(Some(index), None, progress.evidence).await;
+            self.record_evidence(Some(index), None, progress.evidence).await;
         }
         if ceremony.parts.contains_key(&index) {
             return Ok(());
@@ -356,13 +361,14 @@ impl KeyLifecycle {
         let failure = progress.failure.unwrap_or_default();
         let message = format!("node {index} aborted: {}", failure.message);
         let mut told = Failure::new(failure.code(), message)
-            .hint("look at the named nodes, then ask for a new key");
+            .hint("check the named nodes, then create a new key");
         told.culprits = failure.culprits;
         told.reasons = failure.reasons;
         Err(told)
     }
 
-    /// Goes as far as what is there allows: true once the key can be used.
+    /// Advances the generation as far as the collected messages allow. Returns true once the key is
+    /// active.
     async fn advance_ceremony(self: &Arc<Self>, ceremony: &mut Ceremony) -> Result<bool, Failure> {
         if ceremony.certified.is_none() {
             let roster = &self.committee_roster(&ceremony.row)?;
@@ -373,8 +379,8 @@ impl KeyLifecycle {
             let certificate = DkgCertificate::from_parts(roster, parts).map_err(|error| {
                 refuse(
                     FailureCode::Aborted,
-                    format!("the certificate does not hold: {error}"),
-                    "ask for a new key",
+                    format!("the certificate is invalid: {error}"),
+                    "create a new key",
                 )
             })?;
             if ceremony.row.stage == KeyStage::Running {
@@ -384,16 +390,16 @@ impl KeyLifecycle {
                     .step_key(ceremony.row.request_id, step, clock::now_ms())
                     .await
                     .map_err(from_store)?;
-                self.ceremonies.note(row.clone());
+                self.ceremonies.record(row.clone());
                 ceremony.row = row;
             }
             ceremony.certified = Some(certificate.key_id());
-            ceremony.tell(stage("certified"));
+            ceremony.report(stage("certified"));
             for link in self.links.all() {
-                self.hand_certificate(link, &ceremony.row);
+                self.send_dkg_certificate(link, &ceremony.row);
             }
         }
-        let Some(package) = ceremony.agreed() else {
+        let Some(package) = ceremony.agreed_package() else {
             return Ok(false);
         };
         let step = KeyStep::Activate(package);
@@ -403,14 +409,14 @@ impl KeyLifecycle {
             .await
             .map_err(from_store)?;
         let key = Key::read(&row).map_err(from_store)?.map(Arc::new);
-        self.ceremonies.note(row);
+        self.ceremonies.record(row);
         let Some(key) = key else { return Ok(false) };
         tracing::info!(name = key.row.name, key = %key.package.key_id(), "key active");
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             self.signing.refill(&key, &link);
         }
-        ceremony.tell(v1::DkgProgress {
+        ceremony.report(v1::DkgProgress {
             key_id: Bytes::copy_from_slice(&key.id()),
             public_key: Bytes::copy_from_slice(&key.public_key),
             public_package: key.row.package.clone(),
@@ -419,21 +425,22 @@ impl KeyLifecycle {
         Ok(true)
     }
 
-    async fn end_without_key(&self, ceremony: &Ceremony, failure: Failure) {
+    async fn abort_generation(&self, ceremony: &Ceremony, failure: Failure) {
         tracing::error!(
             name = ceremony.row.name,
             reason = failure.message,
             "key generation ended without a key"
         );
         match self.store.step_key(ceremony.row.request_id, KeyStep::Abort, clock::now_ms()).await {
-            Ok(row) => self.ceremonies.note(row),
-            Err(error) => tracing::error!(%error, "the end of a key generation was not stored"),
+            Ok(row) => self.ceremonies.record(row),
+            Err(error) => tracing::error!(%error, "failed to store the end of a key generation"),
         }
-        ceremony.tell(v1::DkgProgress { failure: Some(failure), ..stage("aborted") });
+        ceremony.report(v1::DkgProgress { failure: Some(failure), ..stage("aborted") });
     }
 
-    /// Gives a node all parts of a certificate. Its answer is heard like every other progress message.
-    fn hand_certificate(&self, link: Arc<Link>, row: &KeyRow) {
+    /// Sends a node all parts of a certificate. Its answer is routed like any other progress
+    /// message.
+    fn send_dkg_certificate(&self, link: Arc<Link>, row: &KeyRow) {
         let certificate = v1::DkgCertificate {
             request_id: Bytes::copy_from_slice(&row.request_id),
             parts: row.parts.values().cloned().collect(),
@@ -441,7 +448,7 @@ impl KeyLifecycle {
         self.tasks.spawn(async move {
             let call = link.call(coordinator_frame::Body::DkgCertificate(certificate), NODE_TIMEOUT);
             if let Err(error) = call.await {
-                tracing::warn!(node = link.index(), %error, "certificate not taken; it is handed over again");
+                tracing::warn!(node = link.index(), %error, "failed to send the certificate; will retry");
             }
         });
     }

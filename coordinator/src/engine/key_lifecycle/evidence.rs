@@ -1,7 +1,7 @@
-//! Evidence against nodes: judged here, stored, kept as a file, and shown to every node.
+//! Evidence against nodes: verifies it, stores it, writes it to a file and sends it to every node.
 //!
-//! It proves itself to whoever knows the roster, so it does not matter who brings it. What convicts nobody is only counted against
-//! whoever brought it; what one node says of another without proof is no evidence.
+//! Anyone with the roster can verify evidence, so its source does not matter. Invalid evidence
+//! counts only against the node that sent it; an accusation without proof is not evidence.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,40 +24,40 @@ use crate::{
     store::{EvidenceRow, RequestId},
 };
 
-/// Evidence of one node that does not hold and is still looked at, per start.
-const BAD: u32 = 16;
+/// Maximum invalid evidence examined per sender and process start.
+const MAX_INVALID: u32 = 16;
 
 #[derive(Debug, Default)]
-struct Known {
+struct SeenEvidence {
     digests: BTreeSet<[u8; 32]>,
     against: BTreeMap<u16, usize>,
-    /// How much of what a node brought did not hold.
+    /// The amount of invalid evidence received from each node.
     bad: BTreeMap<u16, u32>,
 }
 
-/// What is there already.
+/// The evidence received so far.
 #[derive(Debug)]
-pub(super) struct Archive {
-    known: Mutex<Known>,
+pub(super) struct EvidenceIndex {
+    known: Mutex<SeenEvidence>,
     files: EvidenceFiles,
 }
 
-impl Archive {
+impl EvidenceIndex {
     pub(super) fn load(rows: &[EvidenceRow], files: EvidenceFiles) -> Self {
-        let mut known = Known::default();
+        let mut known = SeenEvidence::default();
         for row in rows.iter().filter(|row| !row.evidence.is_empty()) {
             known.add(row.node, &row.evidence);
         }
         Self { known: Mutex::new(known), files }
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut Known) -> T) -> T {
+    fn with<T>(&self, work: impl FnOnce(&mut SeenEvidence) -> T) -> T {
         work(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl Known {
-    /// True if it is new and there is room for it.
+impl SeenEvidence {
+    /// Adds evidence. Returns true if it is new and within the limit per node.
     fn add(&mut self, node: u16, evidence: &[u8]) -> bool {
         let against = self.against.entry(node).or_default();
         let fresh = *against < PER_NODE && self.digests.insert(Sha256::digest(evidence).into());
@@ -65,15 +65,15 @@ impl Known {
         fresh
     }
 
-    fn is_worth_a_look(&self, from: Option<u16>, evidence: &[u8]) -> bool {
+    fn needs_verification(&self, from: Option<u16>, evidence: &[u8]) -> bool {
         let bad = from.and_then(|from| self.bad.get(&from)).copied();
         let known = self.digests.contains(&<[u8; 32]>::from(Sha256::digest(evidence)));
-        !known && bad.unwrap_or_default() < BAD
+        !known && bad.unwrap_or_default() < MAX_INVALID
     }
 }
 
-/// A node that does not hear of it now hears of it when it connects again.
-fn show(link: &Link, evidence: &Bytes) {
+/// Sends evidence to a node. A node that misses it receives it when it reconnects.
+fn send_to(link: &Link, evidence: &Bytes) {
     if evidence.len() <= limits::EVIDENCE {
         let evidence = evidence.clone();
         let _unheard = link.tell(coordinator_frame::Body::Evidence(v1::Evidence { evidence }));
@@ -81,22 +81,22 @@ fn show(link: &Link, evidence: &Bytes) {
 }
 
 impl KeyLifecycle {
-    /// Keeps evidence that holds and is new, and shows it to every node. `from` brought it.
-    pub(in crate::engine) async fn keep_evidence(
+    /// Stores evidence that is valid and new, and sends it to every node except its source, `from`.
+    pub(in crate::engine) async fn record_evidence(
         &self,
         from: Option<u16>,
         request: Option<RequestId>,
         bytes: Bytes,
     ) {
         let archive = &self.evidence;
-        if !archive.with(|known| known.is_worth_a_look(from, &bytes)) {
+        if !archive.with(|known| known.needs_verification(from, &bytes)) {
             return;
         }
         let roster = self.links.roster();
         let (node, fault) = match evidence::verify(roster, &bytes) {
             Ok(verdict) => verdict,
             Err(error) => {
-                tracing::warn!(from, %error, "evidence that convicts nobody was dropped");
+                tracing::warn!(from, %error, "dropped invalid evidence");
                 archive.with(|known| {
                     let bad = from.map(|from| known.bad.entry(from).or_default());
                     bad.into_iter().for_each(|bad| *bad = bad.saturating_add(1));
@@ -107,7 +107,7 @@ impl KeyLifecycle {
         let Some(index) = roster.index(&node).map(|index| index.get()) else {
             return;
         };
-        self.signing.convict(index);
+        self.signing.blame(index);
         if !archive.with(|known| known.add(index, &bytes)) {
             return;
         }
@@ -115,7 +115,7 @@ impl KeyLifecycle {
             Ok(_) => {
                 tracing::error!(node = index, %fault, folder = %archive.files.folder().display(), "alert: there is evidence against a node");
             }
-            Err(error) => tracing::error!(%error, "evidence was not written to a file"),
+            Err(error) => tracing::error!(%error, "failed to write evidence to a file"),
         }
         let row = EvidenceRow {
             node: index,
@@ -125,21 +125,21 @@ impl KeyLifecycle {
             fault: fault.to_string(),
         };
         if let Err(error) = self.store.add_evidence(row).await {
-            tracing::error!(%error, "evidence was not stored");
+            tracing::error!(%error, "failed to store evidence");
         }
         for link in self.links.all() {
             if Some(link.index()) != from {
-                show(&link, &bytes);
+                send_to(&link, &bytes);
             }
         }
     }
 
-    /// The nodes that were caught.
-    pub(crate) fn convicts(&self) -> Vec<u32> {
-        self.signing.convicts().into_iter().map(u32::from).collect()
+    /// Returns the nodes that were blamed.
+    pub(crate) fn blamed_nodes(&self) -> Vec<u32> {
+        self.signing.blamed_nodes().into_iter().map(u32::from).collect()
     }
 
-    /// The sets of signers that are not asked any more.
+    /// Returns the signer sets that are no longer used.
     pub(crate) fn stopped_sets(&self) -> Vec<v1::StoppedSet> {
         let stopped = self.signing.stopped_sets().into_iter();
         let set = stopped.map(|set| v1::StoppedSet {
@@ -150,14 +150,14 @@ impl KeyLifecycle {
         set.collect()
     }
 
-    /// Shows everything that is known to a node that has just connected.
+    /// Sends all stored evidence to a node that has just connected.
     pub(in crate::engine) async fn send_evidence(&self, link: &Link) {
         match self.store.evidence().await {
             Ok(rows) => rows
                 .iter()
                 .filter(|row| !row.evidence.is_empty())
-                .for_each(|row| show(link, &row.evidence)),
-            Err(error) => tracing::error!(%error, "evidence could not be read"),
+                .for_each(|row| send_to(link, &row.evidence)),
+            Err(error) => tracing::error!(%error, "failed to read evidence"),
         }
     }
 }

@@ -10,7 +10,7 @@ const KEYS: Figure = Figure::gauge("keys", "Keys in use");
 const OVERDUE: Figure = Figure::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
 const OLDEST: Figure = Figure::gauge(
     "oldest_sharing_timestamp_seconds",
-    "Since when the oldest shares of any key in use are active",
+    "Activation time of the oldest sharing of any key in use",
 );
 pub(in crate::engine) const SCHEMES: [Purpose; 3] =
     [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecdsa];
@@ -24,7 +24,7 @@ impl KeyLifecycle {
             let of_scheme = keys.iter().filter(|key| key.package.purpose() == scheme);
             scrape.put(&KEYS, &[("scheme", scheme.as_str())], of_scheme.count());
         }
-        let dues = keys.iter().filter_map(|key| self.due(key, now_ms));
+        let dues = keys.iter().filter_map(|key| self.refresh_schedule(key, now_ms));
         scrape.put(&OVERDUE, &[], dues.filter(|due| due.overdue).count());
         if let Some(since_ms) = keys.iter().map(|key| key.since_ms).min() {
             scrape.put(&OLDEST, &[], Milliseconds(since_ms));

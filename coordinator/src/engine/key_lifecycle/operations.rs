@@ -1,7 +1,10 @@
-//! What people order about keys: collected until enough of them have signed, then carried out, and followed.
+//! Key operations (refresh, reshare, retire, export): collects statements until a quorum has
+//! signed, then runs the operation and tracks its status. The wire types call an operation an
+//! order.
 //!
-//! The statements count at the nodes, which judge them for themselves; here they are only kept together, and judged so that a
-//! person learns at once what is missing. Every step that a restart must not forget is stored before anything follows from it.
+//! The nodes verify the statements themselves. The coordinator verifies them only to tell an
+//! approver at once what is missing. Every step that must survive a restart is stored before it has
+//! any effect.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,83 +45,88 @@ mod schedule;
 mod shared_writes;
 mod sharings;
 
-/// Orders that are read back after a restart, and that a list can show.
-pub(super) const KEPT: u32 = 1_000;
-/// Keys that are worked on at a time, over all orders: as many ceremonies as a node takes part in by default. What waits for the disk
-/// at one key shares its write with what waits at the others.
+/// Maximum operations loaded after a restart, and returned in a list.
+pub(super) const MAX_LISTED: u32 = 1_000;
+/// Maximum keys processed concurrently, across all operations: the number of ceremonies a node
+/// accepts by default. Concurrent keys share their disk writes.
 const KEYS_AT_ONCE: usize = 32;
-/// Orders that may wait for signatures.
-const WAITING: usize = 256;
-/// Who orders it: people, or the policy's interval.
+/// Maximum operations that wait for signatures.
+const MAX_WAITING: usize = 256;
+/// The kind of an operation started by the policy's refresh interval, not by approvers.
 pub(super) const SCHEDULED: &str = "scheduled";
 
-/// The name of an order, 32 bytes.
-type OrderId = [u8; 32];
+/// The id of a key operation.
+type OperationId = [u8; 32];
 
-type KeyName = [u8; 32];
+type KeyIdBytes = [u8; 32];
 
-type Heard = (u16, v1::ReshareProgress);
+type NodeProgress = (u16, v1::ReshareProgress);
 
-/// One order, followed through its status.
+/// One operation, observable through its status.
 #[derive(Debug)]
 struct Entry {
     status: watch::Sender<v1::OrderStatus>,
-    /// Absent for a refresh by the policy's interval.
+    /// `None` for a scheduled refresh.
     matter: Option<Matter>,
     stop: CancellationToken,
-    /// A task of this coordinator carries it out.
+    /// Whether a task of this coordinator runs it.
     here: bool,
-    /// Its keys change it side by side.
+    /// Coalesces the status writes of its keys, which run concurrently.
     writes: Arc<SharedWrites>,
 }
 
-/// Where an attempt is listened to.
+/// The receiving end of a running attempt.
 #[derive(Debug)]
-struct Ear {
+struct Listener {
     place: (Epoch, Attempt),
-    /// Everybody who takes part, by number; nobody else is listened to.
+    /// The participants' node numbers. Messages from other nodes are ignored.
     numbers: BTreeSet<u16>,
-    /// Whether the key is one of many in its order.
-    among_many: bool,
-    sender: mpsc::Sender<Heard>,
+    /// Whether the operation covers more than this key.
+    is_batch: bool,
+    sender: mpsc::Sender<NodeProgress>,
 }
 
-impl Ear {
+impl Listener {
     fn is_for(&self, place: (Epoch, Attempt), number: u16) -> bool {
         self.place == place && self.numbers.contains(&number)
     }
 }
 
-/// All orders about keys, and what their work needs.
+/// All key operations, and the state needed to run them.
 #[derive(Debug)]
-pub(super) struct Orders {
-    table: Mutex<BTreeMap<OrderId, Entry>>,
-    ears: Mutex<BTreeMap<KeyName, Ear>>,
-    /// How far each node has said that it holds certificates durably.
-    acks: Mutex<BTreeMap<(KeyName, u16), (Epoch, Attempt)>>,
-    /// One more of them has come: by the first byte of the key's name, so that few are woken in vain.
+pub(super) struct Operations {
+    table: Mutex<BTreeMap<OperationId, Entry>>,
+    listeners: Mutex<BTreeMap<KeyIdBytes, Listener>>,
+    /// The highest sharing whose certificate each node has acknowledged as durable, per key.
+    acks: Mutex<BTreeMap<(KeyIdBytes, u16), (Epoch, Attempt)>>,
+    /// Signals a new acknowledgement. Indexed by the first byte of the key id, to limit spurious
+    /// wakeups.
     acked: Box<[Notify; 256]>,
-    /// Nodes that are being brought up to date with a key.
-    spreading: Mutex<BTreeSet<(KeyName, u16)>>,
-    /// Keys of which two sharings are certified for one place, and that was said; with the nodes that say so.
-    contradicted: Mutex<BTreeSet<(KeyName, Option<u16>)>>,
-    /// For each key, the active sharing at the last alert about a refused certificate. A node on a fork shows its chain every second.
-    refusal_alerts: Mutex<BTreeMap<KeyName, Sharing>>,
-    /// Keys whose interval has passed without a refresh, and that was said.
-    overdue: Mutex<BTreeSet<KeyName>>,
-    /// Keys at a time.
+    /// The key and node of each certificate delivery in progress.
+    deliveries: Mutex<BTreeSet<(KeyIdBytes, u16)>>,
+    /// Certificate conflicts already reported, by key and reporting node (`None` for the
+    /// coordinator).
+    reported_conflicts: Mutex<BTreeSet<(KeyIdBytes, Option<u16>)>>,
+    /// For each key, the active sharing at the last alert about a refused certificate. A node on a
+    /// fork shows its chain every second.
+    refusal_alerts: Mutex<BTreeMap<KeyIdBytes, Sharing>>,
+    /// Keys whose overdue refresh was already reported.
+    overdue: Mutex<BTreeSet<KeyIdBytes>>,
+    /// Limits the number of keys processed concurrently.
     slots: Semaphore,
-    /// One ceremony that makes pair setups at a time: two would make two setups of one generation.
+    /// Serialises ceremonies that create pair setups: two would create two setups of the same
+    /// generation.
     pairs: tokio::sync::Mutex<()>,
-    /// One certificate of a key at a time.
-    learning: Mutex<BTreeMap<KeyName, Arc<tokio::sync::Mutex<()>>>>,
+    /// Per-key locks that serialise the processing of certificates.
+    certificate_locks: Mutex<BTreeMap<KeyIdBytes, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-impl Orders {
-    /// Takes up what was stored. What was under way goes on with [`KeyLifecycle::resume_orders`].
+impl Operations {
+    /// Restores stored operations. [`KeyLifecycle::resume_operations`] resumes those that were
+    /// running.
     pub(super) fn load(rows: Vec<KeyOrderRow>) -> Self {
         let table = rows.into_iter().map(|row| {
-            let matter = matter_of(&row.status);
+            let matter = subject_of(&row.status);
             let entry = Entry {
                 status: watch::Sender::new(row.status),
                 matter,
@@ -130,21 +138,21 @@ impl Orders {
         });
         Self {
             table: Mutex::new(table.collect()),
-            ears: Mutex::default(),
+            listeners: Mutex::default(),
             acks: Mutex::default(),
             acked: Box::new(core::array::from_fn(|_| Notify::new())),
-            spreading: Mutex::default(),
-            contradicted: Mutex::default(),
+            deliveries: Mutex::default(),
+            reported_conflicts: Mutex::default(),
             refusal_alerts: Mutex::default(),
             overdue: Mutex::default(),
             slots: Semaphore::new(KEYS_AT_ONCE),
             pairs: tokio::sync::Mutex::default(),
-            learning: Mutex::default(),
+            certificate_locks: Mutex::default(),
         }
     }
 
-    /// Takes in how orders stand that another coordinator has changed.
-    pub(super) fn follow(&self, rows: Vec<KeyOrderRow>) {
+    /// Merges in operations that another coordinator has changed.
+    pub(super) fn merge(&self, rows: Vec<KeyOrderRow>) {
         let mut fresh = Self::load(rows);
         let fresh = fresh.table.get_mut().unwrap_or_else(PoisonError::into_inner);
         let mut table = self.table();
@@ -154,7 +162,7 @@ impl Orders {
                 continue;
             };
             let status = new.status.borrow().clone();
-            // What is shown of an order that is carried out here is newer than what is stored.
+            // The in-memory status of an operation that runs here is newer than the stored one.
             known.status.send_if_modified(|shown| {
                 let is_newer = status.updated_ms > shown.updated_ms;
                 if is_newer {
@@ -165,65 +173,67 @@ impl Orders {
         }
     }
 
-    /// What is to be done, for a task of this coordinator that begins to carry an order out.
-    fn take_up(&self, id: &OrderId) -> Option<(Option<Matter>, CancellationToken)> {
+    /// Marks an operation as run by this coordinator. Returns its subject and cancellation token.
+    fn claim(&self, id: &OperationId) -> Option<(Option<Matter>, CancellationToken)> {
         let mut table = self.table();
         let entry = table.get_mut(id)?;
         entry.here = true;
         Some((entry.matter.clone(), entry.stop.clone()))
     }
 
-    /// What wakes those who wait for acknowledgements of a key.
-    #[expect(clippy::indexing_slicing, reason = "there is one for every byte")]
-    fn acked(&self, [first, ..]: &KeyName) -> &Notify {
+    /// Returns the notifier for acknowledgements of a key.
+    #[expect(clippy::indexing_slicing, reason = "the array has an entry for every byte value")]
+    fn acked(&self, [first, ..]: &KeyIdBytes) -> &Notify {
         &self.acked[usize::from(*first)]
     }
 
-    fn is_here(&self, id: &OrderId) -> bool {
+    fn runs_here(&self, id: &OperationId) -> bool {
         self.table().get(id).is_some_and(|entry| entry.here)
     }
 
-    fn table(&self) -> MutexGuard<'_, BTreeMap<OrderId, Entry>> {
+    fn table(&self) -> MutexGuard<'_, BTreeMap<OperationId, Entry>> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn status(&self, id: &OrderId) -> Option<v1::OrderStatus> {
-        self.look(id, Clone::clone)
+    fn status(&self, id: &OperationId) -> Option<v1::OrderStatus> {
+        self.inspect(id, Clone::clone)
     }
 
-    /// Reads a part of an order as it stands.
-    fn look<T>(&self, id: &OrderId, read: impl FnOnce(&v1::OrderStatus) -> T) -> Option<T> {
+    /// Reads part of an operation's current status.
+    fn inspect<T>(&self, id: &OperationId, read: impl FnOnce(&v1::OrderStatus) -> T) -> Option<T> {
         self.table().get(id).map(|entry| read(&entry.status.borrow()))
     }
 
-    /// How one key of an order stands.
-    fn key(&self, id: &OrderId, name: &KeyName) -> Option<v1::OrderKey> {
-        self.look(id, |status| status.keys.iter().find(|one| one.key_id.as_ref() == name).cloned())?
+    /// Returns the status of one key of an operation.
+    fn key(&self, id: &OperationId, name: &KeyIdBytes) -> Option<v1::OrderKey> {
+        self.inspect(id, |status| {
+            status.keys.iter().find(|one| one.key_id.as_ref() == name).cloned()
+        })?
     }
 
-    /// Every order as it stands.
-    fn statuses(&self) -> Vec<(OrderId, v1::OrderStatus)> {
+    /// Returns the status of every operation.
+    fn statuses(&self) -> Vec<(OperationId, v1::OrderStatus)> {
         let table = self.table();
         let all = table.iter();
         all.map(|(id, entry)| (*id, entry.status.borrow().clone())).collect()
     }
 
-    /// The keys that orders are at work on, with the order.
-    pub(super) fn busy(&self) -> BTreeMap<KeyName, OrderId> {
+    /// Returns the keys that operations are working on, each with its operation.
+    pub(super) fn busy(&self) -> BTreeMap<KeyIdBytes, OperationId> {
         let mut busy = BTreeMap::new();
         for (id, entry) in self.table().iter() {
             let status = entry.status.borrow();
             if status.state == "running" {
                 let keys = status.keys.iter().filter(|key| !has_ended(key));
                 let names = keys.filter_map(|key| key.key_id.as_ref().try_into().ok());
-                busy.extend(names.map(|name: KeyName| (name, *id)));
+                busy.extend(names.map(|name: KeyIdBytes| (name, *id)));
             }
         }
         busy
     }
 
-    /// The keys that people have ordered to sign no more.
-    pub(super) fn ended_keys(&self) -> BTreeMap<KeyName, Vec<Bytes>> {
+    /// Returns the retired keys, each with the statements that retired it.
+    pub(super) fn retired_keys(&self) -> BTreeMap<KeyIdBytes, Vec<Bytes>> {
         let mut ended = BTreeMap::new();
         for entry in self.table().values() {
             let status = entry.status.borrow();
@@ -235,8 +245,8 @@ impl Orders {
         ended
     }
 
-    /// The keys of which a node has handed its share out.
-    pub(super) fn exported_keys(&self) -> BTreeSet<KeyName> {
+    /// Returns the keys of which a node has exported its share.
+    pub(super) fn exported_keys(&self) -> BTreeSet<KeyIdBytes> {
         let table = self.table();
         let keys = table.values().filter_map(|entry| {
             let given = !entry.status.borrow().exported.is_empty();
@@ -248,8 +258,8 @@ impl Orders {
         keys.collect()
     }
 
-    /// The lowest attempt of the epoch that no order has begun.
-    pub(super) fn next_attempt(&self, key: &KeyName, epoch: u32) -> u32 {
+    /// Returns the lowest attempt of the epoch that no operation has started.
+    pub(super) fn next_attempt(&self, key: &KeyIdBytes, epoch: u32) -> u32 {
         let mut next = 1;
         for entry in self.table().values() {
             let status = entry.status.borrow();
@@ -264,8 +274,8 @@ impl Orders {
     }
 }
 
-/// What an order's first statement is about.
-fn matter_of(status: &v1::OrderStatus) -> Option<Matter> {
+/// Returns the subject of an operation's first statement.
+fn subject_of(status: &v1::OrderStatus) -> Option<Matter> {
     let first = status.statements.first()?;
     let signed = SignedStatement::decode(first).ok()?;
     Matter::of(signed.statement())
@@ -275,7 +285,7 @@ fn has_ended(key: &v1::OrderKey) -> bool {
     matches!(key.stage.as_str(), "done" | "failed")
 }
 
-/// Whether nothing follows any more.
+/// Returns whether an operation has reached a final state.
 pub(crate) fn is_over(status: &v1::OrderStatus) -> bool {
     matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
 }
@@ -284,40 +294,43 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
     Failure::new(code, message).hint(hint)
 }
 
-/// An order as people hand it in.
-struct Submitted {
+/// A submitted operation, decoded.
+struct Submission {
     matter: Matter,
     statements: Vec<Bytes>,
     signed: Vec<SignedStatement>,
 }
 
-fn read(statements: &[Bytes]) -> Result<Submitted, Failure> {
+fn read(statements: &[Bytes]) -> Result<Submission, Failure> {
     let malformed = |message: &str| refuse(FailureCode::Malformed, message, "do not send it again");
     let signed =
         statements.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
     let matters: Vec<Option<Matter>> =
         signed.iter().map(|signed| Matter::of(signed.statement())).collect();
     let Some(Some(matter)) = matters.first().cloned() else {
-        return Err(malformed("an order about keys has at least one statement about keys"));
+        return Err(malformed("a key operation needs at least one statement about keys"));
     };
     if matters.iter().any(|other| other.as_ref() != Some(&matter)) {
-        return Err(malformed("the statements of one order must be about the same matter"));
+        return Err(malformed(
+            "all statements of a key operation must describe the same operation",
+        ));
     }
-    Ok(Submitted { matter, statements: statements.to_vec(), signed })
+    Ok(Submission { matter, statements: statements.to_vec(), signed })
 }
 
-/// How the protocol names an order.
-const fn request_of(id: &OrderId) -> RequestId {
+/// Converts an operation's id to the protocol's request id.
+const fn request_of(id: &OperationId) -> RequestId {
     RequestId::from_bytes(*id)
 }
 
 impl KeyLifecycle {
-    /// Takes people's statements about one order in; carries the order out once enough have signed.
+    /// Adds statements to a key operation, and starts it once a quorum has signed.
     ///
     /// # Errors
-    /// `MALFORMED` if the order does not fit the keys, `STALE` if it has been overtaken, `NOT_AUTHORISED` for a statement that does
-    /// not count, `DENIED` if nobody may order that, `CONFLICT` if one of the keys is being worked on, `LIMIT` if too many wait.
-    pub(crate) async fn submit_order(
+    /// `MALFORMED` if the operation does not match the keys, `STALE` if it is superseded,
+    /// `NOT_AUTHORISED` for a statement that does not count, `DENIED` if the policy lets nobody
+    /// authorise it, `CONFLICT` if one of the keys is busy, `LIMIT` if too many operations wait.
+    pub(crate) async fn submit_operation(
         self: &Arc<Self>,
         request: v1::KeyOrderRequest,
     ) -> Result<v1::OrderStatus, Failure> {
@@ -325,14 +338,14 @@ impl KeyLifecycle {
         let id = submitted.matter.request();
         let _one_at_a_time = self.governance.lock_administration().await;
         let now_ms = clock::now_ms();
-        let known = self.orders.status(&id);
+        let known = self.operations.status(&id);
         if let Some(known) = known.as_ref().filter(|known| known.state != "waiting") {
-            return self.answer_again(&submitted, known);
+            return self.answer_resubmission(&submitted, known);
         }
-        self.check_matter(&submitted.matter)?;
+        self.check_subject(&submitted.matter)?;
         let policy = self.governance.policy_at(now_ms).ok();
         let document = policy.as_ref().map(|policy| policy.document());
-        // Whoever hands in a statement that does not count is told, and not left to wait.
+        // Report a statement that does not count, instead of leaving its sender waiting.
         if let Err(OrderError::Quorum { ignored, .. }) =
             authorise(document, &self.cluster, &submitted.signed, now_ms)
             && !ignored.is_empty()
@@ -354,8 +367,8 @@ impl KeyLifecycle {
         if signed.matter != submitted.matter {
             return Err(refuse(
                 FailureCode::Conflict,
-                "another order has this request id",
-                "draft a new order",
+                "another key operation has this request id",
+                "draft a new key operation",
             ));
         }
         let missing = match authorise(document, &self.cluster, &signed.signed, now_ms) {
@@ -383,41 +396,41 @@ impl KeyLifecycle {
         if request.dry_run {
             return Ok(status);
         }
-        self.governance.note_sign_counts(&submitted.signed).await?;
-        self.keep_order(signed.matter, status).await
+        self.governance.record_sign_counts(&submitted.signed).await?;
+        self.store_and_start(signed.matter, status).await
     }
 
-    /// The same order once more: what became of it.
-    fn answer_again(
+    /// Answers a repeated submission with the operation's current status.
+    fn answer_resubmission(
         &self,
-        submitted: &Submitted,
+        submitted: &Submission,
         known: &v1::OrderStatus,
     ) -> Result<v1::OrderStatus, Failure> {
-        if matter_of(known).as_ref() == Some(&submitted.matter) {
+        if subject_of(known).as_ref() == Some(&submitted.matter) {
             Ok(known.clone())
         } else {
             Err(refuse(
                 FailureCode::Conflict,
-                "another order has this request id",
-                "draft a new order",
+                "another key operation has this request id",
+                "draft a new key operation",
             ))
         }
     }
 
-    /// Stores an order and begins with it if enough people have signed.
-    async fn keep_order(
+    /// Stores an operation, and starts it if a quorum has signed.
+    async fn store_and_start(
         self: &Arc<Self>,
         matter: Matter,
         status: v1::OrderStatus,
     ) -> Result<v1::OrderStatus, Failure> {
         let id = matter.request();
-        if status.state == "waiting" && self.orders.status(&id).is_none() {
-            let statuses = self.orders.statuses();
+        if status.state == "waiting" && self.operations.status(&id).is_none() {
+            let statuses = self.operations.statuses();
             let waiting = statuses.iter().filter(|(_, one)| one.state == "waiting");
-            if waiting.count() >= WAITING {
+            if waiting.count() >= MAX_WAITING {
                 return Err(refuse(
                     FailureCode::Limit,
-                    "too many orders wait for signatures",
+                    "too many key operations are waiting for signatures",
                     "cancel some of them",
                 ));
             }
@@ -429,17 +442,17 @@ impl KeyLifecycle {
             kind = matter.word(),
             state = status.state,
             signed = status.statements.len(),
-            "order about keys"
+            "key operation submitted"
         );
-        self.note_order(id, Some(matter), status.clone());
+        self.track_operation(id, Some(matter), status.clone());
         if status.state == "running" {
-            self.begin_order(id);
+            self.start_operation(id);
         }
         Ok(status)
     }
 
-    fn note_order(&self, id: OrderId, matter: Option<Matter>, status: v1::OrderStatus) {
-        let mut table = self.orders.table();
+    fn track_operation(&self, id: OperationId, matter: Option<Matter>, status: v1::OrderStatus) {
+        let mut table = self.operations.table();
         if let Some(entry) = table.get_mut(&id) {
             entry.status.send_replace(status);
             return;
@@ -454,14 +467,14 @@ impl KeyLifecycle {
         table.insert(id, entry);
     }
 
-    /// Whether an order is about the keys as they are.
-    fn check_matter(&self, matter: &Matter) -> Result<(), Failure> {
+    /// Checks that an operation matches the current state of its keys.
+    fn check_subject(&self, matter: &Matter) -> Result<(), Failure> {
         match matter {
-            Matter::Export(matter) => self.ordered_key(&matter.key).map(drop),
-            Matter::Retire(matter) => self.ordered_key(&matter.key).map(drop),
+            Matter::Export(matter) => self.referenced_key(&matter.key).map(drop),
+            Matter::Retire(matter) => self.referenced_key(&matter.key).map(drop),
             Matter::Reshare(plan) => {
                 for one in &plan.keys {
-                    let key = self.ordered_key(&one.key)?;
+                    let key = self.referenced_key(&one.key)?;
                     reshare::ordered(
                         plan,
                         &key.row.name,
@@ -475,7 +488,7 @@ impl KeyLifecycle {
         }
     }
 
-    fn ordered_key(
+    fn referenced_key(
         &self,
         ordered: &quorate_policy::statement::KeyRef,
     ) -> Result<Arc<Key>, Failure> {
@@ -484,23 +497,28 @@ impl KeyLifecycle {
         Ok(key)
     }
 
-    /// Whether nothing is at work on any of the order's keys.
+    /// Checks that no other operation is working on any of the operation's keys.
     fn check_idle(&self, matter: &Matter) -> Result<(), Failure> {
         let Matter::Reshare(Plan { keys, .. }) = matter else {
             return Ok(());
         };
-        let busy = self.orders.busy();
+        let busy = self.operations.busy();
         match keys.iter().find(|one| busy.contains_key(&one.key.key)) {
             None => Ok(()),
             Some(one) => Err(refuse(
                 FailureCode::Conflict,
-                format!("another order is at work on key {}", one.key.name),
+                format!("another key operation is in progress on key {}", one.key.name),
                 "wait for it to end, or cancel it",
             )),
         }
     }
 
-    fn new_status(&self, signed: &Submitted, missing: Vec<String>, now_ms: u64) -> v1::OrderStatus {
+    fn new_status(
+        &self,
+        signed: &Submission,
+        missing: Vec<String>,
+        now_ms: u64,
+    ) -> v1::OrderStatus {
         let id = signed.matter.request();
         let expires = signed.signed.iter();
         let expires = expires.map(|one| one.statement().common().expires_ms);
@@ -522,7 +540,7 @@ impl KeyLifecycle {
                 })
                 .collect(),
         };
-        let known = self.orders.status(&id);
+        let known = self.operations.status(&id);
         let state = if missing.is_empty() { "running" } else { "waiting" };
         v1::OrderStatus {
             request_id: Bytes::copy_from_slice(&id),
@@ -540,9 +558,9 @@ impl KeyLifecycle {
         }
     }
 
-    /// Begins, or goes on, with an order that enough people have signed.
-    fn begin_order(self: &Arc<Self>, id: OrderId) {
-        let Some((matter, stop)) = self.orders.take_up(&id) else {
+    /// Starts or resumes an operation that a quorum has signed.
+    fn start_operation(self: &Arc<Self>, id: OperationId) {
+        let Some((matter, stop)) = self.operations.claim(&id) else {
             return;
         };
         let lifecycle = Arc::clone(self);
@@ -561,28 +579,29 @@ impl KeyLifecycle {
         }
     }
 
-    /// Goes on with orders that a restart interrupted, here or at a coordinator that has gone. A refresh by the policy's interval is proposed anew when it is still due.
-    pub(in crate::engine) async fn resume_orders(self: &Arc<Self>) {
-        for (id, status) in self.orders.statuses() {
-            if status.state != "running" || self.orders.is_here(&id) {
+    /// Resumes operations interrupted by a restart of this or another coordinator. A scheduled
+    /// refresh is marked as failed, and started again if it is still due.
+    pub(in crate::engine) async fn resume_operations(self: &Arc<Self>) {
+        for (id, status) in self.operations.statuses() {
+            if status.state != "running" || self.operations.runs_here(&id) {
                 continue;
             }
             if status.kind == SCHEDULED {
                 let failure = refuse(
                     FailureCode::Unavailable,
                     "the coordinator was restarted",
-                    "the refresh is proposed again",
+                    "the refresh will be scheduled again",
                 );
-                self.end_order(&id, "failed", Some(failure)).await;
+                self.end_operation(&id, "failed", Some(failure)).await;
             } else {
-                self.begin_order(id);
+                self.start_operation(id);
             }
         }
     }
 
-    /// Changes an order's status for those who follow it; nothing is stored.
-    fn show(&self, id: &OrderId, change: impl FnOnce(&mut v1::OrderStatus)) {
-        if let Some(entry) = self.orders.table().get(id) {
+    /// Updates an operation's status for its watchers, without storing it.
+    fn update_status(&self, id: &OperationId, change: impl FnOnce(&mut v1::OrderStatus)) {
+        if let Some(entry) = self.operations.table().get(id) {
             entry.status.send_modify(|status| {
                 change(status);
                 status.updated_ms = clock::now_ms();
@@ -595,9 +614,14 @@ impl KeyLifecycle {
         }
     }
 
-    /// Changes one key of an order.
-    fn show_key(&self, id: &OrderId, key: &KeyName, change: impl FnOnce(&mut v1::OrderKey)) {
-        self.show(id, |status| {
+    /// Updates the status of one key of an operation, without storing it.
+    fn update_key_status(
+        &self,
+        id: &OperationId,
+        key: &KeyIdBytes,
+        change: impl FnOnce(&mut v1::OrderKey),
+    ) {
+        self.update_status(id, |status| {
             let found = status.keys.iter_mut();
             if let Some(one) = found.into_iter().find(|one| one.key_id.as_ref() == key) {
                 change(one);
@@ -605,53 +629,53 @@ impl KeyLifecycle {
         });
     }
 
-    /// Stores an order as it stands.
+    /// Stores an operation's current status.
     ///
     /// # Errors
-    /// [`StoreError`]; what follows from the change must not be done then.
-    async fn store_order(&self, id: &OrderId) -> Result<(), StoreError> {
-        let writes = self.orders.table().get(id).map(|entry| Arc::clone(&entry.writes));
+    /// [`StoreError`]; the caller must then not act on the change.
+    async fn store_operation(&self, id: &OperationId) -> Result<(), StoreError> {
+        let writes = self.operations.table().get(id).map(|entry| Arc::clone(&entry.writes));
         let write = async {
-            let status = self.orders.status(id).ok_or(StoreError::NotFound)?;
+            let status = self.operations.status(id).ok_or(StoreError::NotFound)?;
             let request_id = *id;
             self.store.put_key_order(KeyOrderRow { request_id, status }).await
         };
         writes.ok_or(StoreError::NotFound)?.run(write).await
     }
 
-    /// Ends an order, unless it has ended.
-    async fn end_order(&self, id: &OrderId, state: &str, failure: Option<Failure>) {
-        self.show(id, |status| {
+    /// Ends an operation, unless it has already ended.
+    async fn end_operation(&self, id: &OperationId, state: &str, failure: Option<Failure>) {
+        self.update_status(id, |status| {
             if !is_over(status) {
                 state.clone_into(&mut status.state);
                 status.failure = failure;
             }
         });
-        if let Err(error) = self.store_order(id).await {
-            tracing::error!(order = hex::encode(id), %error, "the end of an order was not stored");
+        if let Err(error) = self.store_operation(id).await {
+            tracing::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
         }
-        tracing::warn!(order = hex::encode(id), state, "order about keys ended");
+        tracing::warn!(order = hex::encode(id), state, "key operation ended");
     }
 
-    /// Follows an order.
+    /// Subscribes to an operation's status.
     ///
     /// # Errors
     /// `UNKNOWN`.
-    pub(crate) fn follow_order(
+    pub(crate) fn watch_operation(
         &self,
         id: &[u8],
     ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
-        let id: OrderId = id.try_into().map_err(|_| unknown())?;
-        let table = self.orders.table();
+        let id: OperationId = id.try_into().map_err(|_| unknown())?;
+        let table = self.operations.table();
         let entry = table.get(&id).ok_or_else(unknown)?;
         Ok(entry.status.subscribe())
     }
 
-    /// Orders, newest first.
-    pub(crate) fn list_orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        let limit = if limit == 0 { KEPT } else { limit.min(KEPT) };
+    /// Lists operations, newest first.
+    pub(crate) fn list_operations(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
+        let limit = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
         let mut all: Vec<v1::OrderStatus> = self
-            .orders
+            .operations
             .statuses()
             .into_iter()
             .map(|(_, status)| status)
@@ -662,27 +686,28 @@ impl KeyLifecycle {
         all
     }
 
-    /// Begins no further attempt of an order, and has the nodes end the one that runs.
+    /// Cancels an operation: starts no further attempt, and tells the nodes to stop the running
+    /// one.
     ///
     /// # Errors
-    /// `UNKNOWN`, or `CONFLICT` for an order that has ended or cannot be stopped.
-    pub(crate) async fn cancel_order(&self, id: &[u8]) -> Result<v1::OrderStatus, Failure> {
-        let id: OrderId = id.try_into().map_err(|_| unknown())?;
+    /// `UNKNOWN`, or `CONFLICT` for an operation that has ended or cannot be stopped.
+    pub(crate) async fn cancel_operation(&self, id: &[u8]) -> Result<v1::OrderStatus, Failure> {
+        let id: OperationId = id.try_into().map_err(|_| unknown())?;
         let _one_at_a_time = self.governance.lock_administration().await;
-        let status = self.orders.status(&id).ok_or_else(unknown)?;
+        let status = self.operations.status(&id).ok_or_else(unknown)?;
         let stoppable = status.state == "waiting"
             || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
         if is_over(&status) || !stoppable {
             return Err(refuse(
                 FailureCode::Conflict,
-                format!("the order is {}", status.state),
-                "it cannot be stopped any more",
+                format!("the key operation is {}", status.state),
+                "it can no longer be cancelled",
             ));
         }
-        if let Some(entry) = self.orders.table().get(&id) {
+        if let Some(entry) = self.operations.table().get(&id) {
             entry.stop.cancel();
         }
-        self.end_order(&id, "cancelled", None).await;
-        self.orders.status(&id).ok_or_else(unknown)
+        self.end_operation(&id, "cancelled", None).await;
+        self.operations.status(&id).ok_or_else(unknown)
     }
 }

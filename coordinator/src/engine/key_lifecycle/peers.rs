@@ -11,10 +11,10 @@ use crate::{
     store::{Store, StoreError},
 };
 
-/// Every key of a store that can be used, and each generation as `note` is told of it.
+/// Reads every usable key from the store, and passes each generation's row to `note`.
 ///
 /// # Errors
-/// Those of the store.
+/// A store failure.
 pub(super) async fn read_keys(
     store: &dyn Store,
     mut note: impl FnMut(crate::store::KeyRow),
@@ -33,22 +33,22 @@ pub(super) async fn read_keys(
 }
 
 impl KeyLifecycle {
-    pub(in crate::engine) async fn follow_keys(&self) -> Result<(), Failure> {
-        let read = read_keys(&*self.store, |row| self.ceremonies.note(row));
+    pub(in crate::engine) async fn reload_keys(&self) -> Result<(), Failure> {
+        let read = read_keys(&*self.store, |row| self.ceremonies.record(row));
         for key in read.await.map_err(from_store)?.all() {
-            // What is stored here meanwhile may be newer than what was read.
+            // This coordinator may have stored a newer sharing since the read.
             let known = self.keys.get(&key.id());
             if known.is_none_or(|known| known.place() < key.place()) {
                 self.keys.insert(key);
             }
         }
-        self.end_keys();
+        self.mark_ended_keys();
         Ok(())
     }
 
-    pub(in crate::engine) async fn follow_alerts(&self) -> Result<(), Failure> {
+    pub(in crate::engine) async fn reload_evidence(&self) -> Result<(), Failure> {
         for row in self.store.evidence().await.map_err(from_store)? {
-            self.signing.convict(row.node);
+            self.signing.blame(row.node);
         }
         for set in self.store.failed_sets().await.map_err(from_store)? {
             if set.at_ms >= self.config.signing.forgive_failures_before_ms {
@@ -59,10 +59,10 @@ impl KeyLifecycle {
     }
 
     /// Reloads the key operations.
-    pub(in crate::engine) async fn follow_operations(&self) -> Result<(), Failure> {
-        let rows = self.store.key_orders(operations::KEPT).await;
-        self.orders.follow(rows.map_err(from_store)?);
-        self.end_keys();
+    pub(in crate::engine) async fn reload_operations(&self) -> Result<(), Failure> {
+        let rows = self.store.key_orders(operations::MAX_LISTED).await;
+        self.operations.merge(rows.map_err(from_store)?);
+        self.mark_ended_keys();
         Ok(())
     }
 }

@@ -37,7 +37,8 @@ impl Queries {
         Ok(())
     }
 
-    /// Adds the warning to an error that reports the final state of a request, such as an archived one.
+    /// Adds the warning to an error that reports the final state of a request, such as an archived
+    /// one.
     pub(crate) async fn warn_in_failure(&self, id: RequestId, mut failure: Failure) -> Failure {
         if !matches!(failure.code(), FailureCode::Unknown | FailureCode::Conflict) {
             return failure;

@@ -1,4 +1,4 @@
-//! What waits for people: requests with the limits that they would use, and proposals.
+//! Finds the limits that a waiting request would count against.
 
 use std::{
     collections::BTreeMap,
@@ -25,13 +25,13 @@ use crate::{
     store::{Case, Decision, Judgement, Record},
 };
 
-/// A ledger that tells which limits a decision asks about, and what each has left.
-struct Overheard<'a> {
+/// A ledger view that reports each limit the policy checks, with its remaining quota.
+struct RecordingLedger<'a> {
     weigher: Weigher<'a>,
     listener: &'a mpsc::Sender<(Metered, Amount)>,
 }
 
-impl LedgerView for Overheard<'_> {
+impl LedgerView for RecordingLedger<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
         self.weigher.sum(scope, since_ms)
     }
@@ -53,14 +53,15 @@ impl LedgerView for Overheard<'_> {
     }
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
-        // Whoever asked may have gone away.
+        // The caller may have gone away.
         let _gone = self.listener.send((asked.clone(), self.weigher.left(asked, uses)));
         Some(Weighed::Fits)
     }
 }
 
 impl Queries {
-    /// The limits over time that a waiting request would count in, each with what it has left now.
+    /// Returns the limits that a waiting request would count against, each with its remaining
+    /// quota.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
@@ -68,7 +69,7 @@ impl Queries {
         &self,
         record: &Record,
     ) -> Result<Vec<(Metered, Amount)>, Failure> {
-        let Ok((intake, policy)) = self.requests.reread(record) else {
+        let Ok((intake, policy)) = self.requests.parse_stored(record) else {
             return Ok(Vec::new());
         };
         let nodes = self.requests.nodes(&intake);
@@ -78,7 +79,10 @@ impl Queries {
                 now_ms: case.now_ms,
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
-                ledger: &Overheard { weigher: Weigher::new(case, &nodes), listener: &listener },
+                ledger: &RecordingLedger {
+                    weigher: Weigher::new(case, &nodes),
+                    listener: &listener,
+                },
                 share_of_limit: Fraction::WHOLE,
             };
             let keys = PackageKeys(&intake.key.package);

@@ -1,6 +1,8 @@
-//! Keeps the store small. What ended long ago is written into files and flushed to disk there; then it is taken out of the store.
+//! Keeps the store small: old requests and events are written to archive files, flushed, and then
+//! deleted from the store.
 //!
-//! A crash in between leaves it in both places. It is written once more then, in the same words, so that of two equal lines one is enough.
+//! A crash in between leaves a row in both places. It is then archived again as an identical line,
+//! so duplicate lines can be ignored.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,26 +16,26 @@ use crate::{
 mod files;
 mod lines;
 
-/// How often the store is looked through.
-const PAUSE: Duration = Duration::from_secs(600);
-/// The pause while there is more to be done. Callers come first.
-const BREATH: Duration = Duration::from_millis(200);
-/// Lines written at one time, and the bytes of what they are made from.
+/// Interval between retention passes.
+const INTERVAL: Duration = Duration::from_secs(600);
+/// Delay between batches while work remains, to give callers priority.
+const BATCH_DELAY: Duration = Duration::from_millis(200);
+/// Maximum lines per batch, and maximum bytes of the rows they are built from.
 const BATCH: (u32, usize) = (256, 4 << 20);
-/// Requests that one step of the store takes out; the steps of callers wait for it.
+/// Maximum requests deleted in one store transaction, which blocks callers' transactions.
 const STEP: u8 = 32;
 
 impl Queries {
-    /// Archives and forgets until shutdown.
-    pub(in crate::engine) async fn retain(self: Arc<Self>) {
+    /// Archives and deletes old rows until shutdown.
+    pub(in crate::engine) async fn run_retention(self: Arc<Self>) {
         let archive = Archive::new(&self.config.retention.archive);
         loop {
-            let pause = match self.retain_some(&archive).await {
-                Ok(true) => BREATH,
-                Ok(false) => PAUSE,
+            let pause = match self.archive_batch(&archive).await {
+                Ok(true) => BATCH_DELAY,
+                Ok(false) => INTERVAL,
                 Err(error) => {
-                    tracing::warn!(%error, "what has ended stays in the store for now");
-                    PAUSE
+                    tracing::warn!(%error, "archiving failed; will retry");
+                    INTERVAL
                 }
             };
             tokio::select! {
@@ -43,23 +45,27 @@ impl Queries {
         }
     }
 
-    /// Does a part of the work. Whether there may be more. While the time is not believed nothing is old.
-    async fn retain_some(&self, archive: &Archive) -> Result<bool, StoreError> {
-        if clock::believed().is_err() || !self.store.leads() || !self.audit.trail_is_copied().await
+    /// Runs one batch and returns whether more work may remain. Does nothing while the clock is not
+    /// trusted.
+    async fn archive_batch(&self, archive: &Archive) -> Result<bool, StoreError> {
+        if clock::believed().is_err()
+            || !self.store.leads()
+            || !self.audit.events_are_copied().await
         {
             return Ok(false);
         }
         let (now_ms, keep) = (clock::now_ms(), &self.config.retention);
         let requests = now_ms.saturating_sub(keep.requests_ms);
-        let requests = self.archive_requests(archive, requests, now_ms).await?;
+        let requests = self.archive_finished_requests(archive, requests, now_ms).await?;
         let events = now_ms.saturating_sub(keep.events_ms);
         let events = self.archive_events(archive, events, now_ms).await?;
-        let forgotten = self.forget_names(now_ms).await?;
+        let forgotten = self.expire_idempotency_keys(now_ms).await?;
         Ok(requests || events || forgotten > 0)
     }
 
-    /// Forgets archived requests whose idempotency keys have lived as long as the policy says. How many there were.
-    async fn forget_names(&self, now_ms: u64) -> Result<usize, StoreError> {
+    /// Deletes archived requests whose idempotency keys have outlived the policy's retention
+    /// period. Returns their number.
+    async fn expire_idempotency_keys(&self, now_ms: u64) -> Result<usize, StoreError> {
         let Ok(policy) = self.governance.policy_at(now_ms) else {
             return Ok(0);
         };
@@ -67,7 +73,7 @@ impl Queries {
         self.store.forget_archived(before_ms, STEP.into(), now_ms).await
     }
 
-    async fn archive_requests(
+    async fn archive_finished_requests(
         &self,
         archive: &Archive,
         before_ms: u64,

@@ -1,4 +1,4 @@
-//! Search over payments, and the task that keeps its index.
+//! Payment search, and the task that maintains its index.
 
 use std::{
     collections::BTreeSet,
@@ -26,10 +26,10 @@ use crate::{
     },
 };
 
-/// How often the index is brought up to date, and so how much of that is left to a search.
-const PAUSE: Duration = Duration::from_millis(500);
-/// The pause after a failure.
-const SETBACK: Duration = Duration::from_secs(30);
+/// Interval between index updates. It bounds the indexing work left to a search.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Delay after a failed update.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl WalletKeys for Key {
     fn scheme(&self) -> Option<Scheme> {
@@ -41,7 +41,7 @@ impl WalletKeys for Key {
     }
 }
 
-/// All that a document gives a name, allows at an address or has a rule for.
+/// Returns every asset that a policy names, allows at an address or has a rule for.
 fn assets(document: &Document) -> BTreeSet<Asset> {
     let named = document.assets().iter().map(|entry| &entry.asset);
     let listed = document.addresses().iter().flat_map(|entry| &entry.assets);
@@ -50,16 +50,16 @@ fn assets(document: &Document) -> BTreeSet<Asset> {
 }
 
 impl Queries {
-    /// One page of payments, among all that were submitted before this call.
+    /// Returns one page of payments, searching all that were submitted before this call.
     ///
     /// # Errors
-    /// `MALFORMED` for what [`Search::check`] refuses, and where the asset is needed; `UNAVAILABLE`.
+    /// `MALFORMED` if [`Search::check`] fails or the search needs an asset; `UNAVAILABLE`.
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
         search.check().map_err(|bad| {
             Failure::new(FailureCode::Malformed, bad.to_string())
                 .hint("correct it, or leave it out")
         })?;
-        while self.index_some().await.map_err(from_store)? == Indexed::Behind {}
+        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
         let known = self.governance.policy().map(|policy| assets(policy.document()));
         self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
     }
@@ -68,14 +68,14 @@ impl Queries {
     pub(crate) async fn index_payments(self: Arc<Self>) {
         loop {
             let began = Instant::now();
-            let pause = match self.index_some().await {
+            let pause = match self.index_batch().await {
                 Ok(Indexed::Behind) => Duration::ZERO,
-                // Payments of today come first.
+                // Backfill at half speed, to give current payments priority.
                 Ok(Indexed::Newest) => began.elapsed(),
-                Ok(Indexed::All) => PAUSE,
+                Ok(Indexed::All) => INTERVAL,
                 Err(error) => {
-                    tracing::warn!(%error, "the index of payments stays behind for now");
-                    SETBACK
+                    tracing::warn!(%error, "failed to update the payment index; will retry");
+                    RETRY_DELAY
                 }
             };
             tokio::select! {
@@ -85,7 +85,7 @@ impl Queries {
         }
     }
 
-    async fn index_some(&self) -> Result<Indexed, StoreError> {
+    async fn index_batch(&self) -> Result<Indexed, StoreError> {
         let _turn = self.indexing.lock().await;
         let all = self.key_lifecycle.keys().all();
         let keys: KeyFinder =

@@ -1,4 +1,5 @@
-//! Telling the nodes of a request, collecting their first-seen receipts, and taking it back.
+//! Announces requests to the nodes, collects their first-seen acknowledgements (`Receipt` on the
+//! wire), and withdraws requests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,46 +17,52 @@ use crate::{
     store::{Record, RequestId},
 };
 
-/// How long a node may take to store an announcement.
+/// Timeout for a node to store an announcement.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Requests {
-    /// Tells every connected node; the others hear of it when they connect.
+    /// Announces a request to every connected node. The others are told when they connect.
     pub(super) fn announce(self: &Arc<Self>, record: &Record) {
         for link in self.links.all() {
             self.announce_to(&link, record);
         }
     }
 
-    /// Tells one node, unless it has already said that it knows.
+    /// Announces a request to one node, unless that node has already acknowledged it.
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Record) {
         if record.receipts.contains_key(&link.index()) {
             return;
         }
         let (requests, link, id) = (Arc::clone(self), Arc::clone(link), record.id);
         let intent = record.status.signed_intent.clone();
-        self.tasks.spawn(async move { requests.ask_receipt(&link, id, intent).await });
+        self.tasks.spawn(async move { requests.request_acknowledgement(&link, id, intent).await });
     }
 
-    async fn ask_receipt(&self, link: &Link, id: RequestId, signed_intent: Bytes) {
+    async fn request_acknowledgement(&self, link: &Link, id: RequestId, signed_intent: Bytes) {
         let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
         let call = link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT);
         match call.await {
-            Ok(node_frame::Body::Receipt(receipt)) => self.take_receipt(link, id, receipt).await,
-            Ok(_) => tracing::warn!(
-                node = link.index(),
-                "an announcement was answered by something else"
-            ),
+            Ok(node_frame::Body::Receipt(receipt)) => {
+                self.store_acknowledgement(link, id, receipt).await
+            }
+            Ok(_) => {
+                tracing::warn!(node = link.index(), "unexpected response type to an announcement")
+            }
             Err(CallError::Gone) => {}
             Err(error) => {
-                tracing::warn!(request = %id, node = link.index(), %error, "not announced");
+                tracing::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
             }
         }
     }
 
-    /// Has more than half of the nodes that keep the limits note the request's name, where those who sign are fewer.
-    pub(super) async fn have_noted(&self, record: &Arc<Record>, key: &Key) -> Arc<Record> {
-        let keepers = self.governance.keepers();
+    /// Announces a request to more quota holders if its signers and acknowledgements so far are no
+    /// majority of them. A majority must record its idempotency key.
+    pub(super) async fn collect_acknowledgements(
+        &self,
+        record: &Arc<Record>,
+        key: &Key,
+    ) -> Arc<Record> {
+        let keepers = self.governance.quota_holders();
         let Some(keepers) = keepers.at(clock::now_ms()) else {
             return Arc::clone(record);
         };
@@ -75,14 +82,14 @@ impl Requests {
         });
         let asked = silent.map(|link| async move {
             let intent = record.status.signed_intent.clone();
-            self.ask_receipt(&link, record.id, intent).await;
+            self.request_acknowledgement(&link, record.id, intent).await;
         });
         futures_util::future::join_all(asked).await;
         self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
     }
 
-    /// Keeps a receipt that is this node's, about this request, and signed.
-    async fn take_receipt(&self, link: &Link, id: RequestId, receipt: v1::Receipt) {
+    /// Stores an acknowledgement if it is for this request and validly signed by this node.
+    async fn store_acknowledgement(&self, link: &Link, id: RequestId, receipt: v1::Receipt) {
         let bytes = receipt.signed_receipt;
         let cluster = self.cluster.cluster_id.as_str();
         let member = self.links.roster().get(&link.node());
@@ -92,13 +99,13 @@ impl Requests {
             receipt.intent == *id.as_bytes() && receipt.node_id == *link.node().as_bytes()
         });
         if !valid {
-            tracing::warn!(request = %id, node = link.index(), "dropped a receipt that does not verify");
+            tracing::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
             return;
         }
         if let Err(error) =
             self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
         {
-            tracing::warn!(request = %id, node = link.index(), %error, "a receipt was not stored");
+            tracing::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
             return;
         }
         if let Some(live) = self.live().get_mut(&id) {
@@ -115,12 +122,12 @@ impl Requests {
                 intent_digest: record.status.request_id.clone(),
                 reason: reason.to_owned(),
             };
-            // A node that does not hear of it drops the request when it expires.
+            // A node that misses this drops the request when it expires.
             let _unheard = link.tell(coordinator_frame::Body::Withdraw(withdraw));
         }
     }
 
-    /// Handles a first-seen acknowledgement that a node sends unasked.
+    /// Handles an unsolicited first-seen acknowledgement.
     pub(in crate::engine) fn on_acknowledgement(
         self: &Arc<Self>,
         link: &Arc<Link>,
@@ -132,7 +139,8 @@ impl Requests {
         let (requests, link) = (Arc::clone(self), Arc::clone(link));
         let id = RequestId::from_bytes(intent);
         if self.peek(id).is_some() {
-            self.tasks.spawn(async move { requests.take_receipt(&link, id, receipt).await });
+            self.tasks
+                .spawn(async move { requests.store_acknowledgement(&link, id, receipt).await });
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Votes and cancellations: what people and initiators sign about a request.
+//! Votes, late blockhashes and cancellations: the statements that approvers and initiators sign
+//! about a request.
 
 use std::sync::Arc;
 
@@ -21,9 +22,9 @@ use crate::{
     store::{Move, NewApproval, Record, RequestId, StoreError},
 };
 
-/// How far the clock of a signer may be ahead, in milliseconds; the same as the policy allows initiators.
+/// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
 const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
-/// What a blockhash is called among the statements about a request.
+/// The `decision` under which a blockhash is stored among a request's statements.
 const BLOCKHASH: &str = "blockhash";
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -31,12 +32,13 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
 }
 
 impl Requests {
-    /// Adds a vote, or the blockhash that was left open, to a request.
+    /// Adds a vote or a late blockhash to a request.
     ///
     /// # Errors
-    /// `UNKNOWN` for a request that is not here; `MALFORMED` for bytes that are no vote on it; `NOT_AUTHORISED` for a
-    /// credential that does not count or a signature that does not verify; `STALE` for another policy or rendering;
-    /// `CONFLICT` if the request no longer waits; `SECURITY_ABORT` for an approval where a node reads something else.
+    /// `UNKNOWN` for an unknown request; `MALFORMED` if the bytes are not a vote on it;
+    /// `NOT_AUTHORISED` for an unauthorised credential or an invalid signature; `STALE` for a
+    /// different policy or summary; `CONFLICT` if the request is no longer waiting;
+    /// `SECURITY_ABORT` for an approval if a node signed a different transaction summary.
     pub(crate) async fn approve(
         self: &Arc<Self>,
         id: RequestId,
@@ -70,7 +72,7 @@ impl Requests {
             return Err(from_store(StoreError::WrongState { found: record.state }));
         }
         if decision == Decision::Approve.as_str() {
-            summaries::check_agreement(&self.readings(id).await?)?;
+            summaries::check_agreement(&self.summaries(id).await?)?;
         }
         let approval = NewApproval {
             info: v1::ApprovalInfo {
@@ -81,16 +83,16 @@ impl Requests {
             },
             statement: bytes,
         };
-        self.governance.note_sign_counts(core::slice::from_ref(&statement)).await?;
-        let (intake, judge) = self.rejudge(&record)?;
+        self.governance.record_sign_counts(core::slice::from_ref(&statement)).await?;
+        let (intake, judge) = self.evaluator_for_waiting(&record)?;
         let reach = self.reach(&intake.key);
         let decided = self
             .store
             .decide(id, Some(approval), judge, reach, clock::now_ms())
             .await
             .map_err(from_store)?;
-        tracing::info!(request = %id, person = statement.person(), decision, "statement taken in");
-        Ok(self.settle(decided, None).status.clone())
+        tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
+        Ok(self.apply_decision(decided, None).status.clone())
     }
 
     fn check_vote(
@@ -106,22 +108,24 @@ impl Requests {
         let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
         let details = &record.status.intent_lines;
         let fits = if vote.lines.len() > details.len() {
-            let (intake, _) = self.reread(record)?;
+            let (intake, _) = self.parse_stored(record)?;
             summaries::render(&intake, policy)?.check(vote, intent, hash)
         } else {
             vote.check(intent, hash, details)
         };
         fits.map_err(|mismatch| {
-            let message = format!("the vote does not fit this request: {} differs", mismatch.field);
-            refuse(FailureCode::Stale, message, "fetch the request again, look at it and sign anew")
+            let message =
+                format!("the vote does not match this request: {} differs", mismatch.field);
+            refuse(FailureCode::Stale, message, "fetch the request again, review it and sign again")
         })?;
         verify_statement(policy, statement)?;
         vote.common
             .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign anew"))
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))
     }
 
-    /// Whether a blockhash is by the initiator, the first for its request, and not put in before it is wanted: there is no second one.
+    /// Checks that a blockhash is signed by the initiator, is the request's first, and is not
+    /// early. A request accepts only one.
     fn check_blockhash(
         &self,
         policy: &Installed,
@@ -135,12 +139,12 @@ impl Requests {
             return Err(refuse(
                 FailureCode::NotAuthorised,
                 "the blockhash is for another request, or not signed by the initiator of this one",
-                "have it signed by the one who submitted the request",
+                "sign it as the request's initiator",
             ));
         };
         late.common
             .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign anew"))?;
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
         let mut known = record.status.approvals.iter();
         if known.any(|info| info.decision == BLOCKHASH) {
             let statement = Bytes::from(statement.encode());
@@ -149,7 +153,7 @@ impl Requests {
             } else {
                 Err(refuse(
                     FailureCode::Conflict,
-                    "the request has its blockhash already, and takes no other",
+                    "the request already has a blockhash and accepts no other",
                     "wait for this request; it may be signed with the first blockhash",
                 ))
             };
@@ -160,18 +164,18 @@ impl Requests {
         {
             return Err(refuse(
                 FailureCode::NotYet,
-                "the request does not wait for a blockhash now",
-                "follow it until it says blockhash_missing: a blockhash put in earlier would be too old by then",
+                "the request is not waiting for a blockhash",
+                "watch the request until it reports blockhash_missing; a blockhash sent earlier would expire",
             ));
         }
         Ok(())
     }
 
-    /// Takes a request back for its initiator.
+    /// Cancels a request on behalf of its initiator.
     ///
     /// # Errors
-    /// `UNKNOWN`; `MALFORMED` for bytes that are no cancellation of it; `NOT_AUTHORISED` for anybody but its initiator;
-    /// `CONFLICT` once a share may have left.
+    /// `UNKNOWN`; `MALFORMED` if the bytes are not a cancellation of it; `NOT_AUTHORISED` for
+    /// anyone but its initiator; `CONFLICT` once a node may have released a signature share.
     pub(crate) async fn cancel(
         &self,
         id: RequestId,
@@ -183,7 +187,7 @@ impl Requests {
             return Err(refuse(
                 FailureCode::Malformed,
                 "the statement is not a cancellation",
-                "sign one",
+                "sign a cancellation",
             ));
         };
         if cancel.request != *id.as_bytes()
@@ -200,7 +204,7 @@ impl Requests {
             return Err(refuse(
                 FailureCode::NotAuthorised,
                 message,
-                "approvers can vote no instead",
+                "approvers can reject the request instead",
             ));
         }
         let now_ms = clock::now_ms();
@@ -208,13 +212,13 @@ impl Requests {
         cancel
             .common
             .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign anew"))?;
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
         if record.state == State::Cancelled {
             return Ok(record.status.clone());
         }
         let moved =
             self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await.map_err(from_store)?;
-        let record = self.put(moved);
+        let record = self.update(moved);
         tracing::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");
         Ok(record.status.clone())

@@ -16,38 +16,40 @@ use crate::{
     store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
 };
 
-/// What a signature begins with.
-pub(super) struct Go {
+/// The inputs for signing an approved request.
+pub(super) struct SigningPlan {
     /// The verdict that allows it.
     pub(super) approved: Box<Approved>,
-    /// How the request is divided among the nodes that keep limits.
+    /// The division of the request among the quota holders.
     pub(super) plan: Plan,
 }
 
 impl Requests {
-    /// How far a positive decision may go now.
+    /// Returns how far an approved request may advance now: to signing only if a quorum is
+    /// connected.
     pub(super) fn reach(&self, key: &Key) -> Reach {
         if self.signing.has_quorum(key) { Reach::Sign } else { Reach::Reserve }
     }
 
-    /// Takes in what a deciding step has made of a request and does what follows from it.
-    pub(super) fn settle(
+    /// Applies a stored decision: updates the live table, then schedules, signs or withdraws the
+    /// request.
+    pub(super) fn apply_decision(
         self: &Arc<Self>,
         decided: Decided,
         arrived: Option<Instant>,
     ) -> Arc<Record> {
         let Decided { record, changed, token, plan } = decided;
-        let go = token.zip(plan);
-        let go = go.map(|(approved, plan)| Go { approved, plan });
+        let signing_plan = token.zip(plan);
+        let signing_plan = signing_plan.map(|(approved, plan)| SigningPlan { approved, plan });
         let record = match (changed, arrived) {
             (true, Some(_)) => self.admit(record, arrived),
-            (true, None) => self.put_or_admit(record),
+            (true, None) => self.update_or_admit(record),
             (false, _) => Arc::new(record),
         };
         if changed {
             self.schedule(&record);
             match record.state {
-                State::Reserved | State::Signing => self.drive(record.id, go),
+                State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
                 State::Denied => self.withdraw(&record, "denied"),
                 _ => {}
             }
@@ -56,11 +58,11 @@ impl Requests {
         record
     }
 
-    /// Judges an announced request again, on the facts as they are now.
-    pub(super) async fn decide_again(self: &Arc<Self>, id: RequestId) {
+    /// Evaluates an announced request again under the current conditions.
+    pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
-        let Ok((intake, judge)) = self.rejudge(&record) else {
-            // Without its initiator or wallet in the policy it can only expire.
+        let Ok((intake, judge)) = self.evaluator_for_waiting(&record) else {
+            // Its initiator or wallet is no longer in the policy, so it can only expire.
             self.schedule(&record);
             return;
         };
@@ -70,36 +72,36 @@ impl Requests {
                 if !decided.changed {
                     self.schedule(&decided.record);
                 }
-                self.settle(decided, None);
+                self.apply_decision(decided, None);
             }
             Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
             Err(error) => {
-                tracing::error!(request = %id, %error, "a request could not be decided");
+                tracing::error!(request = %id, %error, "failed to evaluate a request");
                 self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(id));
             }
         }
     }
 
-    /// The nodes as a decision about a request sees them.
+    /// Returns the state of the nodes, as input for evaluating a request.
     pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
         let wallet = &intake.signed.intent().wallet;
-        let keepers = self.governance.keepers();
+        let keepers = self.governance.quota_holders();
         self.signing.nodes(&intake.key, wallet, keepers, self.cluster.threshold)
     }
 
-    pub(super) fn judge(
+    pub(super) fn evaluator(
         &self,
         policy: &Arc<Installed>,
         intake: &Intake,
         stage: Stage,
         nodes: Nodes,
     ) -> Judge {
-        let freeze = self.governance.freeze_remark();
+        let freeze = self.governance.freeze_description();
         intake::judge(Arc::clone(policy), freeze, intake, stage, nodes)
     }
 
-    /// Reads a stored request again, under the policy of now.
-    pub(in crate::engine) fn reread(
+    /// Parses a stored request again under the current policy.
+    pub(in crate::engine) fn parse_stored(
         &self,
         record: &Record,
     ) -> Result<(Intake, Arc<Installed>), Failure> {
@@ -114,10 +116,13 @@ impl Requests {
         Ok((intake, policy))
     }
 
-    /// A judge for a request that waits.
-    pub(super) fn rejudge(&self, record: &Record) -> Result<(Intake, Judge), Failure> {
-        let (intake, policy) = self.reread(record)?;
-        let judge = self.judge(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+    /// Builds the evaluator for a waiting request.
+    pub(super) fn evaluator_for_waiting(
+        &self,
+        record: &Record,
+    ) -> Result<(Intake, Judge), Failure> {
+        let (intake, policy) = self.parse_stored(record)?;
+        let judge = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
         Ok((intake, judge))
     }
 }

@@ -1,4 +1,4 @@
-//! Deadlines: one ordered table and one task that sleeps until the first of them.
+//! Acts on deadlines: expires requests, evaluates them again and retries their signing.
 
 use std::sync::Arc;
 
@@ -10,13 +10,14 @@ use crate::{
     store::{Move, Record, RequestId, StoreError},
 };
 
-/// How soon a request is judged again that only time keeps from being signed, in milliseconds: a full window, a freeze.
-const LOOK_AGAIN_MS: u64 = 10_000;
-/// How often outdated bookings are removed, and nodes asked again for what is to be given back, in milliseconds.
-const BOOKS_MS: u64 = 600_000;
+/// Interval for evaluating a request that only waits for time, such as a full limit window or a
+/// freeze, in milliseconds.
+const RECHECK_MS: u64 = 10_000;
+/// Interval for removing expired reservations and retrying refunds, in milliseconds.
+const QUOTA_INTERVAL_MS: u64 = 600_000;
 
-/// When an announced request is to be looked at next.
-fn next_look(record: &Record, now_ms: u64) -> u64 {
+/// Returns the time at which an announced request is next evaluated.
+fn next_check(record: &Record, now_ms: u64) -> u64 {
     let end_ms = expires_ms(record);
     let Some(needs) = &record.status.needs else {
         return end_ms;
@@ -25,55 +26,57 @@ fn next_look(record: &Record, now_ms: u64) -> u64 {
     let next_ms = if needs.not_before_ms > now_ms {
         needs.not_before_ms
     } else if time_alone {
-        now_ms.saturating_add(LOOK_AGAIN_MS)
+        now_ms.saturating_add(RECHECK_MS)
     } else {
         end_ms
     };
     next_ms.min(end_ms)
 }
 
-/// When a request may no longer be signed: its own end, or that of the rules if it is earlier.
+/// Returns a request's expiry: its own, or that of the policy's rules if earlier.
 pub(super) fn expires_ms(record: &Record) -> u64 {
     let by_rule = record.status.needs.as_ref().map_or(0, |needs| needs.expires_ms);
     if by_rule == 0 { record.expires_ms } else { record.expires_ms.min(by_rule) }
 }
 
 impl Requests {
-    /// Sees to it that a request is looked at when its time comes. One that is to be signed may have nobody at work on it: the answer of the
-    /// store that it was taken in may have been lost, or the coordinator that has it.
+    /// Schedules the next check of a request. A request that is ready to sign may have no task,
+    /// because the store's answer to its submission was lost or its coordinator has stopped.
     pub(super) fn schedule(&self, record: &Record) {
         match record.state {
             State::Announced => {
-                let at_ms = next_look(record, clock::now_ms());
+                let at_ms = next_check(record, clock::now_ms());
                 self.deadlines.add(at_ms, Wake::Request(record.id));
             }
-            State::Reserved | State::Signing => self.look_again(record.id),
+            State::Reserved | State::Signing => self.schedule_recheck(record.id),
             _ => {}
         }
     }
 
-    /// Sleeps from deadline to deadline until shutdown.
+    /// Processes deadlines until shutdown.
     pub(super) async fn watch_deadlines(self: Arc<Self>) {
         loop {
             match self.deadlines.due(clock::now_ms()) {
                 Ok(Wake::Request(id)) => {
                     self.tasks.spawn(Arc::clone(&self).on_deadline(id));
                 }
-                Ok(Wake::Everything) => {
+                Ok(Wake::AllRequests) => {
                     for id in self.live_ids() {
                         self.tasks.spawn(Arc::clone(&self).on_deadline(id));
                     }
                     self.governance.schedule_policy();
-                    // Its limits may be others, and nodes have booked for those as well.
+                    // A new policy may have different limits, for which the nodes also hold
+                    // reservations.
                     let requests = Arc::clone(&self);
-                    self.tasks
-                        .spawn(async move { requests.ask_rooms(&requests.policy_meters()).await });
+                    self.tasks.spawn(async move {
+                        requests.refresh_quota_usage(&requests.limit_counters()).await
+                    });
                 }
-                Ok(Wake::Books) => {
-                    let next_ms = clock::now_ms().saturating_add(BOOKS_MS);
-                    self.deadlines.add(next_ms, Wake::Books);
+                Ok(Wake::Quota) => {
+                    let next_ms = clock::now_ms().saturating_add(QUOTA_INTERVAL_MS);
+                    self.deadlines.add(next_ms, Wake::Quota);
                     if self.store.leads() {
-                        self.tasks.spawn(Arc::clone(&self).tend_books());
+                        self.tasks.spawn(Arc::clone(&self).reconcile_quota());
                     }
                 }
                 Err(pause) => tokio::select! {
@@ -90,8 +93,8 @@ impl Requests {
         let late = clock::now_ms() >= expires_ms(&record);
         match record.state {
             State::Announced | State::Reserved if late => self.expire(&record).await,
-            State::Announced => self.decide_again(id).await,
-            State::Reserved | State::Signing => self.drive(id, None),
+            State::Announced => self.reevaluate(id).await,
+            State::Reserved | State::Signing => self.start_signing(id, None),
             _ => {}
         }
     }
@@ -99,14 +102,14 @@ impl Requests {
     async fn expire(&self, record: &Record) {
         match self.store.advance(record.id, Move::plain(Event::Expire, clock::now_ms())).await {
             Ok(record) => {
-                let record = self.put(record);
+                let record = self.update(record);
                 tracing::info!(request = %record.id, "request expired");
                 self.withdraw(&record, "expired");
             }
             Err(StoreError::WrongState { .. }) => self.refresh(record.id).await,
-            Err(StoreError::Elsewhere) => self.look_again(record.id),
+            Err(StoreError::Elsewhere) => self.schedule_recheck(record.id),
             Err(error) => {
-                tracing::error!(request = %record.id, %error, "a request could not be expired");
+                tracing::error!(request = %record.id, %error, "failed to expire a request");
                 self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(record.id));
             }
         }

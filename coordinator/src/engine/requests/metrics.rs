@@ -9,15 +9,15 @@ use super::Requests;
 use crate::{clock, engine::key_lifecycle::SCHEMES, signing::Outcome, state::State, store::Record};
 
 const ENDED: Figure =
-    Figure::counter("requests_ended", "Requests that this process took in, by how they ended");
+    Figure::counter("requests_ended", "Requests that this process accepted, by final state");
 const LIVE: Figure = Figure::gauge("requests_live", "Requests that have not ended");
 const LIVE_LIMIT: Figure = Figure::gauge(
     "requests_live_limit",
-    "With so many requests that have not ended no more are taken in",
+    "Maximum number of live requests; further ones are refused",
 );
 const STUCK: Figure = Figure::gauge(
     "signature_wait_seconds",
-    "How long the request has waited that was allowed first and has no signature yet",
+    "Waiting time of the oldest approved request that has no signature yet",
 );
 const WAIT: Figure = Figure::histogram(
     "time_to_signature_seconds",
@@ -25,37 +25,36 @@ const WAIT: Figure = Figure::histogram(
 );
 const SIGNING: Figure = Figure::histogram(
     "signing_duration_seconds",
-    "From asking the nodes to all signatures of a request",
+    "Time from asking the nodes to having all signatures of a request",
 );
-const SIGNERS: Figure = Figure::counter(
-    "signer_turns",
-    "How often a node was asked to sign a request, by what came of it",
-);
-/// What can come of asking a node to sign. `unused`: it was late, or another signer failed.
-const TURNS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unused"];
+const SIGNERS: Figure =
+    Figure::counter("signer_turns", "Signing requests sent to a node, by result");
+/// The results of asking a node to sign. `unused` means that it was late or another signer failed.
+const SIGNER_RESULTS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unused"];
 
-/// What is counted as it happens.
+/// Counters and histograms updated as requests progress.
 #[derive(Debug)]
-pub(super) struct Counts {
+pub(super) struct RequestMetrics {
     ended: Tally<State>,
     waits: Timings,
     signing: [(Purpose, Timings); 3],
-    turns: Tally<(u16, &'static str)>,
+    signer_results: Tally<(u16, &'static str)>,
 }
 
-impl Default for Counts {
+impl Default for RequestMetrics {
     fn default() -> Self {
         Self {
             ended: Tally::default(),
             waits: Timings::of_waits(),
             signing: SCHEMES.map(|scheme| (scheme, Timings::default())),
-            turns: Tally::default(),
+            signer_results: Tally::default(),
         }
     }
 }
 
-impl Counts {
-    /// A request has ended. It counts where it `arrived`, so that coordinators which share a store count it once.
+impl RequestMetrics {
+    /// Counts an ended request. Only the coordinator where it `arrived` does, so that coordinators
+    /// sharing a store count it once.
     pub(super) fn end(&self, record: &Record, arrived: Option<Instant>) {
         let Some(arrived) = arrived else { return };
         self.ended.count(record.state);
@@ -64,7 +63,7 @@ impl Counts {
         }
     }
 
-    /// Nodes were asked to sign.
+    /// Counts a signing run.
     pub(super) fn run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
         let (found, signed) = (&outcome.found, outcome.result.as_ref().ok());
         let timings = self.signing.iter().find(|(of, _)| *of == scheme);
@@ -83,7 +82,7 @@ impl Counts {
             } else {
                 "unused"
             };
-            self.turns.count((*node, turn));
+            self.signer_results.count((*node, turn));
         }
     }
 }
@@ -102,7 +101,7 @@ impl Requests {
         for state in State::ALL {
             let labels = [("state", state.as_str())];
             if state.is_final() {
-                scrape.put(&ENDED, &labels, self.counts.ended.of(&state));
+                scrape.put(&ENDED, &labels, self.metrics.ended.of(&state));
             } else {
                 let count = live.get(&state).copied().unwrap_or_default();
                 scrape.put(&LIVE, &labels, count);
@@ -111,18 +110,18 @@ impl Requests {
         scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
         let waited_ms = clock::now_ms().saturating_sub(first_ms);
         scrape.put(&STUCK, &[], Milliseconds(waited_ms));
-        self.counts.waits.report(scrape, &WAIT, &[]);
-        for (scheme, timings) in &self.counts.signing {
+        self.metrics.waits.report(scrape, &WAIT, &[]);
+        for (scheme, timings) in &self.metrics.signing {
             timings.report(scrape, &SIGNING, &[("scheme", scheme.as_str())]);
         }
     }
 
     /// Reports how often a node was asked to sign, by result.
-    pub(in crate::engine) fn report_signer_turns(&self, scrape: &mut Scrape, node: u16) {
+    pub(in crate::engine) fn report_signer_results(&self, scrape: &mut Scrape, node: u16) {
         let number = node.to_string();
-        for turn in TURNS {
+        for turn in SIGNER_RESULTS {
             let labels = [("node", number.as_str()), ("result", turn)];
-            scrape.put(&SIGNERS, &labels, self.counts.turns.of(&(node, turn)));
+            scrape.put(&SIGNERS, &labels, self.metrics.signer_results.of(&(node, turn)));
         }
     }
 

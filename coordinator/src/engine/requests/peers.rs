@@ -13,19 +13,19 @@ use crate::{
     store::{RequestId, StoreError},
 };
 
-/// How soon a request is looked at again that another coordinator is at work on, in milliseconds.
-const LOOK_AGAIN_MS: u64 = 2_000;
+/// Delay before checking a request that another coordinator is signing, in milliseconds.
+const RECHECK_MS: u64 = 2_000;
 
 impl Requests {
-    /// Takes a request in as it is stored.
-    pub(in crate::engine) async fn follow_request(&self, id: RequestId) -> Result<(), Failure> {
+    /// Loads a request's stored state.
+    pub(in crate::engine) async fn load_request(&self, id: RequestId) -> Result<(), Failure> {
         match self.store.request(id).await {
             Ok(record) => {
                 let is_new = self.peek(id).is_none() && !record.state.is_final();
-                let record = self.put_or_admit(record);
+                let record = self.update_or_admit(record);
                 self.schedule(&record);
                 if is_new {
-                    // It may have ended here since it was read.
+                    // It may have ended on this coordinator since it was read.
                     self.refresh(id).await;
                 }
                 Ok(())
@@ -35,9 +35,9 @@ impl Requests {
         }
     }
 
-    /// Looks at a request later that another coordinator is at work on.
-    pub(super) fn look_again(&self, id: RequestId) {
-        let at_ms = clock::now_ms().saturating_add(LOOK_AGAIN_MS);
+    /// Schedules a later check of a request that another coordinator may be signing.
+    pub(super) fn schedule_recheck(&self, id: RequestId) {
+        let at_ms = clock::now_ms().saturating_add(RECHECK_MS);
         self.deadlines.add(at_ms, Wake::Request(id));
     }
 
@@ -49,7 +49,7 @@ impl Requests {
             };
             match record.state {
                 State::Announced => self.announce(&record),
-                State::Reserved | State::Signing => self.drive(id, None),
+                State::Reserved | State::Signing => self.start_signing(id, None),
                 _ => {}
             }
         }

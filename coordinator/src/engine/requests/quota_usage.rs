@@ -1,4 +1,4 @@
-//! What nodes say they have booked of limits over time. Their word replaces what was thought of it here.
+//! Queries the nodes' quota reservations. A node's report replaces the coordinator's estimate.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,14 +19,14 @@ use crate::{
     store::bookings::Told,
 };
 
-/// Meters in one question; keeps the answer below its size limit.
-const METERS: usize = 64;
-/// Sums that a node may give of one meter: one for each step, and one more at either end.
-const SUMS: usize = 64;
-/// No window begins later than this, which is all that a database can keep.
+/// Maximum limit counters per query, to keep the answer below its size limit.
+const MAX_COUNTERS: usize = 64;
+/// Maximum sums per limit counter: one for each time step, and one more at either end.
+const MAX_SUMS: usize = 64;
+/// The latest window start that the database can store.
 const LATEST_MS: u64 = u64::MAX >> 1;
 
-/// Reads what a node says; `None` for an answer that is not about these meters, one by one.
+/// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
 fn read(meters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
     if booked.meters.len() != meters.len() {
         return None;
@@ -37,33 +37,38 @@ fn read(meters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
             Some((sum.at_ms, Part::from_be_bytes(part)))
         });
         let sums: Vec<_> = sums.collect::<Option<_>>()?;
-        (sums.len() <= SUMS).then(|| (meter.clone(), sums))
+        (sums.len() <= MAX_SUMS).then(|| (meter.clone(), sums))
     };
     meters.iter().zip(&booked.meters).map(one).collect()
 }
 
 impl Requests {
-    /// The meters that limits of the policy in force are kept by, but those of single destinations.
-    pub(super) fn policy_meters(&self) -> Vec<Meter> {
+    /// Returns the limit counters of the policy in force, except per-destination ones.
+    pub(super) fn limit_counters(&self) -> Vec<Meter> {
         let Ok(policy) = self.governance.policy() else {
             return Vec::new();
         };
         standing(policy.document()).into_keys().collect()
     }
 
-    /// Asks every connected node. Returns those that did not say.
-    pub(super) async fn ask_rooms(&self, meters: &[Meter]) -> BTreeSet<u16> {
+    /// Queries every connected node. Returns those that gave no report.
+    pub(super) async fn refresh_quota_usage(&self, meters: &[Meter]) -> BTreeSet<u16> {
         let links = self.links.all();
-        let asked =
-            links.iter().map(|link| async { (link.index(), self.ask_room(link, meters).await) });
+        let asked = links.iter().map(|link| async {
+            (link.index(), self.refresh_node_quota_usage(link, meters).await)
+        });
         let answers: BTreeMap<u16, bool> = join_all(asked).await.into_iter().collect();
         let silent = answers.into_iter().filter(|(_, said)| !said);
         silent.map(|(node, _)| node).collect()
     }
 
-    /// Asks a node what it has booked, and keeps what it says. False if it does not say.
-    pub(super) async fn ask_room(&self, link: &Arc<Link>, meters: &[Meter]) -> bool {
-        for meters in meters.chunks(METERS) {
+    /// Queries and stores a node's reservations. Returns false if it gave no report.
+    pub(super) async fn refresh_node_quota_usage(
+        &self,
+        link: &Arc<Link>,
+        meters: &[Meter],
+    ) -> bool {
+        for meters in meters.chunks(MAX_COUNTERS) {
             let query = v1::RoomQuery { meters: meters.iter().map(meter_to_wire).collect() };
             let body = coordinator_frame::Body::RoomQuery(query);
             let told = match link.call(body, self.config.signing.answer_timeout).await {
@@ -72,28 +77,28 @@ impl Requests {
                 }
                 Ok(_) => None,
                 Err(error) => {
-                    // Software of before this was asked of nodes cannot read the question.
+                    // Older builds cannot parse this query.
                     if matches!(&error, CallError::Refused(failure) if failure.code() == FailureCode::Malformed)
                     {
-                        link.note_mute();
+                        link.mark_without_quota_reports();
                     }
-                    tracing::info!(node = link.index(), %error, "the node does not say what it has booked");
+                    tracing::info!(node = link.index(), %error, "failed to query the node's quota reservations");
                     return false;
                 }
             };
             let Some((told, since_ms)) = told else {
                 tracing::warn!(
                     node = link.index(),
-                    "dropped an answer about bookings that does not fit the question"
+                    "dropped a quota report that does not match the query"
                 );
                 return false;
             };
             if since_ms > LATEST_MS {
-                // It has no policy yet, and so no limits to speak of.
+                // The node has no policy yet, and therefore no limits.
                 return false;
             }
             if let Err(error) = self.store.learn(link.index(), told, since_ms).await {
-                tracing::warn!(node = link.index(), %error, "what a node has booked was not stored");
+                tracing::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
                 return false;
             }
         }

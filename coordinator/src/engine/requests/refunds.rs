@@ -1,7 +1,8 @@
-//! Giving back what a request took that ended without a signature after nodes had been asked.
+//! Refunds the quota of requests that ended without a signature after nodes had been asked to sign.
 //!
-//! A part of a signature may have left any of them, so every member of the key has to say first that it gave none and never will. A node that
-//! keeps limits and does not know the members waits for the word of all others. Who is away is asked again when it is back.
+//! Any node may have released a signature share, so every member of the key must first give a
+//! non-signing commitment (`Waiver` on the wire). A quota holder that does not know the members
+//! requires one from every other node. A disconnected node is asked again when it reconnects.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,48 +23,48 @@ use crate::{
     store::{RequestId, StoreError},
 };
 
-/// How long a node may take to store its word.
+/// Timeout for a node to store its commitment or a refund.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What nodes say of a request.
-enum Said {
-    /// Nobody has signed it, and nobody will.
+/// The result of asking the nodes for non-signing commitments.
+enum WaiverOutcome {
+    /// No member has signed the request, and none will.
     Waived(Vec<Bytes>),
-    /// This node may have given a part of a signature.
+    /// This node may have released a signature share.
     MayBeSigned(u16),
-    /// Not all of them can say.
+    /// Not every member has answered.
     Unknown,
 }
 
 impl Requests {
-    /// Removes outdated bookings, asks nodes for theirs, and goes on with what is to be given back.
-    pub(super) async fn tend_books(self: Arc<Self>) {
+    /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.
+    pub(super) async fn reconcile_quota(self: Arc<Self>) {
         if let Err(error) = self.store.forget(clock::now_ms()).await {
-            tracing::warn!(%error, "outdated bookings were not removed");
+            tracing::warn!(%error, "failed to remove expired quota reservations");
         }
-        // A node that was asked and did not answer may have booked or not.
-        self.ask_rooms(&self.policy_meters()).await;
-        self.return_owed().await;
+        // A node that did not answer a signing request may or may not have reserved quota.
+        self.refresh_quota_usage(&self.limit_counters()).await;
+        self.refund_outstanding().await;
     }
 
-    /// Gives back what can be given back now.
-    pub(super) async fn return_owed(&self) {
-        let _one_at_a_time = self.returning.lock().await;
+    /// Makes every refund that is possible now.
+    pub(super) async fn refund_outstanding(&self) {
+        let _one_at_a_time = self.refunding.lock().await;
         let owed = match self.store.owed(clock::now_ms()).await {
             Ok(owed) => owed,
             Err(error) => {
-                tracing::warn!(%error, "what is to be given back could not be read");
+                tracing::warn!(%error, "failed to read outstanding refunds");
                 return;
             }
         };
         for id in owed {
-            if let Err(error) = self.return_one(id).await {
-                tracing::warn!(request = %id, %error, "what a request took was not given back");
+            if let Err(error) = self.refund(id).await {
+                tracing::warn!(request = %id, %error, "failed to refund a request's quota");
             }
         }
     }
 
-    async fn return_one(&self, id: RequestId) -> Result<(), StoreError> {
+    async fn refund(&self, id: RequestId) -> Result<(), StoreError> {
         let record = self.store.request(id).await?;
         let signed_intent = record.status.signed_intent;
         let damaged = StoreError::Damaged("a stored intent does not decode");
@@ -71,27 +72,33 @@ impl Requests {
         let Some(key) = self.key_lifecycle.keys().get(&signed.intent().key_id) else {
             return Ok(());
         };
-        match self.ask_everybody(id, &key, &signed_intent).await {
-            Said::Unknown => Ok(()),
-            Said::MayBeSigned(node) => {
-                tracing::warn!(request = %id, node, "a request that failed may have been signed; its amount stays booked");
+        match self.collect_waivers(id, &key, &signed_intent).await {
+            WaiverOutcome::Unknown => Ok(()),
+            WaiverOutcome::MayBeSigned(node) => {
+                tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
             }
-            Said::Waived(waivers) => {
-                let kept = self.spread(id, waivers).await;
+            WaiverOutcome::Waived(waivers) => {
+                let kept = self.broadcast_refund(id, waivers).await;
                 let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
-                tracing::info!(request = %id, complete, "what a failed request took is given back");
+                tracing::info!(request = %id, complete, "refunded the quota of a failed request");
                 Ok(())
             }
         }
     }
 
-    /// Asks every node for its word. Nobody is asked in vain while a member of the key is away.
-    async fn ask_everybody(&self, id: RequestId, key: &Key, signed_intent: &Bytes) -> Said {
+    /// Asks every node for a non-signing commitment. Asks none while a member of the key is
+    /// disconnected.
+    async fn collect_waivers(
+        &self,
+        id: RequestId,
+        key: &Key,
+        signed_intent: &Bytes,
+    ) -> WaiverOutcome {
         let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
         let mut members = key.package.nodes().values();
         if !members.all(|node| self.links.by_node(node).is_some()) {
-            return Said::Unknown;
+            return WaiverOutcome::Unknown;
         }
         let links = self.links.all();
         let waive = v1::Waive {
@@ -110,22 +117,23 @@ impl Requests {
                     waivers.push(answer.waiver);
                 }
                 Ok(_) => {
-                    tracing::warn!(request = %id, node = link.index(), "dropped a waiver that does not hold");
+                    tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
                     all &= !is_member(link);
                 }
                 Err(CallError::Refused(failure)) if failure.code() == FailureCode::Conflict => {
-                    return Said::MayBeSigned(link.index());
+                    return WaiverOutcome::MayBeSigned(link.index());
                 }
                 Err(error) => {
-                    tracing::info!(request = %id, node = link.index(), %error, "no waiver from this node");
+                    tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
                     all &= !is_member(link);
                 }
             }
         }
-        if all { Said::Waived(waivers) } else { Said::Unknown }
+        if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
     }
 
-    /// Whether a waiver is this node's, for this request and the active sharing of its key, and signed.
+    /// Returns whether a commitment is signed by this node, for this request and the key's active
+    /// sharing.
     fn is_waiver(&self, id: RequestId, key: &Key, link: &Link, answer: &v1::Waiver) -> bool {
         let Some(waiver) = Waiver::decode(&answer.waiver) else {
             return false;
@@ -142,8 +150,9 @@ impl Requests {
             && is_signed
     }
 
-    /// Shows all waivers to every connected node. Until when each of them keeps something booked, zero for nothing.
-    async fn spread(&self, id: RequestId, waivers: Vec<Bytes>) -> BTreeMap<u16, u64> {
+    /// Sends all commitments to every connected node. Returns until when each still holds a
+    /// reservation; zero for none.
+    async fn broadcast_refund(&self, id: RequestId, waivers: Vec<Bytes>) -> BTreeMap<u16, u64> {
         let give_back =
             v1::GiveBack { intent_digest: Bytes::copy_from_slice(id.as_bytes()), waivers };
         let links = self.links.all();
@@ -157,9 +166,9 @@ impl Requests {
                 Ok(node_frame::Body::Kept(answer)) => {
                     kept.insert(node, answer.until_ms);
                 }
-                Ok(_) => tracing::warn!(request = %id, node, "an answer of the wrong kind"),
+                Ok(_) => tracing::warn!(request = %id, node, "unexpected response type"),
                 Err(error) => {
-                    tracing::warn!(request = %id, node, %error, "the node keeps what it has booked for now");
+                    tracing::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! How a request that is being signed ends: with its signature, later, or without; and what is kept of what its nodes did.
+//! Ends a signing attempt with a release, a retry or a failure, and records any misbehaviour of
+//! nodes.
 
 use std::sync::Arc;
 
@@ -9,30 +10,30 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 
-use super::{Requests, sign::Tried};
+use super::{Requests, sign::AttemptOutcome};
 use crate::{
     clock,
     error::from_store,
     intake::Intake,
-    signing::{Culprit, Job, Signed},
+    signing::{Culprit, Signed, SigningJob},
     state::{Event, State},
     store::{Decision, EvidenceRow, Move, Record, Release, RequestId, StoreError},
 };
 
-pub(super) fn no_verdict(reasons: Vec<v1::Reason>) -> Failure {
+pub(super) fn no_longer_allowed(reasons: Vec<v1::Reason>) -> Failure {
     Failure::new(FailureCode::Denied, "the policy no longer allows it")
         .hint("see the reasons")
         .reasons(reasons.into_iter().map(|reason| reason.message))
 }
 
-/// What a request says that is only waiting for nodes.
+/// Returns the failure shown for a request that is only waiting for nodes.
 pub(super) fn too_few_nodes() -> Failure {
     Failure::new(FailureCode::Unavailable, "too few nodes are connected")
-        .hint("it goes on as soon as enough nodes are back")
+        .hint("the request continues once enough nodes reconnect")
 }
 
-/// What a dry run shows: the request as it would be after submission.
-pub(super) fn explained(
+/// Builds the result of a dry run: the status that the request would have after submission.
+pub(super) fn dry_run_status(
     intake: &Intake,
     policy: &Installed,
     decision: Decision,
@@ -61,13 +62,13 @@ pub(super) fn explained(
 }
 
 impl Requests {
-    /// Stores all signatures and what they make, in one step, then lets them be seen.
+    /// Stores all signatures and the signed transaction in one transaction, then publishes them.
     pub(super) async fn release(
         self: &Arc<Self>,
         record: &Record,
-        job: &Job,
+        job: &SigningJob,
         signed: Signed,
-    ) -> Tried {
+    ) -> AttemptOutcome {
         let mut timings_us = signed.timings_us;
         if let Some(live) = self.live().get(&job.id) {
             timings_us.extend(live.reserve_us.map(|us| ("reserve".to_owned(), us)));
@@ -81,7 +82,7 @@ impl Requests {
             Err(error) => {
                 let failure = Failure::new(FailureCode::Internal, error.to_string());
                 let failure = failure.hint("nodes have sent their shares, so treat the payment as signed; please report this error");
-                return self.give_up(record, failure).await;
+                return self.fail(record, failure).await;
             }
         };
         let release = Release {
@@ -93,19 +94,24 @@ impl Requests {
         let step = Move { release: Some(release), ..Move::plain(Event::Release, clock::now_ms()) };
         match self.store.advance(job.id, step).await {
             Ok(record) => {
-                let record = self.put(record);
+                let record = self.update(record);
                 tracing::info!(request = %record.id, signers = ?record.status.signers, "signature released");
-                Tried::Ended
+                AttemptOutcome::Ended
             }
-            // No signature has left the coordinator. The same bytes are signed again with other nonces.
-            Err(error) => self.not_moved(job.id, error).await,
+            // No signature has left the coordinator. The same bytes are signed again with fresh
+            // nonces.
+            Err(error) => self.on_transition_error(job.id, error).await,
         }
     }
 
-    /// Waits for another try, or gives up if the request's time is over.
-    pub(super) async fn later(self: &Arc<Self>, record: &Record, failure: Failure) -> Tried {
+    /// Requests a retry, or ends the request if it has expired.
+    pub(super) async fn retry_or_expire(
+        self: &Arc<Self>,
+        record: &Record,
+        failure: Failure,
+    ) -> AttemptOutcome {
         if clock::now_ms() < record.expires_ms {
-            return Tried::Again(failure);
+            return AttemptOutcome::Retry(failure);
         }
         if record.state == State::Reserved {
             return match self
@@ -114,11 +120,11 @@ impl Requests {
                 .await
             {
                 Ok(record) => {
-                    let record = self.put(record);
+                    let record = self.update(record);
                     self.withdraw(&record, "expired");
-                    Tried::Ended
+                    AttemptOutcome::Ended
                 }
-                Err(error) => self.not_moved(record.id, error).await,
+                Err(error) => self.on_transition_error(record.id, error).await,
             };
         }
         let mut failure = failure;
@@ -128,54 +134,63 @@ impl Requests {
         failure.hint =
             "nodes may have sent their shares; treat the payment as signed until the chain can no longer confirm it"
                 .into();
-        self.give_up(record, failure).await
+        self.fail(record, failure).await
     }
 
-    pub(super) async fn give_up(self: &Arc<Self>, record: &Record, failure: Failure) -> Tried {
+    pub(super) async fn fail(
+        self: &Arc<Self>,
+        record: &Record,
+        failure: Failure,
+    ) -> AttemptOutcome {
         tracing::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
         let alarm = failure.code() == FailureCode::SecurityAbort;
         match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
             Ok(record) => {
-                self.put(record);
+                self.update(record);
                 let requests = Arc::clone(self);
-                self.tasks.spawn(async move { requests.return_owed().await });
-                Tried::Ended
+                self.tasks.spawn(async move { requests.refund_outstanding().await });
+                AttemptOutcome::Ended
             }
-            // Not retried by itself: after a restart it would be tried anew only if this could never be stored.
+            // Never retried automatically. A restart retries the request only if this failure was
+            // never stored.
             Err(error) if alarm && !matches!(error, StoreError::WrongState { .. }) => {
-                tracing::error!(%error, "a security abort was not stored");
-                Tried::Ended
+                tracing::error!(%error, "failed to store a security abort");
+                AttemptOutcome::Ended
             }
-            Err(error) => self.not_moved(record.id, error).await,
+            Err(error) => self.on_transition_error(record.id, error).await,
         }
     }
 
-    /// A step that did not happen. One that the store has got over already, since a write that was reported as failed had
-    /// succeeded after all, is taken in; anything else is tried again.
-    pub(super) async fn not_moved(&self, id: RequestId, error: StoreError) -> Tried {
+    /// Handles a failed transition. If the stored state has already moved on, for example because a
+    /// write reported as failed did succeed, it is reloaded. Anything else is retried.
+    pub(super) async fn on_transition_error(
+        &self,
+        id: RequestId,
+        error: StoreError,
+    ) -> AttemptOutcome {
         if matches!(error, StoreError::WrongState { .. }) {
             self.refresh(id).await;
-            return Tried::Ended;
+            return AttemptOutcome::Ended;
         }
         if error == StoreError::Elsewhere {
-            return Tried::Elsewhere;
+            return AttemptOutcome::OwnedByPeer;
         }
-        Tried::Again(from_store(error))
+        AttemptOutcome::Retry(from_store(error))
     }
 
-    /// Stores that signers gave parts that made no valid signature.
+    /// Records the signer sets whose shares combined to an invalid signature.
     pub(super) async fn report_unexplained(&self, request: RequestId, sets: Vec<Vec<u16>>) {
         for nodes in sets {
             tracing::error!(request = %request, ?nodes, "alert: a signature does not verify");
             if let Err(error) =
                 self.store.count_failure(nodes, Some(request), clock::now_ms()).await
             {
-                tracing::error!(%error, "that a signature does not verify was not stored");
+                tracing::error!(%error, "failed to record an invalid signature");
             }
         }
     }
 
-    /// Stores that nodes refused with a security abort, signature or not.
+    /// Records that nodes answered with a security abort, whether or not signing succeeded.
     pub(super) async fn raise_alarm(&self, request: RequestId, nodes: &[u16]) {
         if nodes.is_empty() {
             return;
@@ -183,16 +198,16 @@ impl Requests {
         tracing::error!(request = %request, ?nodes, "alert: security abort");
         let detail = serde_json::json!({ "what": "security abort", "nodes": nodes });
         if let Err(error) = self.store.note("alert", Some(request), detail, clock::now_ms()).await {
-            tracing::error!(%error, "an alert was not stored");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
-    /// Stores what is known against nodes that broke the protocol.
-    pub(super) async fn accuse(&self, request: RequestId, culprits: Vec<Culprit>) {
+    /// Records the faults and evidence of nodes that broke the protocol.
+    pub(super) async fn record_culprits(&self, request: RequestId, culprits: Vec<Culprit>) {
         for culprit in culprits {
             tracing::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
             if !culprit.evidence.is_empty() {
-                self.key_lifecycle.keep_evidence(None, Some(request), culprit.evidence).await;
+                self.key_lifecycle.record_evidence(None, Some(request), culprit.evidence).await;
                 continue;
             }
             let row = EvidenceRow {
@@ -203,7 +218,7 @@ impl Requests {
                 fault: culprit.fault,
             };
             if let Err(error) = self.store.add_evidence(row).await {
-                tracing::error!(%error, "evidence was not stored");
+                tracing::error!(%error, "failed to store evidence");
             }
         }
     }

@@ -1,7 +1,8 @@
-//! Asking the risk gate about a request that waits for it.
+//! Queries the risk gate about requests that wait for it.
 //!
-//! Only a signed answer is stored, among the request's approvals. Silence needs no record: the policy counts it from the time at which the
-//! request was first seen, so a restart and another coordinator come to the same verdict.
+//! Only a signed answer is stored, among the request's approvals. A timeout needs no record: the
+//! policy measures it from the time the request was first seen, so a restart or another coordinator
+//! reaches the same verdict.
 
 use std::{
     collections::BTreeSet,
@@ -35,25 +36,24 @@ use crate::{
     store::{NewApproval, Record, RequestId, StoreError},
 };
 
-/// Questions under way at a time; others wait for a place within their own time.
-const AT_ONCE: usize = 64;
-/// Before an answer that the store did not take is given to it again.
-const STORE_AGAIN: Duration = Duration::from_millis(200);
-const ANSWERS: Figure =
-    Figure::counter("gate_answers", "Questions to the risk gate, by its answer");
+/// Maximum concurrent queries. Others wait for a slot within their own timeout.
+const MAX_CONCURRENT: usize = 64;
+/// Delay before retrying to store an answer.
+const STORE_RETRY: Duration = Duration::from_millis(200);
+const ANSWERS: Figure = Figure::counter("gate_answers", "Queries to the risk gate, by its answer");
 
-/// The way to the gate, and which requests it was asked about.
+/// The risk gate's client, and the requests already sent to it.
 #[derive(Debug)]
-pub(super) struct Questions {
+pub(super) struct RiskGateClient {
     caller: Option<Caller>,
-    places: Semaphore,
-    /// Each with the end of the gate's time for it, Unix milliseconds.
+    slots: Semaphore,
+    /// Each request with its gate deadline, in Unix milliseconds.
     asked: Mutex<BTreeSet<(u64, RequestId)>>,
-    /// `None` counts silence.
+    /// `None` counts queries without an answer.
     answers: Tally<Option<Answer>>,
 }
 
-/// The body of the gate's answer. It may say more.
+/// The body of the gate's answer. Unknown fields are ignored.
 #[derive(Deserialize)]
 struct Body {
     answer: String,
@@ -61,30 +61,33 @@ struct Body {
     reason: Option<String>,
 }
 
-impl Questions {
+impl RiskGateClient {
+    /// Creates the client.
+    ///
     /// # Errors
-    /// [`RunError::Tls`] if the authority of the gate's certificate cannot be read.
+    /// [`RunError::Tls`] if the CA certificate of the gate cannot be read.
     pub(super) fn new(config: &Config) -> Result<Self, RunError> {
-        // The policy's time ends a call first.
+        // The policy's timeout ends a call before this one does.
         let timeout = Duration::from_millis(Gate::MAX_TIMEOUT.as_ms());
         let caller = config.gate.clone().map(|to| Caller::new(to, timeout));
         let caller = caller.transpose();
         Ok(Self {
             caller: caller.map_err(|error| RunError::Tls(format!("gate: {error}")))?,
-            places: Semaphore::new(AT_ONCE),
+            slots: Semaphore::new(MAX_CONCURRENT),
             asked: Mutex::default(),
             answers: Tally::default(),
         })
     }
 
     pub(super) fn report(&self, scrape: &mut Scrape) {
-        for answer in [Some(Answer::Go), Some(Answer::Ask), Some(Answer::Refuse), None] {
+        for answer in [Some(Answer::SigningPlan), Some(Answer::Ask), Some(Answer::Refuse), None] {
             let word = answer.map_or("none", Answer::as_str);
             scrape.put(&ANSWERS, &[("answer", word)], self.answers.of(&answer));
         }
     }
 
-    /// Whether this is the first time for the request.
+    /// Registers a query. Returns whether it is the request's first and the deadline has not
+    /// passed.
     fn begin(&self, id: RequestId, until_ms: u64, now_ms: u64) -> bool {
         let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         while asked.first().is_some_and(|(end_ms, _)| *end_ms <= now_ms) {
@@ -93,11 +96,11 @@ impl Questions {
         now_ms < until_ms && asked.insert((until_ms, id))
     }
 
-    /// What the gate has signed, or why there is nothing.
+    /// Queries the gate. Returns its verified answer, or the reason why there is none.
     async fn ask(&self, gate: &Gate, question: &str) -> Result<Said, String> {
         let caller = self.caller.as_ref();
         let caller = caller.ok_or("this coordinator's configuration has no [gate]")?;
-        let _place = self.places.acquire().await;
+        let _place = self.slots.acquire().await;
         let answer = caller.post(&[], question.into()).await;
         let answer = answer.map_err(|error| error.to_string())?;
         if answer.status != 200 {
@@ -111,7 +114,7 @@ impl Questions {
     }
 }
 
-/// The error repeats nothing of the body, which ends in logs.
+/// Parses the gate's answer. The error never quotes the body, because it is logged.
 fn read(body: &[u8]) -> Result<Said, &'static str> {
     let body: Body = serde_json::from_slice(body)
         .map_err(|_| "the body is no JSON object with the texts answer and signature")?;
@@ -124,7 +127,8 @@ fn read(body: &[u8]) -> Result<Said, &'static str> {
 }
 
 impl Requests {
-    /// Has the gate asked about a request that waits for it, once, and the request judged again when the gate's time is over.
+    /// Queries the gate once about a request that waits for it, and schedules a new evaluation for
+    /// the gate's deadline.
     pub(super) fn consult_gate(self: &Arc<Self>, record: &Arc<Record>) {
         if record.state != State::Announced {
             return;
@@ -151,24 +155,24 @@ impl Requests {
 
     async fn ask_gate(self: &Arc<Self>, gate: &Gate, record: &Record, until_ms: u64) {
         let left = Duration::from_millis(until_ms.saturating_sub(clock::now_ms()));
-        let heard = tokio::time::timeout(left, self.hear_gate(gate, record)).await;
+        let heard = tokio::time::timeout(left, self.query_gate(gate, record)).await;
         let why = match heard.unwrap_or_else(|_| Err(format!("none within {}", gate.timeout()))) {
-            Ok(answer) => return self.keep_answer(record, &answer, until_ms).await,
+            Ok(answer) => return self.store_gate_answer(record, &answer, until_ms).await,
             Err(why) => why,
         };
         self.gate.answers.count(None);
         let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
-        tracing::warn!(request = %record.id, gate = id, why, counts_as, "no answer of the risk gate");
+        tracing::warn!(request = %record.id, gate = id, why, counts_as, "no answer from the risk gate");
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
         let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
-            tracing::error!(%error, "that the risk gate did not answer was not stored");
+            tracing::error!(%error, "failed to record that the risk gate did not answer");
         }
     }
 
-    /// The gate's answer as it is stored, or why there is none.
-    async fn hear_gate(&self, gate: &Gate, record: &Record) -> Result<NewApproval, String> {
-        let (intake, policy) = self.reread(record).map_err(|failure| failure.message)?;
+    /// Returns the gate's answer as an approval to store, or the reason why there is none.
+    async fn query_gate(&self, gate: &Gate, record: &Record) -> Result<NewApproval, String> {
+        let (intake, policy) = self.parse_stored(record).map_err(|failure| failure.message)?;
         let intent = intake.signed.intent();
         let wallet = WalletId::parse(&intent.wallet).ok();
         let wallet = wallet.and_then(|id| policy.document().wallets().get(&id));
@@ -190,26 +194,32 @@ impl Requests {
         })
     }
 
-    /// Stores an answer with the decision that follows from it. A refusal that is lost would count as silence, so it is tried while it counts.
-    async fn keep_answer(self: &Arc<Self>, record: &Record, answer: &NewApproval, until_ms: u64) {
-        while let Ok((intake, judge)) = self.rejudge(record) {
+    /// Stores an answer with the resulting decision. A lost refusal would count as a timeout, so
+    /// this retries until the deadline.
+    async fn store_gate_answer(
+        self: &Arc<Self>,
+        record: &Record,
+        answer: &NewApproval,
+        until_ms: u64,
+    ) {
+        while let Ok((intake, judge)) = self.evaluator_for_waiting(record) {
             let (reach, now_ms) = (self.reach(&intake.key), clock::now_ms());
             let kept = self.store.decide(record.id, Some(answer.clone()), judge, reach, now_ms);
             match kept.await {
                 Ok(decided) => {
                     tracing::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
-                    self.settle(decided, None);
+                    self.apply_decision(decided, None);
                     return;
                 }
                 Err(StoreError::WrongState { .. } | StoreError::NotFound) => return,
                 Err(error) => {
-                    tracing::error!(request = %record.id, %error, "an answer of the risk gate was not stored");
+                    tracing::error!(request = %record.id, %error, "failed to store the risk gate's answer");
                 }
             }
             if now_ms >= until_ms {
                 return;
             }
-            tokio::time::sleep(STORE_AGAIN).await;
+            tokio::time::sleep(STORE_RETRY).await;
         }
     }
 }

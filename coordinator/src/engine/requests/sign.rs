@@ -1,5 +1,5 @@
-//! From a reservation to a signature: who drives it, how the request is divided anew where nodes have less room than was thought, and when
-//! it is tried again.
+//! Takes a request from reservation to signature: runs its signing task, divides it again if nodes
+//! have less remaining quota than estimated, and schedules retries.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,49 +14,49 @@ use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
     Requests,
-    decide::Go,
-    release::{no_verdict, too_few_nodes},
+    decide::SigningPlan,
+    release::{no_longer_allowed, too_few_nodes},
 };
 use crate::{
     clock,
     engine::deadlines::Wake,
     error::from_store,
     intake::{Intake, Stage},
-    signing::{Found, Job, Lacking, NoSignature, Signed},
+    signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
     state::{Event, State},
     store::{Decision, Move, Record, RequestId},
 };
 
-/// How often a request is divided anew at once; after that it waits a little.
-const DIVISIONS: usize = 4;
+/// Maximum immediate re-divisions of a request before it backs off.
+const MAX_DIVISIONS: usize = 4;
 
-/// What one try came to.
-pub(super) enum Tried {
-    /// It has ended, one way or the other.
+/// The outcome of one attempt to sign a request.
+pub(super) enum AttemptOutcome {
+    /// The request has ended, with or without a signature.
     Ended,
-    /// It is to be tried again later.
-    Again(Failure),
-    /// Another coordinator is at work on it.
-    Elsewhere,
+    /// The request is retried later.
+    Retry(Failure),
+    /// Another coordinator is signing it.
+    OwnedByPeer,
 }
 
-/// On what nodes are to decide, beside the request itself.
-struct Grounds {
+/// The statements that nodes evaluate along with the intent.
+struct SupportingStatements {
     approvals: Vec<Bytes>,
     receipts: Vec<Bytes>,
     replaced: Bytes,
 }
 
-/// Why a run gave no signature.
-enum Short {
-    /// Nodes had less room than was thought: another division may do.
-    OfRoom(Failure),
-    /// For other reasons.
-    Otherwise(NoSignature),
+/// The error of one signing run.
+enum SignError {
+    /// Nodes had less remaining quota than estimated. A different division may succeed.
+    InsufficientQuota(Failure),
+    /// Any other error.
+    Other(SigningFailure),
 }
 
-/// What limits over time say, if nothing else stands in the way.
-fn no_room(reasons: &[v1::Reason]) -> Option<Failure> {
+/// Returns a `LIMIT` failure if limits are the only reasons against a request.
+fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
     let first = reasons.first()?;
     let is_limit = |reason: &v1::Reason| reason.code == Code::Limit.as_str();
     reasons.iter().all(is_limit).then(|| {
@@ -68,213 +68,227 @@ fn no_room(reasons: &[v1::Reason]) -> Option<Failure> {
 }
 
 impl Requests {
-    /// Has a task work on a request's signature, unless one does. `go` comes from the step that reserved it.
-    pub(super) fn drive(self: &Arc<Self>, id: RequestId, go: Option<Go>) {
+    /// Starts a signing task for a request, unless one is running. `signing_plan` comes from the
+    /// transaction that reserved it.
+    pub(super) fn start_signing(
+        self: &Arc<Self>,
+        id: RequestId,
+        signing_plan: Option<SigningPlan>,
+    ) {
         {
             let mut live = self.live();
             let Some(live) = live.get_mut(&id) else {
                 return;
             };
-            if live.driven || self.stopping.is_cancelled() {
+            if live.is_signing || self.stopping.is_cancelled() {
                 return;
             }
-            live.driven = true;
+            live.is_signing = true;
         }
         let requests = Arc::clone(self);
         self.tasks.spawn(async move {
-            let tried = Box::pin(requests.try_once(id, go)).await;
-            requests.after_try(id, tried);
-            requests.rested.notify_waiters();
+            let outcome = Box::pin(requests.attempt(id, signing_plan)).await;
+            requests.finish_attempt(id, outcome);
+            requests.attempt_ended.notify_waiters();
         });
     }
 
-    fn after_try(&self, id: RequestId, tried: Tried) {
+    fn finish_attempt(&self, id: RequestId, outcome: AttemptOutcome) {
         let mut table = self.live();
         let Some(live) = table.get_mut(&id) else {
             return;
         };
-        live.driven = false;
-        let failure = match tried {
-            Tried::Again(failure) => failure,
-            Tried::Elsewhere => {
+        live.is_signing = false;
+        let failure = match outcome {
+            AttemptOutcome::Retry(failure) => failure,
+            AttemptOutcome::OwnedByPeer => {
                 drop(table);
-                return self.look_again(id);
+                return self.schedule_recheck(id);
             }
-            Tried::Ended => return,
+            AttemptOutcome::Ended => return,
         };
         let config = &self.config.signing;
         let doubled =
             config.retry_first_ms.saturating_mul(1_u64.checked_shl(live.tries).unwrap_or(u64::MAX));
         let pause_ms = doubled.min(config.retry_max_ms);
         live.tries = live.tries.saturating_add(1).min(63);
-        // Shown to whoever asks; the store keeps only how it ends.
+        // Visible to callers, but the store keeps only the final result.
         live.status.send_modify(|status| status.failure = Some(failure));
         drop(table);
         self.deadlines.add(clock::now_ms().saturating_add(pause_ms), Wake::Request(id));
     }
 
-    async fn try_once(self: &Arc<Self>, id: RequestId, go: Option<Go>) -> Tried {
+    async fn attempt(
+        self: &Arc<Self>,
+        id: RequestId,
+        signing_plan: Option<SigningPlan>,
+    ) -> AttemptOutcome {
         let Some(mut record) = self.peek(id) else {
-            return Tried::Ended;
+            return AttemptOutcome::Ended;
         };
         if let Err(failure) = clock::believed() {
-            return self.later(&record, failure).await;
+            return self.retry_or_expire(&record, failure).await;
         }
-        let intake = match self.reread(&record) {
+        let intake = match self.parse_stored(&record) {
             Ok((intake, _)) => intake,
-            Err(failure) => return self.later(&record, failure).await,
+            Err(failure) => return self.retry_or_expire(&record, failure).await,
         };
         let mut avoid = BTreeSet::new();
-        let go = match go {
-            Some(go) => go,
+        let signing_plan = match signing_plan {
+            Some(signing_plan) => signing_plan,
             None => match self.divide(&record, &intake, &avoid).await {
-                Ok(go) => go,
-                Err(tried) => return tried,
+                Ok(signing_plan) => signing_plan,
+                Err(outcome) => return outcome,
             },
         };
         if record.state == State::Reserved {
             record = match self.begin_signing(&record, &intake).await {
                 Ok(record) => record,
-                Err(tried) => return tried,
+                Err(outcome) => return outcome,
             };
         }
-        record = self.have_noted(&record, &intake.key).await;
-        let grounds = match self.grounds(&record, go.approved.replaced()).await {
-            Ok(grounds) => grounds,
-            Err(failure) => return self.later(&record, failure).await,
-        };
+        record = self.collect_acknowledgements(&record, &intake.key).await;
+        let statements =
+            match self.supporting_statements(&record, signing_plan.approved.replaced()).await {
+                Ok(statements) => statements,
+                Err(failure) => return self.retry_or_expire(&record, failure).await,
+            };
         let turn = match self.store.turn(id).await {
             Ok(turn) => turn,
-            Err(error) => return self.not_moved(id, error).await,
+            Err(error) => return self.on_transition_error(id, error).await,
         };
-        let mut job = Job {
+        let mut job = SigningJob {
             id,
             key: Arc::clone(&intake.key),
             signed_intent: record.status.signed_intent.clone(),
-            approvals: grounds.approvals,
-            receipts: grounds.receipts,
-            replaced: grounds.replaced,
-            approved: go.approved,
-            plan: go.plan,
+            approvals: statements.approvals,
+            receipts: statements.receipts,
+            replaced: statements.replaced,
+            approved: signing_plan.approved,
+            plan: signing_plan.plan,
             vouchers: BTreeMap::new(),
             turn,
             leads: self.store.leads(),
         };
         let mut last = None;
-        for _ in 0..DIVISIONS {
+        for _ in 0..MAX_DIVISIONS {
             match self.sign_as_planned(&mut job, &mut avoid).await {
                 Ok(signed) => return self.release(&record, &job, signed).await,
-                Err(Short::Otherwise(NoSignature::Again(failure))) => {
-                    return self.later(&record, failure).await;
+                Err(SignError::Other(SigningFailure::Retryable(failure))) => {
+                    return self.retry_or_expire(&record, failure).await;
                 }
-                Err(Short::Otherwise(NoSignature::Never(failure))) => {
-                    return self.give_up(&record, failure).await;
+                Err(SignError::Other(SigningFailure::Permanent(failure))) => {
+                    return self.fail(&record, failure).await;
                 }
-                Err(Short::OfRoom(failure)) => last = Some(failure),
+                Err(SignError::InsufficientQuota(failure)) => last = Some(failure),
             }
             match self.divide(&record, &intake, &avoid).await {
-                Ok(go) => (job.approved, job.plan) = (go.approved, go.plan),
-                Err(tried) => return tried,
+                Ok(signing_plan) => {
+                    (job.approved, job.plan) = (signing_plan.approved, signing_plan.plan)
+                }
+                Err(outcome) => return outcome,
             }
         }
-        let failure = last.unwrap_or_else(|| no_verdict(Vec::new()));
-        self.later(&record, failure).await
+        let failure = last.unwrap_or_else(|| no_longer_allowed(Vec::new()));
+        self.retry_or_expire(&record, failure).await
     }
 
-    /// What nodes are shown of people and times: what belongs to the request, and to the earlier one whose approvals hold for it.
-    async fn grounds(
+    /// Collects the approvals and first-seen acknowledgements for the nodes: the request's own, and
+    /// those of the replaced request whose approvals carry over.
+    async fn supporting_statements(
         &self,
         record: &Record,
         replaced: Option<&[u8; 32]>,
-    ) -> Result<Grounds, Failure> {
-        let mut grounds = Grounds {
+    ) -> Result<SupportingStatements, Failure> {
+        let mut statements = SupportingStatements {
             approvals: record.approvals.clone(),
             receipts: record.receipts.values().cloned().collect(),
             replaced: Bytes::new(),
         };
         if let Some(replaced) = replaced {
             let earlier = self.record(RequestId::from_bytes(*replaced)).await?;
-            grounds.approvals.extend(earlier.approvals.iter().cloned());
-            grounds.receipts.extend(earlier.receipts.values().cloned());
-            grounds.replaced = earlier.status.signed_intent.clone();
+            statements.approvals.extend(earlier.approvals.iter().cloned());
+            statements.receipts.extend(earlier.receipts.values().cloned());
+            statements.replaced = earlier.status.signed_intent.clone();
         }
-        Ok(grounds)
+        Ok(statements)
     }
 
-    /// Nodes are about to be asked: from now on the request may be signed.
+    /// Moves a request to `Signing`. From here on it may have been signed.
     async fn begin_signing(
         self: &Arc<Self>,
         record: &Record,
         intake: &Intake,
-    ) -> Result<Arc<Record>, Tried> {
+    ) -> Result<Arc<Record>, AttemptOutcome> {
         if !self.signing.has_quorum(&intake.key) {
-            return Err(self.later(record, too_few_nodes()).await);
+            return Err(self.retry_or_expire(record, too_few_nodes()).await);
         }
         let step = Move::plain(Event::Sign, clock::now_ms());
         match self.store.advance(record.id, step).await {
-            Ok(moved) => Ok(self.put(moved)),
-            Err(error) => Err(self.not_moved(record.id, error).await),
+            Ok(moved) => Ok(self.update(moved)),
+            Err(error) => Err(self.on_transition_error(record.id, error).await),
         }
     }
 
-    /// One run: vouchers where the plan needs them, then the signature.
+    /// Runs one signing round: reservation proofs if the plan needs them, then the signature.
     async fn sign_as_planned(
         self: &Arc<Self>,
-        job: &mut Job,
+        job: &mut SigningJob,
         avoid: &mut BTreeSet<u16>,
-    ) -> Result<Signed, Short> {
+    ) -> Result<Signed, SignError> {
         let begun = Instant::now();
-        job.vouchers = match self.signing.vouch(job).await {
+        job.vouchers = match self.signing.collect_reservation_proofs(job).await {
             Ok(vouchers) => vouchers,
-            Err(lacking) => return Err(self.without_vouchers(job, avoid, lacking).await),
+            Err(missing) => return Err(self.on_missing_proofs(job, avoid, missing).await),
         };
         let vouched_us = job.plan.vouched.then(|| clock::micros_since(begun));
         let outcome = self.signing.sign(job).await;
-        self.counts.run(job.key.package.purpose(), begun, &outcome);
+        self.metrics.run(job.key.package.purpose(), begun, &outcome);
         let found = outcome.found;
-        self.follow_signers(job, &found).await;
+        self.correct_reservations(job, &found).await;
         let alarmed = !found.alarms.is_empty();
-        self.accuse(job.id, found.culprits).await;
+        self.record_culprits(job.id, found.culprits).await;
         self.raise_alarm(job.id, &found.alarms).await;
         self.report_unexplained(job.id, found.unexplained).await;
         match outcome.result {
             Ok(mut signed) => {
-                self.tasks.spawn(self.learn(job, found.full));
+                self.tasks.spawn(self.refresh_after_refusal(job, found.full));
                 let vouched = vouched_us.map(|us| ("vouchers".to_owned(), us));
                 signed.timings_us.extend(vouched);
                 Ok(signed)
             }
-            Err(reason) if found.full.is_empty() || alarmed => Err(Short::Otherwise(reason)),
-            Err(NoSignature::Again(failure) | NoSignature::Never(failure)) => {
-                self.learn(job, found.full).await;
-                Err(Short::OfRoom(failure))
+            Err(reason) if found.full.is_empty() || alarmed => Err(SignError::Other(reason)),
+            Err(SigningFailure::Retryable(failure) | SigningFailure::Permanent(failure)) => {
+                self.refresh_after_refusal(job, found.full).await;
+                Err(SignError::InsufficientQuota(failure))
             }
         }
     }
 
-    async fn without_vouchers(
+    async fn on_missing_proofs(
         self: &Arc<Self>,
-        job: &Job,
+        job: &SigningJob,
         avoid: &mut BTreeSet<u16>,
-        lacking: Lacking,
-    ) -> Short {
-        avoid.extend(lacking.others);
-        self.unbook(job.id, &lacking.refused).await;
-        self.learn(job, lacking.full).await;
-        let message = "not all nodes vouched for their part of it";
+        missing: MissingProofs,
+    ) -> SignError {
+        avoid.extend(missing.others);
+        self.remove_reservations(job.id, &missing.refused).await;
+        self.refresh_after_refusal(job, missing.full).await;
+        let message = "not all nodes reserved their quota share";
         let failure = Failure::new(FailureCode::Unavailable, message);
-        let failure = failure.hint("it is tried again until the request expires");
-        Short::OfRoom(failure.reasons(lacking.reasons))
+        let failure = failure.hint("signing is retried until the request expires");
+        SignError::InsufficientQuota(failure.reasons(missing.reasons))
     }
 
-    /// Books what signers have booked by signing: who refused did not, and others may have stepped in.
-    async fn follow_signers(&self, job: &Job, found: &Found) {
-        // With vouchers everything was booked before.
+    /// Corrects the stored reservations after signing: nodes that refused reserved nothing, and
+    /// others may have stepped in.
+    async fn correct_reservations(&self, job: &SigningJob, found: &Observations) {
+        // With reservation proofs, everything was reserved beforehand.
         if job.plan.vouched || job.plan.divisions.is_empty() {
             return;
         }
-        self.unbook(job.id, &found.refused).await;
-        let keepers = self.governance.keepers();
+        self.remove_reservations(job.id, &found.refused).await;
+        let keepers = self.governance.quota_holders();
         let keepers = keepers.at(clock::now_ms());
         let planned = job.plan.divisions.iter();
         let planned: BTreeSet<u16> =
@@ -290,24 +304,25 @@ impl Requests {
         let threshold = job.key.package.params().threshold();
         let plan = job.plan.of_others(&others, threshold);
         if let Err(error) = self.store.book(job.id, plan, clock::now_ms()).await {
-            tracing::warn!(request = %job.id, %error, "what other signers booked was not stored");
+            tracing::warn!(request = %job.id, %error, "failed to store the quota reservations of substitute signers");
         }
     }
 
-    async fn unbook(&self, id: RequestId, nodes: &BTreeSet<u16>) {
+    async fn remove_reservations(&self, id: RequestId, nodes: &BTreeSet<u16>) {
         if nodes.is_empty() {
             return;
         }
         let nodes = nodes.iter().copied().collect();
         if let Err(error) = self.store.unbook(id, nodes).await {
-            tracing::warn!(request = %id, %error, "that nodes booked nothing was not stored");
+            tracing::warn!(request = %id, %error, "failed to remove quota reservations");
         }
     }
 
-    /// Nodes had no room: asks everybody what is booked on the meters of a request.
-    fn learn(
+    /// Queries all nodes for their reservations on a request's limit counters, after some had no
+    /// remaining quota.
+    fn refresh_after_refusal(
         self: &Arc<Self>,
-        job: &Job,
+        job: &SigningJob,
         full: BTreeSet<u16>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let requests = Arc::clone(self);
@@ -318,58 +333,61 @@ impl Requests {
             if full.is_empty() {
                 return;
             }
-            let silent = requests.ask_rooms(&meters).await;
+            let silent = requests.refresh_quota_usage(&meters).await;
             let silent = full.intersection(&silent).copied().collect();
-            requests.signing.note_crowded(&wallet, &silent);
+            requests.signing.mark_out_of_quota(&wallet, &silent);
         }
     }
 
-    /// Has a reserved request judged again and divided on what nodes have booked by now. Nodes in `avoid` are not asked to vouch.
+    /// Evaluates a reserved request again and divides it by the nodes' current reservations. Nodes
+    /// in `avoid` are not asked for reservation proofs.
     async fn divide(
         self: &Arc<Self>,
         record: &Record,
         intake: &Intake,
         avoid: &BTreeSet<u16>,
-    ) -> Result<Go, Tried> {
+    ) -> Result<SigningPlan, AttemptOutcome> {
         let policy = match self.governance.policy_at(clock::now_ms()) {
             Ok(policy) => policy,
-            Err(failure) => return Err(self.later(record, failure).await),
+            Err(failure) => return Err(self.retry_or_expire(record, failure).await),
         };
         let mut asked = false;
         loop {
             let mut nodes = self.nodes(intake);
             nodes.mute.extend(avoid);
             let everybody = nodes.all_up(clock::now_ms());
-            let judge = self.judge(&policy, intake, Stage::Waiting, nodes);
+            let judge = self.evaluator(&policy, intake, Stage::Waiting, nodes);
             let divided = match self.store.divide(record.id, judge, clock::now_ms()).await {
                 Ok(divided) => divided,
-                Err(error) => return Err(self.not_moved(record.id, error).await),
+                Err(error) => return Err(self.on_transition_error(record.id, error).await),
             };
             let plan = divided.plan;
             let reasons = match (divided.judgement.decision, divided.judgement.token) {
-                (Decision::Approve(..), Some(approved)) => return Ok(Go { approved, plan }),
+                (Decision::Approve(..), Some(approved)) => {
+                    return Ok(SigningPlan { approved, plan });
+                }
                 (Decision::Approve(..), None) => Vec::new(),
                 (Decision::Wait(reasons, _), _) => reasons,
                 (Decision::Deny(reasons), _) => {
-                    return Err(self.give_up(record, no_verdict(reasons)).await);
+                    return Err(self.fail(record, no_longer_allowed(reasons)).await);
                 }
             };
-            let Some(failure) = no_room(&reasons) else {
-                return Err(self.later(record, no_verdict(reasons)).await);
+            let Some(failure) = quota_failure(&reasons) else {
+                return Err(self.retry_or_expire(record, no_longer_allowed(reasons)).await);
             };
             if !asked {
-                // What was thought of their bookings may be outdated, and this could be the end of the request.
-                self.ask_rooms(&self.policy_meters()).await;
+                // The estimates may be outdated, so refresh them before failing the request.
+                self.refresh_quota_usage(&self.limit_counters()).await;
                 asked = true;
                 continue;
             }
-            let judge = self.judge(&policy, intake, Stage::Waiting, everybody);
+            let judge = self.evaluator(&policy, intake, Stage::Waiting, everybody);
             let judged = self.store.weigh(record.id, judge, clock::now_ms()).await;
             return Err(match judged.map(|judgement| judgement.decision) {
-                // The nodes that are away have the room.
-                Ok(Decision::Approve(..)) => self.later(record, failure).await,
-                Ok(Decision::Wait(..) | Decision::Deny(_)) => self.give_up(record, failure).await,
-                Err(error) => Tried::Again(from_store(error)),
+                // The disconnected nodes have the remaining quota.
+                Ok(Decision::Approve(..)) => self.retry_or_expire(record, failure).await,
+                Ok(Decision::Wait(..) | Decision::Deny(_)) => self.fail(record, failure).await,
+                Err(error) => AttemptOutcome::Retry(from_store(error)),
             });
         }
     }

@@ -18,18 +18,20 @@ use crate::{
 };
 
 impl Requests {
-    /// Takes an intent in. The answer waits a little for a signature that needs nobody.
+    /// Submits an intent. If it needs no approval, waits briefly for the signature.
     ///
-    /// One initiator's idempotency key stands for one intent and one outcome, for ever: a submission that was refused, be it for a
-    /// full window, stays refused, and trying again takes a fresh key. Only a freeze leaves the key free.
+    /// An initiator's idempotency key stands for one intent and one outcome, permanently. A denied
+    /// submission stays denied, even if the cause was a full limit window, so a retry needs a new
+    /// key. Only a freeze leaves the key unused.
     ///
     /// # Errors
-    /// Those of [`intake::read`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many requests are live.
+    /// Those of [`intake::read`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many
+    /// requests are live.
     pub(crate) async fn submit(
         self: &Arc<Self>,
         bytes: prost::bytes::Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        self.takes_requests()?;
+        self.check_accepting()?;
         let arrived = Instant::now();
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
@@ -37,10 +39,11 @@ impl Requests {
         let intake =
             match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
                 Ok(intake) => intake,
-                // The same bytes have the same answer for ever, even if the policy would not let them in any more.
-                Err(failure) => return self.answered(&bytes).await.ok_or(failure),
+                // The same bytes always get the same answer, even if the policy would now refuse
+                // them.
+                Err(failure) => return self.earlier_submission(&bytes).await.ok_or(failure),
             };
-        let judge = self.judge(&policy, &intake, Stage::New, self.nodes(&intake));
+        let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let row = intake.row(&policy, self.config.limits.live_requests);
         let decided = self
             .store
@@ -48,12 +51,12 @@ impl Requests {
             .await
             .map_err(from_store)?;
         let fresh = decided.changed;
-        let record = self.settle(decided, Some(arrived));
+        let record = self.apply_decision(decided, Some(arrived));
         if fresh {
-            tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request taken in");
+            tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
                 self.announce(&record);
-                self.signing.expect(&intake.key);
+                self.signing.prefetch_commitments(&intake.key);
             }
         }
         if matches!(record.state, State::Reserved | State::Signing) {
@@ -62,11 +65,11 @@ impl Requests {
         Ok(record.status.clone())
     }
 
-    /// Whether new requests are taken in.
+    /// Checks that new requests are accepted.
     ///
     /// # Errors
-    /// `UNAVAILABLE` at shutdown, and while the clock is not believed.
-    pub(in crate::engine) fn takes_requests(&self) -> Result<(), Failure> {
+    /// `UNAVAILABLE` at shutdown, and while the clock is not trusted.
+    pub(in crate::engine) fn check_accepting(&self) -> Result<(), Failure> {
         if self.draining.load(Ordering::Relaxed) {
             let failure =
                 Failure::new(v1::FailureCode::Unavailable, "the coordinator is shutting down");
@@ -75,8 +78,8 @@ impl Requests {
         clock::believed()
     }
 
-    /// What became of a submission of exactly these bytes, if there was one.
-    async fn answered(&self, bytes: &[u8]) -> Option<v1::RequestStatus> {
+    /// Returns the status of an earlier submission of exactly these bytes, if any.
+    async fn earlier_submission(&self, bytes: &[u8]) -> Option<v1::RequestStatus> {
         let signed = quorate_policy::intent::SignedIntent::decode(bytes).ok()?;
         let id = RequestId::from_bytes(signed.digest());
         let record = self.record(id).await.ok()?;
@@ -84,23 +87,23 @@ impl Requests {
         same.then(|| record.status.clone())
     }
 
-    /// Waits until a request is no longer being signed, at most `patience`.
+    /// Waits until a request is no longer being signed, for at most `patience`.
     async fn await_signature(
         &self,
         id: RequestId,
         patience: Duration,
     ) -> Result<v1::RequestStatus, Failure> {
-        let mut status = self.follow(id).await?;
+        let mut status = self.watch(id).await?;
         let busy = |status: &v1::RequestStatus| {
             matches!(status.state(), v1::RequestState::Reserved | v1::RequestState::Signing)
         };
-        // Whether the wait ended by time, by the end of the request or by a change, the latest status is the answer.
+        // The latest status is the answer, however the wait ended.
         drop(tokio::time::timeout(patience, status.wait_for(|status| !busy(status))).await);
         let latest = status.borrow().clone();
         Ok(latest)
     }
 
-    /// Says what would happen to an intent, without storing anything.
+    /// Evaluates an intent as a dry run, without storing anything.
     ///
     /// # Errors
     /// Those of [`intake::read`].
@@ -116,9 +119,9 @@ impl Requests {
             self.key_lifecycle.keys(),
             bytes,
         )?;
-        let judge = self.judge(&policy, &intake, Stage::New, self.nodes(&intake));
+        let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
-        let mut status = release::explained(&intake, &policy, judgement.decision, now_ms);
+        let mut status = release::dry_run_status(&intake, &policy, judgement.decision, now_ms);
         if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
             status.failure = Some(release::too_few_nodes());
         }
@@ -127,7 +130,7 @@ impl Requests {
         Ok(status)
     }
 
-    /// Does the same for the result of a dry run.
+    /// Adds the warning about conflicting requests to the result of a dry run.
     async fn warn_in_dry_run(
         &self,
         status: &mut v1::RequestStatus,

@@ -1,4 +1,5 @@
-//! What the nodes read in a request: asked for when somebody looks at it or approves it, never for a payment that needs nobody.
+//! Collects the nodes' signed transaction summaries (`Readings` on the wire). They are fetched when
+//! a request is viewed or approved, never for a payment that needs no approval.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,34 +32,34 @@ use crate::{
     store::{RequestId, StoreError},
 };
 
-/// How long a person waits for a node that does not answer.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Of how many requests the readings are kept, at most 16 KiB from each node.
-const KEPT: usize = 256;
+/// Timeout for a node's summary, while an approver waits.
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum requests in the cache. Each node's summary takes at most 16 KiB.
+const CACHE_SIZE: usize = 256;
 
 /// A node's verified answer.
 #[derive(Clone)]
-struct Given {
+struct NodeSummary {
     signed: SignedReading,
-    /// A node that has started again may have been repaired, and is asked again.
+    /// A node that has restarted may have been repaired, so it is asked again.
     boot_id: [u8; 16],
     all_coordinators_read: bool,
 }
 
-/// One request under one policy: what is read here, and what the nodes have said.
-struct Sheet {
+/// The coordinator's and the nodes' summaries of one request under one policy.
+struct RequestSummaries {
     id: RequestId,
     policy: PolicyHash,
     lines: Lines,
-    given: Mutex<BTreeMap<u16, Given>>,
+    given: Mutex<BTreeMap<u16, NodeSummary>>,
 }
 
-impl Sheet {
-    fn given(&self) -> MutexGuard<'_, BTreeMap<u16, Given>> {
+impl RequestSummaries {
+    fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether asking would bring the same again.
+    /// Returns whether the node's cached summary is still current.
     fn has_answer(&self, link: &Link) -> bool {
         self.given().get(&link.index()).is_some_and(|given| {
             given.boot_id == *link.boot_id() && *given.signed.reading().policy() == self.policy
@@ -66,37 +67,38 @@ impl Sheet {
     }
 }
 
-/// The latest sheets, oldest first. In memory only: nodes can always be asked again.
+/// The most recent summaries, oldest first. Kept in memory only, since nodes can always be asked
+/// again.
 #[derive(Default)]
-pub(super) struct Sheets(Mutex<VecDeque<Arc<Sheet>>>);
+pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
 
-impl Sheets {
-    fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<Sheet>, Failure> {
+impl SummaryCache {
+    fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<RequestSummaries>, Failure> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_it = |it: &&Arc<Sheet>| it.id == intake.id && it.policy == *policy.hash();
-        if let Some(sheet) = lock().iter().find(is_it) {
-            return Ok(Arc::clone(sheet));
+        let is_it = |it: &&Arc<RequestSummaries>| it.id == intake.id && it.policy == *policy.hash();
+        if let Some(summaries) = lock().iter().find(is_it) {
+            return Ok(Arc::clone(summaries));
         }
-        let fresh = Arc::new(Sheet {
+        let fresh = Arc::new(RequestSummaries {
             id: intake.id,
             policy: *policy.hash(),
             lines: render(intake, policy)?,
             given: Mutex::default(),
         });
-        let mut sheets = lock();
-        // Somebody else may have rendered it meanwhile.
-        if let Some(sheet) = sheets.iter().find(is_it) {
-            return Ok(Arc::clone(sheet));
+        let mut summary_cache = lock();
+        // Another task may have rendered it in the meantime.
+        if let Some(summaries) = summary_cache.iter().find(is_it) {
+            return Ok(Arc::clone(summaries));
         }
-        if sheets.len() >= KEPT {
-            sheets.pop_front();
+        if summary_cache.len() >= CACHE_SIZE {
+            summary_cache.pop_front();
         }
-        sheets.push_back(Arc::clone(&fresh));
+        summary_cache.push_back(Arc::clone(&fresh));
         Ok(fresh)
     }
 }
 
-/// What this coordinator reads in a request.
+/// Renders the coordinator's own summary of a request.
 ///
 /// # Errors
 /// `DENIED` for a transaction that does not decode.
@@ -114,10 +116,10 @@ pub(super) fn render(intake: &Intake, policy: &Installed) -> Result<Lines, Failu
     Ok(Lines::new(document, intent, &decoded))
 }
 
-/// Whether people may approve.
+/// Checks that no node's summary prevents an approval.
 ///
 /// # Errors
-/// `SECURITY_ABORT` with the nodes that read something else.
+/// `SECURITY_ABORT`, naming the nodes whose summary differs.
 pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
     let Some(objection) = readings.objection() else {
         return Ok(());
@@ -130,20 +132,21 @@ pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
 }
 
 impl Requests {
-    /// What this coordinator and each node read in a request, under the policy of now.
+    /// Returns the coordinator's and each node's summary of a request, under the current policy.
     ///
     /// # Errors
-    /// `UNKNOWN`; those of [`crate::intake::read`] for a request that this policy would not take in; `DENIED` if it does not decode.
-    pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
-        let (intake, policy) = self.reread(&*self.record(id).await?)?;
-        self.gather_readings(&intake, &policy).await
+    /// `UNKNOWN`; those of [`crate::intake::read`] if this policy would not accept the request;
+    /// `DENIED` if it does not decode.
+    pub(crate) async fn summaries(&self, id: RequestId) -> Result<Readings, Failure> {
+        let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
+        self.collect_summaries(&intake, &policy).await
     }
 
-    /// The text that a person signs to vote on a request.
+    /// Returns the text that an approver signs to vote on a request.
     ///
     /// # Errors
-    /// Those of [`Self::readings`]; `CONFLICT` if it no longer waits; `NOT_AUTHORISED` for a credential that does not count;
-    /// `SECURITY_ABORT` for an approval where a node reads something else.
+    /// Those of [`Self::summaries`]; `CONFLICT` if it is no longer waiting; `NOT_AUTHORISED` for an
+    /// unauthorised credential; `SECURITY_ABORT` for an approval if a node's summary differs.
     pub(crate) async fn vote_text(
         &self,
         id: RequestId,
@@ -156,110 +159,114 @@ impl Requests {
             let found = record.state;
             return Err(from_store(StoreError::WrongState { found }));
         }
-        let (intake, policy) = self.reread(&record)?;
-        // From here on both names are the policy's, and cannot add a line to the text.
+        let (intake, policy) = self.parse_stored(&record)?;
+        // After this check both names come from the policy, so they cannot inject a line into the
+        // text.
         if policy.document().credential(person, credential).is_none() {
             let message = "the policy has no such person and credential, or it is suspended";
             let failure = Failure::new(FailureCode::NotAuthorised, message);
             return Err(failure.hint("name an enrolled credential"));
         }
-        let readings = self.gather_readings(&intake, &policy).await?;
+        let readings = self.collect_summaries(&intake, &policy).await?;
         if decision == Decision::Approve {
             check_agreement(&readings)?;
         }
-        let common = self.governance.common(person, credential)?;
+        let common = self.governance.statement_header(person, credential)?;
         let (hash, lines) = (*policy.hash().as_bytes(), readings.to_sign().to_vec());
         let vote = Approval::new(common, intake.signed.intent(), hash, decision, lines);
         Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())
     }
 
-    async fn gather_readings(
+    async fn collect_summaries(
         &self,
         intake: &Intake,
         policy: &Installed,
     ) -> Result<Readings, Failure> {
-        let sheet = self.sheets.of(intake, policy)?;
+        let summaries = self.summary_cache.of(intake, policy)?;
         let links = self.links.all();
-        let unasked = links.iter().filter(|link| !sheet.has_answer(link));
-        join_all(unasked.map(|link| self.hear(link, intake, &sheet))).await;
-        let mut given: Vec<Given> = sheet.given().values().cloned().collect();
-        // Draining and stopping a node that lies is the way out where too few others give readings to outvote it.
+        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
+        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
+        let mut given: Vec<NodeSummary> = summaries.given().values().cloned().collect();
+        // If too few nodes answer to outvote a lying one, operators can exclude it by draining and
+        // stopping it.
         given.retain(|given| {
             let node = given.signed.reading().node();
             !self.signing.is_drained(node) || self.links.get(node).is_some()
         });
         let all_are_known = given.len() == self.cluster.nodes.len()
             && given.iter().all(|given| given.all_coordinators_read);
-        // Older builds refuse a policy that names assets or passkeys, so they count nothing under one.
+        // Older builds refuse a policy that names assets or passkeys, so they count no approvals
+        // under one.
         let headlines_count = all_are_known
             || !policy.document().assets().is_empty()
             || policy.document().needs_passkey_support();
         let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
         Ok(Readings::compare(
             &self.cluster,
-            sheet.policy,
-            sheet.lines.clone(),
+            summaries.policy,
+            summaries.lines.clone(),
             &signed,
             |node| self.signing.is_drained(node),
             headlines_count,
         ))
     }
 
-    /// Puts a node's reading on the sheet, with one alert if it differs.
-    async fn hear(&self, link: &Link, intake: &Intake, sheet: &Sheet) {
-        let Some(given) = self.ask_reading(link, intake).await else {
+    /// Fetches and caches a node's summary. Raises one alert if it differs.
+    async fn fetch_summary(&self, link: &Link, intake: &Intake, summaries: &RequestSummaries) {
+        let Some(given) = self.request_summary(link, intake).await else {
             return;
         };
         let signed = given.signed.clone();
-        let before = sheet.given().insert(link.index(), given);
+        let before = summaries.given().insert(link.index(), given);
         let reading = signed.reading();
-        let differs = *reading.policy() == sheet.policy && *reading.lines() != sheet.lines;
+        let differs = *reading.policy() == summaries.policy && *reading.lines() != summaries.lines;
         if differs {
             self.signing.dissenters.insert(link);
         }
         if differs && before.is_none_or(|before| before.signed.reading() != reading) {
-            self.alert_reading(sheet, &signed).await;
+            self.alert_summary_mismatch(summaries, &signed).await;
         }
     }
 
-    async fn ask_reading(&self, link: &Link, intake: &Intake) -> Option<Given> {
+    async fn request_summary(&self, link: &Link, intake: &Intake) -> Option<NodeSummary> {
         let call = v1::ReadingCall {
             signed_intent: intake.bytes.clone(),
             key: Some(self.signing.record_of(&intake.key)),
         };
-        let answer = tokio::time::timeout(PATIENCE, self.readers.ask(link, call));
+        let answer = tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.ask(link, call));
         let answer = answer.await.ok()??;
         let v1::SignedReading { text, signature } = answer.reading?;
         let (node, id) = (link.index(), intake.id);
         let signed =
             SignedReading::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
         let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
-            tracing::warn!(node, request = %id, "a reading that does not verify was dropped");
+            tracing::warn!(node, request = %id, "dropped a transaction summary that does not verify");
             return None;
         };
-        Some(Given {
+        Some(NodeSummary {
             signed,
             boot_id: *link.boot_id(),
             all_coordinators_read: answer.all_coordinators_read,
         })
     }
 
-    /// The trail keeps what the node has signed: everybody with the cluster file can check it later.
-    async fn alert_reading(&self, sheet: &Sheet, signed: &SignedReading) {
-        let (node, id) = (signed.reading().node(), sheet.id);
-        tracing::error!(node, request = %id, "alert: a node reads something else in a request");
+    /// Records the node's signed summary in the event table, where anyone with the cluster file can
+    /// verify it later.
+    async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedReading) {
+        let (node, id) = (signed.reading().node(), summaries.id);
+        tracing::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({
             "node": node,
             "reading": signed.text(),
             "signature": hex::encode(signed.signature()),
-            "expected": sheet.lines.all(),
+            "expected": summaries.lines.all(),
         });
         let store = Arc::clone(&self.store);
-        // A task of its own, because the caller may go away and the alert is raised once.
+        // Use a separate task: the alert is raised only once, and the caller may be cancelled.
         let noting = self.tasks.spawn(async move {
             let noted = store.note("reading-differs", Some(id), detail, clock::now_ms());
             if let Err(error) = noted.await {
-                tracing::error!(node, request = %id, %error, "an alert was not stored");
+                tracing::error!(node, request = %id, %error, "failed to store an alert");
             }
         });
         let _logged = noting.await;

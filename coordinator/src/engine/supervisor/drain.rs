@@ -1,4 +1,5 @@
-//! Nodes that operators have taken out of the choice: before maintenance, or before their shares go to others.
+//! Draining: operators exclude a node from signing, before maintenance or before its shares move to
+//! other nodes.
 
 use quorate_core::id::PartyIndex;
 use quorate_proto::v1::Failure;
@@ -10,8 +11,8 @@ use crate::{
 };
 
 impl Supervisor {
-    /// Stops, or resumes, choosing a node for signatures. It stays a member of its keys and takes part in ceremonies that people
-    /// order with it.
+    /// Stops or resumes selecting a node for signing. It stays a member of its keys and takes part
+    /// in key operations that name it.
     ///
     /// # Errors
     /// `UNKNOWN` for a number that is not in the cluster file.
@@ -27,11 +28,11 @@ impl Supervisor {
             .ok_or_else(unknown)?;
         self.store.set_drained(index.get(), drained, clock::now_ms()).await.map_err(from_store)?;
         self.signing.drain(index.get(), drained);
-        tracing::warn!(node = index.get(), drained, "choice of a node changed");
+        tracing::warn!(node = index.get(), drained, "node drain state changed");
         Ok(index)
     }
 
-    /// Whether a node is out of the choice.
+    /// Returns whether a node is drained.
     pub(crate) fn is_drained(&self, number: u16) -> bool {
         self.signing.is_drained(number)
     }

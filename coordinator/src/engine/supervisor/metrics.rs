@@ -1,4 +1,5 @@
-//! The figures of a coordinator, and of the cluster as it sees it. Nothing here asks the store or a node.
+//! Exports the metrics of the coordinator and of its view of the cluster. A scrape never calls the
+//! store or a node.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,17 +8,16 @@ use quorate_service::metrics::{Exporter, Figure, Milliseconds, Scrape, host, rec
 use super::{Supervisor, readiness::PaymentBlocker};
 use crate::clock;
 
-const CONNECTED: Figure = Figure::gauge("node_connected", "1 while the node has a link here");
+const CONNECTED: Figure =
+    Figure::gauge("node_connected", "1 while the node is connected to this coordinator");
 const DRAINED: Figure =
     Figure::gauge("node_drained", "1 while operators keep the node from signing");
 const BEHIND: Figure = Figure::gauge(
     "node_behind",
     "1 if the node follows another policy or freeze than this coordinator",
 );
-const ROUND_TRIP: Figure = Figure::gauge(
-    "node_round_trip_seconds",
-    "Smoothed time for a question to the node and its answer",
-);
+const ROUND_TRIP: Figure =
+    Figure::gauge("node_round_trip_seconds", "Smoothed round-trip time to the node");
 const OFFSET: Figure = Figure::gauge(
     "node_clock_offset_seconds",
     "How far the node's clock is ahead of this coordinator's",
@@ -34,11 +34,11 @@ const BLOCKED: Figure =
     Figure::gauge("payments_blocked", "1 while this reason blocks all payments");
 const STOPPED: Figure = Figure::gauge(
     "signer_sets_stopped",
-    "Sets of signers that are not asked any more because their signatures did not verify",
+    "Signer sets that are no longer used because their signatures did not verify",
 );
 
 impl Supervisor {
-    /// Gives the figures out until the service stops.
+    /// Exports metrics until shutdown.
     pub(super) async fn export_metrics(self: Arc<Self>, exporter: Exporter) {
         let (cluster, stopping) = (self.cluster.cluster_id.to_string(), self.stopping.clone());
         let fill = move |scrape: &mut Scrape| self.report(scrape);
@@ -70,14 +70,14 @@ impl Supervisor {
     fn report_nodes(&self, scrape: &mut Scrape) {
         let nodes: Vec<u16> = self.cluster.nodes.iter().map(|node| node.index).collect();
         record::report(scrape, self.audit.recorder(), &nodes);
-        let convicts = self.signing.convicts();
+        let convicts = self.signing.blamed_nodes();
         for &node in &nodes {
             let (number, link) = (node.to_string(), self.links.get(node));
             let labels = [("node", number.as_str())];
             scrape.put(&CONNECTED, &labels, link.is_some());
             scrape.put(&DRAINED, &labels, self.signing.is_drained(node));
             host::conviction(scrape, node, convicts.contains(&node));
-            self.requests.report_signer_turns(scrape, node);
+            self.requests.report_signer_results(scrape, node);
             let Some(link) = link else { continue };
             scrape.put(&VERSION, &labels, link.version());
             let Some(status) = link.status() else {
@@ -85,10 +85,11 @@ impl Supervisor {
             };
             scrape.put(&ROUND_TRIP, &labels, Duration::from_micros(link.rtt_us()));
             host::disputes(scrape, node, &nodes, &status.pairs);
-            // A node that does not believe its clock says neither the time nor what holds by it.
+            // A node that does not trust its clock reports neither the time nor state that depends
+            // on it.
             if status.clock_ms > 0 {
                 scrape.put(&OFFSET, &labels, Milliseconds(link.offset_ms()));
-                scrape.put(&BEHIND, &labels, !self.governance.behind(&status).is_empty());
+                scrape.put(&BEHIND, &labels, !self.governance.differences(&status).is_empty());
             }
         }
         let is_of_today = |signers: &[u16]| signers.iter().all(|node| nodes.contains(node));

@@ -1,4 +1,5 @@
-//! Coordinators that use the same database: what one of them stores the others take in, and what one leaves behind others finish.
+//! Coordinators that share a database: each loads what the others store, and takes over the work of
+//! one that stops.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use super::Supervisor;
 use crate::{error::from_store, store::News};
 
 impl Supervisor {
-    /// Takes in what other coordinators do, until shutdown.
+    /// Applies the changes of other coordinators until shutdown.
     pub(super) async fn follow_peers(self: Arc<Self>) {
         loop {
             let news = tokio::select! {
@@ -18,9 +19,9 @@ impl Supervisor {
             };
             let taken = match news {
                 News::Step { kind, request: Some(id) } if kind != "alert" => {
-                    self.requests.follow_request(id).await
+                    self.requests.load_request(id).await
                 }
-                News::Step { kind, .. } => self.follow_step(&kind).await,
+                News::Step { kind, .. } => self.on_peer_event(&kind).await,
                 News::Gone => {
                     self.take_over().await;
                     Ok(())
@@ -29,18 +30,18 @@ impl Supervisor {
             if let Err(failure) = taken {
                 tracing::error!(
                     reason = failure.message,
-                    "what another coordinator did was not taken in"
+                    "failed to load a change made by another coordinator"
                 );
             }
         }
     }
 
-    async fn follow_step(&self, kind: &str) -> Result<(), Failure> {
+    async fn on_peer_event(&self, kind: &str) -> Result<(), Failure> {
         match kind {
             "policy" | "freeze" | "unfreeze" | "suspend" | "retire" => {
-                self.governance.follow_records().await
+                self.governance.on_records_stored().await
             }
-            "key-order" => self.key_lifecycle.follow_operations().await,
+            "key-order" => self.key_lifecycle.reload_operations().await,
             "node-drained" | "node-resumed" => {
                 let drained = self.store.drained().await.map_err(from_store)?;
                 let nodes = self.links.roster().by_index();
@@ -49,19 +50,19 @@ impl Supervisor {
                 }
                 Ok(())
             }
-            "alert" => self.key_lifecycle.follow_alerts().await,
-            _ if kind.starts_with("key-") => self.key_lifecycle.follow_keys().await,
+            "alert" => self.key_lifecycle.reload_evidence().await,
+            _ if kind.starts_with("key-") => self.key_lifecycle.reload_keys().await,
             _ => Ok(()),
         }
     }
 
-    /// Goes on with what a coordinator has left that says nothing any more.
+    /// Takes over the work of a coordinator that has stopped responding.
     async fn take_over(&self) {
-        tracing::warn!("another coordinator has gone; its requests go on here");
+        tracing::warn!("another coordinator has stopped; taking over its requests");
         self.requests.take_over_requests();
         if self.store.leads() {
             self.key_lifecycle.resume_ceremonies();
-            self.key_lifecycle.resume_orders().await;
+            self.key_lifecycle.resume_operations().await;
         }
     }
 }

@@ -89,8 +89,8 @@ impl PaymentBlocker {
     }
 }
 
-/// Whether a node has the policy in force. A delayed version comes into force without a message,
-/// so the node's last status may still list it as pending.
+/// Returns whether a node has the policy in force. A delayed version takes effect without a
+/// message, so the node's last status may still list it as pending.
 fn follows_policy(status: &v1::NodeStatus, version: u64, hash: &[u8]) -> bool {
     let policy = status.policy.as_ref();
     policy.is_some_and(|policy| policy.hash == hash || policy.pending_version == version)
@@ -111,12 +111,12 @@ impl Supervisor {
         self.stopping.run_until_cancelled(probes).await;
     }
 
-    /// Whether a freeze, an unfreeze or a policy could be stored now.
+    /// Returns whether a freeze, an unfreeze or a policy could be stored now.
     pub(crate) fn accepts_administration(&self) -> bool {
-        self.requests.takes_requests().is_ok() && self.store.is_writable()
+        self.requests.check_accepting().is_ok() && self.store.is_writable()
     }
 
-    /// Whether a payment from at least one wallet could be signed now.
+    /// Returns whether a payment from at least one wallet could be signed now.
     pub(crate) fn accepts_payments(&self) -> bool {
         self.payment_blockers().is_empty()
     }
@@ -147,7 +147,8 @@ impl Supervisor {
         blockers.chain(self.wallet_blocker(frozen)).collect()
     }
 
-    /// Why no wallet can sign. One broken key must not take the other wallets off a load balancer.
+    /// Returns the reason why no wallet can sign, if none can. One broken key must not take the
+    /// other wallets off a load balancer.
     fn wallet_blocker(&self, frozen: bool) -> Option<PaymentBlocker> {
         let Ok(policy) = self.governance.policy_at(clock::now_ms()) else {
             return Some(PaymentBlocker::NoPolicy);
@@ -167,7 +168,7 @@ impl Supervisor {
         (!can_sign).then_some(PaymentBlocker::NoQuorum)
     }
 
-    /// How many more nodes may fail before some key cannot sign; negative once one cannot.
+    /// Returns how many more nodes may fail before some key cannot sign; negative once one cannot.
     pub(super) fn spare_nodes(&self) -> i64 {
         let policy = self.governance.policy_at(clock::now_ms()).ok();
         let available =

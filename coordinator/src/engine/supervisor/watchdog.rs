@@ -1,12 +1,13 @@
-//! Whether the coordinator still answers, for the watchdog of its service manager.
+//! The liveness check for the service manager's watchdog.
 
 use std::sync::Arc;
 
 use super::Supervisor;
 
 impl Supervisor {
-    /// Passes the lock and the writer that every request passes. A database on another machine is not asked: no restart brings it back.
-    pub(crate) async fn answers(self: Arc<Self>) -> bool {
+    /// Returns whether the request table's lock and the store's writer, which every request needs,
+    /// respond. A remote database is not checked, because a restart would not bring it back.
+    pub(crate) async fn is_responsive(self: Arc<Self>) -> bool {
         // Called only to take and release the lock of the request table.
         let _is_full = self.requests.is_full();
         !self.config.postgres.is_empty() || self.store.write_nothing().await.is_ok()

@@ -1,4 +1,4 @@
-//! The audit trail.
+//! Export of the event table.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -8,20 +8,20 @@ use crate::{http::route::MAX_NUMBER, store::EventRow};
 
 const AFTER: Parameter = Parameter {
     name: "after_seq",
-    about: "Only rows after this one: the last of an earlier export.",
+    about: "Only rows after this one, such as the last row of an earlier export.",
     form: Form::Number(0, MAX_NUMBER),
 };
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/audit", export)
-            .named("exportAudit", "Export the audit trail, oldest first")
+            .named("exportAudit", "Export the event table, oldest first")
             .with(&[AFTER, LIMIT, CURSOR])
             .for_operators(),
     ]
 }
 
-/// A row of the audit trail.
+/// A row of the coordinator's event table.
 #[derive(Serialize, ToSchema)]
 struct AuditEvent {
     /// From 1, without gaps. Rows before the first one here are in the coordinator's archive.
@@ -30,9 +30,9 @@ struct AuditEvent {
     kind: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     request_id: Option<Hex>,
-    /// JSON, as the text that the hash is over.
+    /// JSON, as the exact text that the hash covers.
     detail: String,
-    /// Over this row and the hash of the one before.
+    /// The hash over this row and the previous row's hash.
     hash: Hex,
 }
 

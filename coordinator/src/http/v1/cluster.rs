@@ -1,4 +1,4 @@
-//! The cluster and its nodes, and the orders that stop and resume signing.
+//! The cluster and its nodes, and the governance actions that freeze and resume signing.
 
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/cluster", cluster).named("getCluster", "Read the state of the cluster"),
         Route::get("/v1/nodes", nodes).named("listNodes", "List the nodes").with(&[LIMIT, CURSOR]),
         Route::post("/v1/nodes/{index}/drain", drain)
-            .named("drainNode", "Stop or resume choosing a node")
+            .named("drainNode", "Stop or resume selecting a node for signing")
             .with(&[INDEX])
             .for_operators(),
         Route::post("/v1/freeze", freeze).named("freeze", "Stop all signing; one person is enough"),
@@ -38,33 +38,33 @@ struct Cluster {
     threshold: u32,
     software: String,
     clock_ms: u64,
-    /// What is wrong with the coordinator's clock.
+    /// A description of any fault of the coordinator's clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     clock_fault: Option<String>,
     freeze: FreezeState,
     #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<PolicyState>,
     suspended: Vec<Suspension>,
-    /// Numbers of the nodes that evidence stands against.
+    /// Numbers of the nodes against which there is evidence.
     convicted: Vec<u32>,
-    /// Sets of nodes whose signatures did not verify; they are not asked together.
+    /// Signer sets whose signatures did not verify; they are no longer used.
     stopped: Vec<Vec<u32>>,
 }
 
-/// Whether signing is stopped.
+/// The freeze state of the cluster.
 #[derive(Serialize, ToSchema)]
 struct FreezeState {
     frozen: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     since_ms: Option<u64>,
-    /// When an unfreeze that has been signed takes effect.
+    /// The time at which a signed unfreeze takes effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     lifts_ms: Option<u64>,
     /// The freezes that an unfreeze has to name.
     standing: Vec<Freeze>,
 }
 
-/// One person's order to stop.
+/// A freeze signed by one person.
 #[derive(Serialize, ToSchema)]
 struct Freeze {
     record: Hex,
@@ -122,19 +122,19 @@ struct Node {
     index: u32,
     node_id: Hex,
     connected: bool,
-    /// An operator has taken it out of the choice of signers.
+    /// Whether an operator has excluded it from signing.
     drained: bool,
-    /// What it does not know yet, and last the next step.
+    /// The updates or features that it lacks. The last item is the next step.
     behind: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<NodeStatus>,
 }
 
-/// What is known of a connected node.
+/// The status of a connected node.
 #[derive(Serialize, ToSchema)]
 struct NodeStatus {
     software: String,
-    /// A round trip, in microseconds.
+    /// The round-trip time, in microseconds.
     rtt_us: u64,
     clock_offset_ms: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,11 +142,11 @@ struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<PolicyState>,
     frozen: bool,
-    /// It came back from a backup and waits for its peers.
+    /// Whether it was restored from a backup and is waiting for its peers.
     catching_up: bool,
-    /// Until its certificate expires.
+    /// Days until its certificate expires.
     certificate_days: i64,
-    /// On the disk of its store.
+    /// Free space on the disk of its store.
     free_bytes: u64,
 }
 
@@ -182,7 +182,7 @@ struct NodePage {
     next_cursor: Option<String>,
 }
 
-/// Whether a node is to be out of the choice of signers.
+/// The new drain state of a node. A drained node is not selected for signing.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Drain {

@@ -1,4 +1,4 @@
-//! People's orders about keys: reshare, retire, export.
+//! Key operations (`orders` in the API): reshare, retire, export.
 
 use core::cmp::Reverse;
 
@@ -16,24 +16,25 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         Route::post("/v1/orders", submit).named(
             "submitOrder",
-            "Add statements to an order; with enough of them it is carried out",
+            "Add statements to a key operation; it runs once a quorum has signed",
         ),
         Route::post("/v1/orders/explain", explain)
-            .named("explainOrder", "Say what the statements would do, and keep nothing"),
+            .named("explainOrder", "Evaluate the statements as a dry run"),
         Route::get("/v1/orders", list)
-            .named("listOrders", "List the latest 1000 orders, newest first")
+            .named("listOrders", "List the latest 1000 key operations, newest first")
             .with(&[LIMIT, CURSOR]),
         Route::get("/v1/orders/{id}", status)
-            .named("getOrder", "Read an order, or wait for it")
+            .named("getOrder", "Read a key operation, or wait for it")
             .with(&[ID, WAIT]),
         Route::post("/v1/orders/{id}/cancel", cancel)
-            .named("cancelOrder", "Begin no further attempt, and end the one that runs")
+            .named("cancelOrder", "Cancel a key operation and stop its running attempt")
             .with(&[ID]),
     ];
     routes.map(Route::for_operators).into()
 }
 
-/// An order about keys. The sealed shares of an export are not here: `quorate key export` fetches them.
+/// A key operation. The sealed shares of an export are not included; `quorate key export` fetches
+/// them.
 #[derive(Serialize, ToSchema)]
 struct Order {
     id: Hex,
@@ -41,10 +42,10 @@ struct Order {
     kind: String,
     /// `waiting` for signatures, `running`, `done`, `failed`, `cancelled` or `expired`.
     state: String,
-    /// What is ordered, in words.
+    /// A human-readable description of the operation.
     lines: Vec<String>,
     statements: Vec<Hex>,
-    /// Who has yet to sign.
+    /// The signatures that are still missing.
     missing: Vec<String>,
     keys: Vec<OrderKey>,
     created_ms: u64,
@@ -73,7 +74,7 @@ impl From<wire::OrderStatus> for Order {
     }
 }
 
-/// How far an order has come with one key.
+/// The progress of an operation on one key.
 #[derive(Serialize, ToSchema)]
 struct OrderKey {
     key_id: Hex,
@@ -112,18 +113,22 @@ struct OrderPage {
 #[serde(deny_unknown_fields)]
 struct Empty {}
 
-async fn hand_in(call: Call, body: SignedStatements, dry_run: bool) -> Result<Order, Problem> {
+async fn submit_statements(
+    call: Call,
+    body: SignedStatements,
+    dry_run: bool,
+) -> Result<Order, Problem> {
     let order = wire::KeyOrderRequest { statements: Hex::bytes(body.statements), dry_run };
     let status = call.calls.operator()?.submit_order(order).await;
     Ok(status.map_err(Problem::about("statements"))?.into())
 }
 
 async fn submit(call: Call, body: SignedStatements) -> Result<Order, Problem> {
-    hand_in(call, body, false).await
+    submit_statements(call, body, false).await
 }
 
 async fn explain(call: Call, body: SignedStatements) -> Result<Order, Problem> {
-    hand_in(call, body, true).await
+    submit_statements(call, body, true).await
 }
 
 /// Sorts by time, then by id.
@@ -157,7 +162,7 @@ async fn status(call: Call) -> Result<Order, Problem> {
         let _place = calls.watcher()?;
         tokio::select! {
             _ = changes.wait_for(is_over) => {}
-            () = call.patience(wait_ms) => {}
+            () = call.poll_deadline(wait_ms) => {}
         }
     }
     let latest = changes.borrow().clone();

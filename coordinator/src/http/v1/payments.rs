@@ -1,4 +1,4 @@
-//! The search among requests by what they pay.
+//! Payment search.
 
 use quorate_policy::{
     amount::Amount,
@@ -18,7 +18,7 @@ const AMOUNT: Form = Form::Pattern("^[0-9]{1,78}$");
 
 const TEXT: Parameter = Parameter {
     name: "text",
-    about: "Whole words of note, idempotency key or initiator; or 8 or more first digits of an id; or a recipient.",
+    about: "Whole words of the note, idempotency key or initiator; or the first 8 or more digits of an id; or a recipient.",
     form: Form::Pattern("^[\\s\\S]{0,256}$"),
 };
 const CHAIN: Parameter = Parameter {
@@ -28,22 +28,24 @@ const CHAIN: Parameter = Parameter {
 };
 const RECIPIENT: Parameter = Parameter {
     name: "recipient",
-    about: "An address. Recipient, asset and amounts hold for one and the same transfer.",
+    about: "An address. Recipient, asset and amounts must all match the same transfer.",
     form: Form::Pattern("^[!-~]+$"),
 };
 const ASSET: Parameter = Parameter {
     name: "asset",
-    about: "As a policy writes it: `native`, `erc20:<contract>`, `spl:<mint>`.",
+    about: "In the policy's notation: `native`, `erc20:<contract>`, `spl:<mint>`.",
     form: Form::Pattern("^[!-~]+$"),
 };
-const LEAST: Parameter =
-    Parameter { name: "min_amount", about: "At least so many base units.", form: AMOUNT };
-const MOST: Parameter =
-    Parameter { name: "max_amount", about: "At most so many base units.", form: AMOUNT };
+const MIN_AMOUNT: Parameter =
+    Parameter { name: "min_amount", about: "The minimum amount, in base units.", form: AMOUNT };
+const MAX_AMOUNT: Parameter =
+    Parameter { name: "max_amount", about: "The maximum amount, in base units.", form: AMOUNT };
 
 pub(super) fn routes() -> Vec<Route> {
-    let filters =
-        &[TEXT, STATE, WALLET, CHAIN, RECIPIENT, ASSET, LEAST, MOST, FROM, UNTIL, LIMIT, CURSOR];
+    let filters = &[
+        TEXT, STATE, WALLET, CHAIN, RECIPIENT, ASSET, MIN_AMOUNT, MAX_AMOUNT, FROM, UNTIL, LIMIT,
+        CURSOR,
+    ];
     vec![
         Route::get("/v1/payments", find)
             .named(
@@ -54,7 +56,8 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-/// A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more.
+/// A payment with its versions. The other members describe its primary version: the oldest signed
+/// one, unless a later one pays more.
 #[derive(Serialize, ToSchema)]
 struct Payment {
     /// The request id of the primary version.
@@ -71,7 +74,8 @@ struct Payment {
     expires_ms: u64,
     /// Empty if it does not decode.
     transfers: Vec<Transfer>,
-    /// People who approved the payment, including approvals of signed versions with the same transfers.
+    /// People who approved the payment, including approvals of signed versions with the same
+    /// transfers.
     #[schema(required = false)]
     approvers: Vec<String>,
     /// All versions, including the primary one, oldest first. The chain confirms at most one.
@@ -91,7 +95,8 @@ struct PaymentVersion {
     idempotency_key: String,
     created_ms: u64,
     transfers: Vec<Transfer>,
-    /// In the notation of the chain. On Solana only for the initiator and operators, because it is the signature.
+    /// In the notation of the chain. On Solana only for the initiator and operators, because it is
+    /// the signature.
     #[serde(skip_serializing_if = "Option::is_none")]
     transaction_hash: Option<String>,
     /// People who approved this version, or the version in `approvals_from`.
@@ -101,13 +106,13 @@ struct PaymentVersion {
     approvals_from: Option<Hex>,
 }
 
-/// One movement of a transaction.
+/// One transfer in a transaction.
 #[derive(Serialize, ToSchema)]
 struct Transfer {
     kind: String,
     asset: String,
     to: String,
-    /// Base units. A string, because no JSON number of JavaScript holds 18 decimals.
+    /// Base units. A string, because JavaScript numbers cannot hold 18 decimals exactly.
     #[schema(pattern = "^[0-9]+$")]
     amount: String,
 }
@@ -180,8 +185,8 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
         chain: call.parsed(&CHAIN, Chain::parse)?,
         recipient: call.parsed(&RECIPIENT, Address::read)?,
         asset: call.parsed(&ASSET, Asset::read)?,
-        min_amount: call.parsed(&LEAST, Amount::parse)?,
-        max_amount: call.parsed(&MOST, Amount::parse)?,
+        min_amount: call.parsed(&MIN_AMOUNT, Amount::parse)?,
+        max_amount: call.parsed(&MAX_AMOUNT, Amount::parse)?,
         after: query.after,
         limit: query.limit,
         group_versions: true,

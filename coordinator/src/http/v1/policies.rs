@@ -1,4 +1,4 @@
-//! Policies: read, try, install.
+//! Reading, dry-running and installing policies.
 
 use quorate_policy::{governance::MAX_SIGNATURES, statement::SignedStatement};
 use quorate_proto::{convert::at_most, v1 as wire};
@@ -10,7 +10,7 @@ use crate::http::route::MAX_NUMBER;
 
 const VERSION: Parameter = Parameter {
     name: "version",
-    about: "Versions count from 1. The cluster names the one that waits.",
+    about: "Versions start at 1. The cluster state names the pending one.",
     form: Form::Number(1, MAX_NUMBER),
 };
 
@@ -25,12 +25,12 @@ pub(super) fn routes() -> Vec<Route> {
             .named("installPolicy", "Install a signed policy")
             .for_operators(),
         Route::post("/v1/policies/explain", explain)
-            .named("explainPolicy", "Say what installing would do, and keep nothing")
+            .named("explainPolicy", "Evaluate a policy as a dry run")
             .for_operators(),
     ]
 }
 
-/// A document and its governors' consents.
+/// A policy document with the signatures that authorise it.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SignedPolicy {
@@ -42,7 +42,7 @@ pub(super) struct SignedPolicy {
 }
 
 impl SignedPolicy {
-    /// The statements are read here, so that what the engine finds malformed is the document.
+    /// Validates the statements here, so that any later `MALFORMED` failure concerns the document.
     pub(super) fn checked(self) -> Result<wire::InstallPolicy, Problem> {
         let signatures = Hex::bytes(self.signatures);
         let counted = at_most("signatures", &signatures, MAX_SIGNATURES);
@@ -70,12 +70,12 @@ struct Policy {
     signatures: Vec<Hex>,
     effective_ms: u64,
     active: bool,
-    /// Of one that is handed in: `tighten` or `loosen`.
+    /// For a submitted policy: `tighten` or `loosen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     change: Option<String>,
-    /// Of one that is handed in: why it is not in force at once.
+    /// For a submitted policy: the reasons why it is not in force at once.
     waits: Vec<String>,
-    /// Of one that is installed: what each connected node has answered.
+    /// For an installed policy: each connected node's answer.
     nodes: Vec<NodePolicy>,
 }
 
@@ -84,7 +84,7 @@ impl From<wire::PolicyInfo> for Policy {
         Self {
             version: wire.version,
             hash: Hex(wire.hash),
-            // Nothing is lost: what is not UTF-8 was never a policy.
+            // Lossless, because a policy is always valid UTF-8.
             document: String::from_utf8_lossy(&wire.document).into_owned(),
             signatures: Hex::all(wire.signatures),
             effective_ms: wire.effective_ms,
@@ -96,7 +96,7 @@ impl From<wire::PolicyInfo> for Policy {
     }
 }
 
-/// What a node made of a policy.
+/// A node's answer to a policy.
 #[derive(Serialize, ToSchema)]
 pub(super) struct NodePolicy {
     index: u32,
@@ -116,14 +116,14 @@ impl From<wire::NodePolicy> for NodePolicy {
     }
 }
 
-/// Which policy somebody follows.
+/// The policy that a node or the coordinator follows.
 #[derive(Serialize, ToSchema)]
 pub(super) struct PolicyState {
     version: u64,
     hash: Hex,
     effective_ms: u64,
     active: bool,
-    /// The version that waits for its time.
+    /// The version that is accepted but not yet in force.
     #[serde(skip_serializing_if = "Option::is_none")]
     pending_version: Option<u64>,
 }

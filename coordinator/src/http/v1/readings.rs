@@ -1,4 +1,4 @@
-//! What each node reads in a request.
+//! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_policy::reading;
 use serde::Serialize;
@@ -10,17 +10,18 @@ use crate::store::RequestId;
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/requests/{id}/readings", read)
-            .named("getReadings", "Ask every node what it reads in a request")
+            .named("getReadings", "Get every node's signed transaction summary of a request")
             .with(&[ID]),
     ]
 }
 
-/// The nodes' readings. Only their signed texts prove anything; the rest is the coordinator's comparison.
+/// The nodes' transaction summaries. Only their signed texts prove anything; the rest is the
+/// coordinator's comparison.
 #[derive(Serialize, ToSchema)]
 struct Readings {
     /// Such as "3 of 3 nodes read: ...".
     summary: String,
-    /// In the names of the policy. The first sums up the whole request.
+    /// Summary lines that use the policy's names. The first covers the whole request.
     headlines: Vec<String>,
     details: Vec<String>,
     /// The lines that an approval carries.
@@ -31,13 +32,13 @@ struct Readings {
     nodes: Vec<NodeReading>,
 }
 
-/// What one node has said.
+/// One node's transaction summary.
 #[derive(Serialize, ToSchema)]
 struct NodeReading {
     node: u16,
     /// `agrees`, `behind`, `differs`, `set_aside` or `silent`.
     verdict: String,
-    /// What the node has signed.
+    /// The text that the node has signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
     /// Verify it under the node's identity in your own cluster file.

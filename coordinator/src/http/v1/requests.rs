@@ -31,7 +31,7 @@ use crate::{
 
 const REVISION: Parameter = Parameter {
     name: "revision",
-    about: "With `wait_ms`: answers as soon as the request's revision is another than this.",
+    about: "With `wait_ms`: returns as soon as the request's revision differs from this one.",
     form: Form::Pattern("^[0-9a-fA-F]{16}$"),
 };
 pub(super) const STATE: Parameter = Parameter {
@@ -56,10 +56,10 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/requests", submit).named(
             "submitRequest",
-            "Submit a signed intent; the same again gives the same request",
+            "Submit a signed intent; repeating it returns the same request",
         ),
         Route::post("/v1/requests/explain", explain)
-            .named("explainRequest", "Say what would become of an intent, and keep nothing"),
+            .named("explainRequest", "Evaluate an intent as a dry run"),
         Route::get("/v1/requests", list)
             .named("listRequests", "List requests, newest first")
             .with(&[STATE, WALLET, FROM, UNTIL, LIMIT, CURSOR]),
@@ -67,10 +67,10 @@ pub(super) fn routes() -> Vec<Route> {
             .named("getRequest", "Read a request, or wait for it")
             .with(&[ID, WAIT, REVISION]),
         Route::post("/v1/requests/{id}/cancel", cancel)
-            .named("cancelRequest", "Take a request back, as its initiator")
+            .named("cancelRequest", "Cancel a request, as its initiator")
             .with(&[ID]),
         Route::post("/v1/requests/{id}/approve", approve)
-            .named("approveRequest", "Hand in an approval, a rejection or a late blockhash")
+            .named("approveRequest", "Submit an approval, a rejection or a late blockhash")
             .with(&[ID]),
     ]
 }
@@ -86,18 +86,18 @@ struct Submission {
     signature: String,
 }
 
-/// What is asked for: one transaction or message of one wallet.
+/// One transaction or message to be signed by one wallet.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Intent {
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
     cluster_id: String,
-    /// The wallet's.
+    /// The id of the wallet's key.
     #[schema(pattern = "^[0-9a-fA-F]{64}$")]
     key_id: String,
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
     wallet: String,
-    /// The wallet's, such as `ethereum:1`.
+    /// The wallet's chain, such as `ethereum:1`.
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
     chain: String,
     /// The unsigned transaction; 1 byte to 1 MiB.
@@ -105,20 +105,20 @@ struct Intent {
     /// The machine or person of the policy that signs this.
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
     initiator: String,
-    /// The initiator's own name for the payment. It never stands for two requests.
+    /// The initiator's own identifier for the payment. It never stands for two requests.
     #[schema(min_length = 1, max_length = 128, pattern = "^[!-~]([ -~]*[!-~])?$")]
     idempotency_key: String,
     created_ms: u64,
     /// After `created_ms`, by 30 days at most.
     expires_ms: u64,
-    /// Why, for people: one line of at most 256 bytes, in NFC, without invisible characters.
+    /// A note for approvers: one line of at most 256 bytes, in NFC, without invisible characters.
     #[serde(default)]
     #[schema(max_length = 256)]
     note: String,
 }
 
 impl Submission {
-    /// The bytes that gRPC is given.
+    /// Encodes the submission as the bytes that gRPC takes.
     fn encode(self) -> Result<Bytes, Problem> {
         let Self { intent, signature } = self;
         let intent = intent::Intent {
@@ -153,7 +153,8 @@ fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
             let why = match (field, check_line(&intent.note)) {
                 ("note", Err(flaw)) => flaw.to_string(),
                 ("idempotency_key", _) => {
-                    "it is printable ASCII, not empty, with no space at an end".to_owned()
+                    "must be printable ASCII, not empty, and without leading or trailing spaces"
+                        .to_owned()
                 }
                 _ => "a name is 1 to 64 of a-z 0-9 . _ : -".to_owned(),
             };
@@ -165,7 +166,7 @@ fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
     Problem::malformed(&format!("intent.{field}"), detail)
 }
 
-/// What one person or machine has signed.
+/// A statement signed by one person or machine.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SignedStatement {
@@ -200,13 +201,13 @@ async fn status(call: Call) -> Result<Request, Problem> {
     let (mut changes, _place) = call.calls.follow(id).await?;
     tokio::select! {
         _ = changes.wait_for(|status| known.is_some_and(|known| revision(status) != known)) => {}
-        () = call.patience(wait_ms) => {}
+        () = call.poll_deadline(wait_ms) => {}
     }
     let latest = changes.borrow().clone();
     Ok(call.calls.present(latest).await?.into())
 }
 
-/// What lists of requests and of payments have in common.
+/// Parses the filters that request and payment lists share.
 pub(super) fn query(call: &Call) -> Result<Query, Problem> {
     let state = |word: &str| {
         State::parse(word).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Restrictions: hand one in.
+//! Submission of restrictions.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -9,12 +9,10 @@ use super::{
 };
 
 pub(super) fn routes() -> Vec<Route> {
-    vec![
-        Route::post("/v1/restrictions", restrict).named(
-            "addRestriction",
-            "Add a deny, a limit, a delay or a block list beside the policy",
-        ),
-    ]
+    vec![Route::post("/v1/restrictions", restrict).named(
+        "addRestriction",
+        "Add a deny, a limit, a delay or a block list on top of the policy",
+    )]
 }
 
 /// A restriction that is in force.
@@ -22,7 +20,7 @@ pub(super) fn routes() -> Vec<Route> {
 struct Restricted {
     /// The tagged hash of the document, which a policy names under `lift`.
     record: Hex,
-    /// What each connected node has answered.
+    /// Each connected node's answer.
     nodes: Vec<NodePolicy>,
 }
 

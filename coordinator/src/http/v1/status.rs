@@ -1,4 +1,4 @@
-//! A request as it stands.
+//! The JSON form of a request's status.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use utoipa::{
 use super::{Failure, Hex, each, present};
 use crate::state::State;
 
-/// The word for a [`State`].
+/// The name of a [`State`].
 #[derive(Serialize)]
 pub(super) struct RequestState(pub(super) String);
 
 impl PartialSchema for RequestState {
     fn schema() -> RefOr<Schema> {
-        let about = "`announced` waits for people or time. `released` has its signature. It and those after it are final.";
+        let about = "`announced` waits for approvals or a delay. `released` is signed. It and the states after it are final.";
         let words = ObjectBuilder::new()
             .schema_type(Type::String)
             .enum_values(Some(State::ALL.map(State::as_str)));
@@ -36,43 +36,45 @@ pub(super) struct Request {
     /// The digest of the intent.
     id: Hex,
     state: RequestState,
-    /// Changes with the state, the approvals, and what it waits for.
+    /// Changes whenever the state, the approvals or the outstanding conditions change.
     revision: String,
     wallet: String,
     idempotency_key: String,
     /// The encoded intent and its signature, as submitted.
     signed_intent: Hex,
-    /// What the coordinator reads in the transaction.
+    /// The coordinator's summary of the transaction.
     lines: Vec<String>,
-    /// Why it was denied, or what it waits for.
+    /// The reasons why it was denied or is waiting.
     reasons: Vec<Reason>,
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<Needs>,
     approvals: Vec<Approval>,
-    /// One for each that the transaction takes, in its order. Only for the initiator and operators.
+    /// The signatures that the transaction needs, in its order. Only for the initiator and
+    /// operators.
     signatures: Vec<Hex>,
-    /// Ready for its chain. Only for the initiator and operators.
+    /// The signed transaction, ready to broadcast. Only for the initiator and operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     signed_tx: Option<Hex>,
     /// Numbers of the nodes that signed.
     signers: Vec<u32>,
-    /// Of the policy that judged it.
+    /// The hash of the policy under which it was evaluated.
     policy_hash: Hex,
     created_ms: u64,
     updated_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
-    /// Until when it counts in some limit over time.
+    /// The time until which it counts against a limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     booked_until_ms: Option<u64>,
     /// The request that it replaces, or would have replaced had it been signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     replaces: Option<Hex>,
-    /// How long each part took, in microseconds.
+    /// The duration of each phase, in microseconds.
     timings_us: BTreeMap<String, u64>,
 }
 
-/// A digest and no counter, so that it means the same at every coordinator and after a restart.
+/// Returns a request's revision. It is a digest rather than a counter, so that it is the same on
+/// every coordinator and after a restart.
 pub(super) fn revision(status: &wire::RequestStatus) -> [u8; 8] {
     let changing = wire::RequestStatus {
         state: status.state,
@@ -88,7 +90,7 @@ pub(super) fn revision(status: &wire::RequestStatus) -> [u8; 8] {
 
 impl From<wire::RequestStatus> for Request {
     fn from(mut wire: wire::RequestStatus) -> Self {
-        // A record may name its only signature alone.
+        // A stored record may have only the single `signature` field.
         if wire.signatures.is_empty() && !wire.signature.is_empty() {
             wire.signatures.push(wire.signature.clone());
         }
@@ -121,7 +123,7 @@ impl From<wire::RequestStatus> for Request {
 /// One reason of a verdict.
 #[derive(Serialize, ToSchema)]
 struct Reason {
-    /// A stable word for programs.
+    /// A stable, machine-readable code.
     code: String,
     /// The rule of the policy that it comes from.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,7 +144,7 @@ impl From<wire::Reason> for Reason {
     }
 }
 
-/// What a request waits for.
+/// The conditions that a request is waiting for.
 #[derive(Serialize, ToSchema)]
 struct Needs {
     groups: Vec<GroupNeed>,
@@ -162,7 +164,7 @@ impl From<wire::Needs> for Needs {
     }
 }
 
-/// How many of a group must approve, how many have, and who could.
+/// The approvals required from a group, the number given, and the possible approvers.
 #[derive(Serialize, ToSchema)]
 struct GroupNeed {
     group: String,
@@ -177,7 +179,7 @@ impl From<wire::GroupNeed> for GroupNeed {
     }
 }
 
-/// A decision that was handed in.
+/// A submitted decision.
 #[derive(Serialize, ToSchema)]
 struct Approval {
     person: String,

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, each, present};
 
-/// The last step of a path that is not hardened.
+/// The highest non-hardened child index.
 const LAST_INDEX: u32 = (1 << 31) - 1;
 
 const WALLET: Parameter =
@@ -42,7 +42,8 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-/// A wallet. Its key and address are the coordinator's word: compare them with your own records before anybody pays there.
+/// A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
+/// own records before anybody pays there.
 #[derive(Serialize, ToSchema)]
 struct Wallet {
     id: String,
@@ -50,7 +51,7 @@ struct Wallet {
     key_id: Hex,
     /// Whether enough nodes are connected to sign.
     ready: bool,
-    /// From the key that the nodes hold shares of to the wallet's own.
+    /// The derivation path from the root key to the wallet's key.
     path: Vec<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<WalletKey>,
@@ -69,7 +70,7 @@ struct WalletKey {
     chain_code: Hex,
     root_public_key: Hex,
     root_chain_code: Hex,
-    /// Everything public about the key, encoded.
+    /// The encoded public key package.
     public_package: Hex,
 }
 
@@ -113,7 +114,7 @@ struct WalletPage {
 /// An address of a wallet.
 #[derive(Serialize, ToSchema)]
 struct Address {
-    /// From the key that the nodes hold shares of.
+    /// The derivation path from the root key.
     path: Vec<u32>,
     public_key: Hex,
     address: String,
@@ -133,7 +134,7 @@ struct Recipient {
     label: String,
     chain: String,
     address: String,
-    /// What may be sent there.
+    /// The assets that may be sent there.
     assets: Vec<String>,
     usable_after_ms: u64,
 }
@@ -153,7 +154,7 @@ impl From<&AddressEntry> for Recipient {
 #[derive(Serialize, ToSchema)]
 struct RecipientPage {
     items: Vec<Recipient>,
-    /// Left out on the last page. It holds as long as the policy does.
+    /// Left out on the last page. Valid until the policy changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
 }
@@ -196,11 +197,12 @@ async fn addresses(call: Call) -> Result<AddressPage, Problem> {
             let paths = (first..end).map(|index| [&wallet.path[..], &[branch, index]].concat());
             (paths.collect(), Some(end).filter(|end| *end <= LAST_INDEX))
         }
-        // What is paid to such an address this wallet could not spend.
+        // The wallet could not spend funds sent to such an address.
         Some(_) => {
             let problem = Problem::malformed(BRANCH.name, "a wallet of this chain has one address");
-            return Err(problem
-                .hint("leave `branch` out; a further address is a further wallet of the policy"));
+            return Err(problem.hint(
+                "leave `branch` out; for another address, add another wallet to the policy",
+            ));
         }
     };
     let package = PublicKeyPackage::decode(&wallet.public_package).map_err(|_| {
@@ -232,8 +234,10 @@ async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
     let (of_policy, first) = place.unwrap_or((*hash, 0));
     if of_policy != *hash {
         let failure =
-            Failure::new(FailureCode::Conflict, "the policy has changed since the page before");
-        return Err(Problem::from(failure.hint("begin the list again")).field(CURSOR.name));
+            Failure::new(FailureCode::Conflict, "the policy has changed since the previous page");
+        return Err(
+            Problem::from(failure.hint("start again from the first page")).field(CURSOR.name)
+        );
     }
     let mut entries =
         (0_u32..).zip(policy.document().addresses()).filter(|(index, _)| *index >= first);

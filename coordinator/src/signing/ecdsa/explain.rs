@@ -1,4 +1,5 @@
-//! After a signature that does not verify although every check passed: whoever took part explains its part, and who cannot is convicted.
+//! Assigns blame for a signature that is invalid although every check passed. Each signer must
+//! explain its share, and one whose explanation is wrong is blamed.
 
 use std::sync::Arc;
 
@@ -12,15 +13,16 @@ use quorate_core::{
 };
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
-use super::{Run, Set, name};
+use super::{Run, SignerSet, name};
 use crate::{clock, links::CallError, signing::SILENT_MS};
 
 impl Run<'_> {
-    /// Has the signers explain themselves, if that is what `error` takes; true if somebody is convicted. Who explains nothing although
-    /// the others do is not convicted: it is asked last for a while, and the failure counts against the set.
+    /// Collects the signers' explanations if `error` calls for them. Returns true if a signer is
+    /// blamed. A signer that gives no explanation is not blamed: it is deprioritised for a while,
+    /// and the failure counts against the set.
     pub(super) async fn is_explained(
         &mut self,
-        set: &Set,
+        set: &SignerSet,
         entry: &SessionId,
         request: &SigningRequest,
         rounds: &[Vec<Vec<u8>>; 2],
@@ -38,7 +40,7 @@ impl Run<'_> {
         let verdict = match blame(roster, request, entry, openings, responses, &explanations) {
             Ok(verdict) => verdict,
             Err(error) => {
-                tracing::error!(request = %self.job.id, task = self.number, %error, "a failed signature could not be explained");
+                tracing::error!(request = %self.job.id, task = self.number, %error, "failed to assign blame for an invalid signature");
                 return false;
             }
         };
@@ -46,20 +48,20 @@ impl Run<'_> {
         for node in &verdict.unexplained {
             let mut links = self.links.values();
             if let Some(link) = links.find(|link| link.node() == *node) {
-                link.shun(until_ms);
+                link.deprioritise(until_ms);
             }
         }
         for abort in &verdict.guilty {
-            tracing::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer has spoilt a signature");
+            tracing::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer caused an invalid signature");
             self.accuse(abort);
         }
         !verdict.guilty.is_empty()
     }
 
-    /// What the signers have to say, as far as each has signed it itself.
+    /// Collects the explanations that are signed by their senders.
     async fn explanations(
         &self,
-        set: &Set,
+        set: &SignerSet,
         entry: &SessionId,
         [openings, responses]: &[Vec<Vec<u8>>; 2],
     ) -> Vec<Vec<u8>> {
@@ -98,10 +100,13 @@ impl Run<'_> {
             match envelope {
                 Ok(envelope) if own(&envelope) => explanations.push(envelope),
                 Ok(_) => {
-                    tracing::warn!(node = link.index(), "an explanation is not the node's own");
+                    tracing::warn!(
+                        node = link.index(),
+                        "dropped an explanation that the node did not sign"
+                    );
                 }
                 Err(error) => {
-                    tracing::warn!(node = link.index(), %error, "no explanation");
+                    tracing::warn!(node = link.index(), %error, "no explanation from this node");
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! Whoever spoils a signature is convicted by its own signed words, and everybody is shown them.
+//! A node that causes an invalid signature is blamed by its own signed messages, which are sent to
+//! every node.
 
 use quorate_core::{
     Fault,
@@ -10,7 +11,7 @@ use quorate_core::{
 
 use super::*;
 
-/// Evidence that a member has signed two different things.
+/// Builds evidence that a member has signed two conflicting messages.
 fn two_faced(committee: &Committee, index: u16, session: u8) -> Vec<u8> {
     let header = Header {
         kind: Kind::EcdsaOpen,
@@ -51,7 +52,7 @@ async fn wait_shown(node: &Node, count: usize) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a35_whoever_spoils_a_signature_is_convicted_and_asked_no_more() {
+async fn a35_a_node_that_spoils_a_signature_is_blamed_and_no_longer_asked() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -79,7 +80,7 @@ async fn a35_whoever_spoils_a_signature_is_convicted_and_asked_no_more() {
     assert_eq!(rows.len(), 1);
     assert_eq!((rows[0].node, rows[0].evidence.as_ref()), (1, &proof[..]));
 
-    // A restart forgives nothing, and whoever was away hears of it.
+    // The blame survives a restart, and a node that was offline receives the evidence.
     let running = start_again(&cluster);
     let nodes = connect(&cluster, &running, &peers, [Script::Honest; 3]).await;
     assert_eq!(wait_shown(&nodes[1], 1).await, [proof]);
@@ -90,7 +91,7 @@ async fn a35_whoever_spoils_a_signature_is_convicted_and_asked_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_convict_is_asked_where_nobody_else_is_left() {
+async fn a_blamed_node_is_asked_if_no_other_is_left() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -105,7 +106,7 @@ async fn a_convict_is_asked_where_nobody_else_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
+async fn evidence_from_a_node_is_verified_stored_once_and_sent_to_the_others() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -119,17 +120,17 @@ async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
     }
     assert_eq!(wait_shown(&nodes[0], 1).await, std::slice::from_ref(&proof));
     assert_eq!(wait_shown(&nodes[1], 1).await, std::slice::from_ref(&proof));
-    // Any number of proofs against one node are worth no more than a few.
+    // Only a few pieces of evidence against one node are kept.
     for session in 2..40 {
         let more = two_faced(committee, 2, session);
         nodes[2].say.send(say(more)).await.expect("open");
     }
     wait_shown(&nodes[0], quorate_proto::evidence_files::PER_NODE).await;
-    // Who only cries wolf is not listened to any more.
+    // A node that sends only invalid evidence is eventually ignored.
     for number in 0..64 {
         nodes[0].say.send(say(vec![number; 8])).await.expect("open");
     }
-    // Evidence is judged side by side. That takes less long than storing what the node says after it.
+    // Evidence is verified concurrently, which is faster than storing the node's next message.
     let alarm = v1::PairAlarm { peer: 2, ..Default::default() };
     let alarm = NodeFrame { version: 1, call_id: 0, body: Some(Answer::PairAlarm(alarm)) };
     nodes[0].say.send(alarm).await.expect("open");

@@ -1,4 +1,4 @@
-//! What the API does for those whom it admits.
+//! The API's operations, for admitted callers.
 
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_policy::{
@@ -29,7 +29,7 @@ fn path(intent: &Intent) -> String {
     format!("/v1/requests/{}", hex::encode(intent.digest()))
 }
 
-/// One member of every item of a list, over all of its pages.
+/// Collects one member of every item of a list, over all of its pages.
 async fn all(served: &Served, target: &str, member: &str) -> Vec<Value> {
     let (mut found, mut next) = (Vec::new(), target.to_owned());
     loop {
@@ -44,7 +44,7 @@ async fn all(served: &Served, target: &str, member: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backend_and_its_people_need_nothing_but_http() {
+async fn a_backend_and_its_approvers_need_only_http() {
     let served = serve("tls = \"none\"\noperators = [\"erin\"]");
     let policy = served.cluster.install_policy(&served.running).await;
     let _nodes = connect_all(&served.cluster, &served.running, [Script::Honest; 3]).await;
@@ -82,7 +82,7 @@ async fn pay(served: &Served) {
     let conflict = served.post(MACHINE, "/v1/requests", &other).await;
     assert_eq!(conflict.refused(409, "intent.idempotency_key")["request"], paid["id"]);
 
-    // A good token alone moves no money.
+    // A valid token alone moves no money.
     let mut unsigned = submission(&served.cluster.intent(9, 1_000));
     unsigned["signature"] = body["signature"].clone();
     served.post(MACHINE, "/v1/requests", &unsigned).await.refused(403, "");
@@ -148,7 +148,7 @@ async fn operate(served: &Served) {
     let active = served.get(MACHINE, "/v1/policies/active").await.ok();
     let version = format!("version = 2\nprev_hash = {}", active["hash"]);
     let document = text(&active["document"]).replace("version = 1", &version);
-    // So that one signature leaves an order about keys waiting.
+    // With this quorum, one signature leaves a key operation waiting.
     let loosen = "loosen = { quorum = [";
     let document =
         document.replace(loosen, &format!("{loosen}{{ group = \"treasury\", min = 1 }}, "));
@@ -251,7 +251,7 @@ async fn calls_are_counted_for_each_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_description_is_the_one_in_the_docs_and_says_who_is_admitted() {
+async fn the_openapi_document_matches_the_docs_and_the_access_rules() {
     let served = serve("tls = \"none\"");
     served.cluster.install_policy(&served.running).await;
     let answer = served.send(&anonymous("GET", "/v1/openapi.json", "", b"")).await;

@@ -30,7 +30,7 @@ fn the_example_shows_the_defaults() {
 }
 
 #[test]
-fn what_would_be_unprotected_or_do_nothing_is_refused() {
+fn insecure_or_ineffective_settings_are_refused() {
     for (table, said) in [
         ("", "http.tls is missing"),
         ("listen = '0.0.0.0:80'; tls = 'none'", "loopback"),
@@ -51,7 +51,7 @@ fn what_would_be_unprotected_or_do_nothing_is_refused() {
 }
 
 #[test]
-fn another_key_or_host_or_time_is_found_before_the_start() {
+fn a_certificate_with_the_wrong_key_host_or_validity_is_refused_before_startup() {
     let cluster = Cluster::new(
         "[http]\nlisten = '127.0.0.1:1'\ntls = 'files'\norigin = 'https://localhost'\ncert = 'coordinator.pem'\nkey = 'client.key'\n",
     );

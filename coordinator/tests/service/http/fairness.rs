@@ -1,4 +1,4 @@
-//! Nobody uses up what another needs: connections, room for bodies, calls, readers of the store.
+//! No caller can use up another's connections, body budget, rate limit or store readers.
 
 use std::{
     cell::Cell,
@@ -51,7 +51,7 @@ async fn office(options: &str) -> Served {
     served
 }
 
-/// A call of the freeze page in a new session.
+/// Calls the freeze page in a new session.
 async fn sign_in(served: &Served, device: &SoftwareAuthenticator) -> Vec<u8> {
     let headers = format!("{JSON}Origin: {ORIGIN}\r\n");
     let mut connection = served.connect().await;
@@ -88,7 +88,7 @@ async fn exhaust(connection: &mut Connection, ask: &[u8]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_has_the_most_connections_loses_one() {
+async fn the_account_with_the_most_connections_loses_one() {
     let served = office("connections = 8").await;
     let from = |address| anonymous("GET", "/", &format!("X-Forwarded-For: {address}\r\n"), b"");
     let (page, visit) = (sign_in(&served, &phone()).await, from("192.0.2.1"));
@@ -153,7 +153,7 @@ async fn a_neighbour_who_uses_up_the_rate_keeps_nobody_from_signing_in() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_bodies_under_way_are_bounded_for_each_key() {
+async fn large_bodies_in_progress_are_bounded_for_each_key() {
     let served = office("[limits]\ncall_timeout = '10m'").await;
     let body = vec![b' '; 2 << 20];
     let head = |name| {
@@ -225,7 +225,7 @@ async fn a_caller_that_hangs_up_frees_no_reader_before_its_query_has_ended() {
             _ = inside.recv() => {}
         }
     }
-    // A slow machine cannot fail this: it asks only that nothing comes.
+    // A slow machine cannot fail this: it only asserts that nothing arrives.
     let further = timeout(Duration::from_millis(300), store.keys()).await;
     end.wait();
     assert!(further.is_err(), "a ninth connection was opened");

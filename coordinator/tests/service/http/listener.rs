@@ -21,7 +21,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use super::{Connection, JSON, MACHINE, Served, anonymous, call, serve};
 use crate::cluster::{LOOKS, cluster_id, issue, now_ms};
 
-/// For what has to come, however busy the machine is.
+/// Timeout for an expected event, generous enough for a busy machine.
 const AT_LAST: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -50,7 +50,7 @@ async fn handshake(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_admit_by_role_until_they_are_revoked_and_the_own_one_is_renewed() {
+async fn certificates_admit_by_role_until_revoked_and_the_server_certificate_reloads() {
     let served = serve(
         "tls = \"files\"\norigin = \"https://localhost\"\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"",
     );
@@ -155,7 +155,7 @@ async fn slow_clients_lose_their_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_strangers_keep_nobody_out() {
+async fn idle_anonymous_connections_block_nobody() {
     let served = serve("tls = \"none\"\nconnections = 4\nclient_timeout = \"10m\"");
     served.cluster.install_policy(&served.running).await;
     let (mut known, ask) = (served.connect().await, call(MACHINE, "GET", "/v1/cluster", "", b""));

@@ -1,4 +1,5 @@
-//! Restrictions: accepting one, and listing those in force. They are stored among the policies, as version 0.
+//! Restrictions: accepting one, and listing those in force. They are stored among the policies, as
+//! version 0.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -22,24 +23,24 @@ use crate::{
 
 const IN_FORCE: Figure = Figure::gauge(
     "restrictions",
-    "Denies, limits, delays and parts of block lists that hold beside the policy",
+    "Denies, limits, delays and block list parts in force in addition to the policy",
 );
 const LISTED: Figure = Figure::gauge("block_list_addresses", "Addresses on all block lists");
 
-fn not_taken(error: &RestrictionError) -> Failure {
+fn restriction_failure(error: &RestrictionError) -> Failure {
     let (code, hint) = match error {
         RestrictionError::Record(error) => {
             return refused(error).hint(
-                "nothing is restricted by it; a guardian signs one alone, people as for a tightening",
+                "the restriction was not applied; it needs one guardian's signature or the quorum for a tightening",
             );
         }
         RestrictionError::Full { .. } => (
             FailureCode::Denied,
-            "`quorate tighten lift` drafts the policy that makes room; a freeze needs none",
+            "`quorate tighten lift` drafts a policy that frees space; a freeze still works",
         ),
         RestrictionError::Lifted => (FailureCode::Conflict, "give it another `issued`"),
         RestrictionError::Unknown(_) => {
-            (FailureCode::Unknown, "`quorate policy show` has the names")
+            (FailureCode::Unknown, "`quorate policy show` lists the valid names")
         }
         _ => (FailureCode::NotAuthorised, "or tighten the policy itself"),
     };
@@ -47,10 +48,11 @@ fn not_taken(error: &RestrictionError) -> Failure {
 }
 
 impl Governance {
-    /// Takes a restriction in, durably, and gives it to every connected node.
+    /// Stores a restriction durably and sends it to every connected node.
     ///
     /// # Errors
-    /// What the records refuse; `VERSION` while a node could not follow it. One that is in force is handed on again and is no error.
+    /// Any refusal by the governance rules; `VERSION` if a node's build cannot enforce it. A
+    /// restriction that is already in force is sent again without error.
     pub(crate) async fn restrict(
         self: &Arc<Self>,
         request: v1::InstallPolicy,
@@ -62,15 +64,16 @@ impl Governance {
         }
         let signed = signed_document(&request.document, &request.signatures)?;
         let record = RecordId::of_text(&signed.document);
-        self.keep_restriction(&record, &signed).await?;
-        // Without the turn for orders: a node that hangs must not let restrictions keep a freeze or a suspension waiting.
+        self.store_restriction(&record, &signed).await?;
+        // Sent without the administration lock, so that a hanging node cannot make restrictions
+        // delay a freeze or a suspension.
         Ok(v1::RestrictionAdded {
             record: Bytes::copy_from_slice(record.as_bytes()),
-            nodes: self.give_policy(&request).await,
+            nodes: self.broadcast_policy(&request).await,
         })
     }
 
-    async fn keep_restriction(
+    async fn store_restriction(
         self: &Arc<Self>,
         id: &RecordId,
         signed: &SignedDocument,
@@ -81,51 +84,51 @@ impl Governance {
         let (is_known, document) = (before.follows(id), signed.clone());
         let after = off_runtime(move || {
             let after = before.with_restriction(&document, Moment::of_wall(now_ms));
-            after.map_err(|error| not_taken(&error))
+            after.map_err(|error| restriction_failure(&error))
         });
         let after = after.await?;
         if is_known {
             return Ok(());
         }
-        if !self.has_defence(now_ms) {
+        if !self.uses_restrictions(now_ms) {
             self.check_links(versions::DEFENCE, "restrictions")?;
         }
-        self.note_sign_counts(&signed.signatures).await?;
-        self.keep_records(after, &[*id]).await?;
+        self.record_sign_counts(&signed.signatures).await?;
+        self.store_records(after, &[*id]).await?;
         let by = signed.signatures.first().map(|first| first.person());
-        tracing::warn!(record = %id, by, "restriction taken in");
-        self.deadlines.add(now_ms, Wake::Everything);
+        tracing::warn!(record = %id, by, "restriction accepted");
+        self.deadlines.add(now_ms, Wake::AllRequests);
         Ok(())
     }
 
-    /// Whether something is in force that only builds with restrictions know.
-    pub(super) fn has_defence(&self, now_ms: u64) -> bool {
-        let (records, now) = (&self.policies.pages().records, Moment::of_wall(now_ms));
+    /// Returns whether anything is in force that only builds with restrictions support.
+    pub(super) fn uses_restrictions(&self, now_ms: u64) -> bool {
+        let (records, now) = (&self.policies.state().records, Moment::of_wall(now_ms));
         let policy = records.in_force(&now);
         policy.is_some_and(|policy| policy.document().needs_defence_support())
             || records.restrictions(&now).next().is_some()
     }
 
     pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {
-        let (pages, now) = (self.policies.pages(), Moment::of_wall(clock::now_ms()));
-        let all = pages.records.restrictions(&now).map(|one| one.takes);
+        let (state, now) = (self.policies.state(), Moment::of_wall(clock::now_ms()));
+        let all = state.records.restrictions(&now).map(|one| one.takes);
         let all = all.fold(Room::default(), Room::and);
         scrape.put(&IN_FORCE, &[], all.restrictions);
         scrape.put(&LISTED, &[], all.addresses);
     }
 
-    /// The restrictions in force but these, as many as fit an answer.
+    /// Returns the restrictions in force, except those in `have`, up to `max_bytes` in total.
     pub(crate) fn restrictions(
         &self,
         have: &BTreeSet<RecordId>,
         max_bytes: usize,
     ) -> Vec<v1::RestrictionInfo> {
-        let pages = self.policies.pages();
+        let state = self.policies.state();
         let now = Moment::of_wall(clock::now_ms());
-        let all = pages.records.restrictions(&now);
+        let all = state.records.restrictions(&now);
         let infos = all.filter_map(|one| {
             let record = Some(one.restriction.record).filter(|record| !have.contains(record))?;
-            let mut rows = pages.rows.iter();
+            let mut rows = state.rows.iter();
             let row = rows.find(|row| row.hash.as_ref() == record.as_bytes())?;
             Some(v1::RestrictionInfo {
                 document: row.document.clone(),

@@ -1,4 +1,4 @@
-//! What is known of key generations while the coordinator runs, and who listens to which.
+//! The in-memory state of key generations, and the routing of their progress messages.
 
 use std::{
     collections::BTreeMap,
@@ -10,23 +10,24 @@ use quorate_core::{id::KeyId, keys::PublicKeyPackage};
 use quorate_proto::v1;
 use tokio::sync::mpsc;
 
-use super::PROGRESS;
+use super::PROGRESS_QUEUE;
 use crate::store::{KeyRow, KeyStage};
 
-pub(super) type Heard = (u16, v1::DkgProgress);
+pub(super) type NodeProgress = (u16, v1::DkgProgress);
 
-/// Every key generation that was ever asked for, and the ears of those under way.
+/// Every key generation ever requested, and the listeners of those in progress.
 #[derive(Debug, Default)]
 pub(in crate::engine::key_lifecycle) struct Ceremonies {
     rows: Mutex<BTreeMap<[u8; 32], KeyRow>>,
-    ears: Mutex<BTreeMap<[u8; 32], Ear>>,
+    listeners: Mutex<BTreeMap<[u8; 32], Listener>>,
 }
 
-/// Where a generation under way is listened to.
+/// The receiving end of a generation in progress.
 #[derive(Debug)]
-struct Ear {
-    sender: mpsc::Sender<Heard>,
-    /// The starts of the nodes that its sessions live in; a node that has restarted since has lost its session.
+struct Listener {
+    sender: mpsc::Sender<NodeProgress>,
+    /// The boot id of each member when its session began. A node that has restarted since has lost
+    /// its session.
     boots: BTreeMap<u16, [u8; 16]>,
 }
 
@@ -35,47 +36,54 @@ impl Ceremonies {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn ears(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Ear>> {
-        self.ears.lock().unwrap_or_else(PoisonError::into_inner)
+    fn listeners(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Listener>> {
+        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a generation of this name was ever asked for.
+    /// Returns whether a generation with this id was ever requested.
     pub(in crate::engine::key_lifecycle) fn has(&self, request_id: &[u8; 32]) -> bool {
         self.rows().contains_key(request_id)
     }
 
-    /// Whether a generation of this name needs nothing that the history of its key could tell: it is stored as ended or certified, or
-    /// its nodes are at work and somebody waits for them.
-    pub(in crate::engine::key_lifecycle) fn is_cared_for(&self, request_id: &[u8; 32]) -> bool {
+    /// Returns whether a generation needs no recovery from the key's history: it is stored as ended
+    /// or certified, or its nodes are running it and a task is waiting for them.
+    pub(in crate::engine::key_lifecycle) fn needs_no_recovery(
+        &self,
+        request_id: &[u8; 32],
+    ) -> bool {
         let stage = self.rows().get(request_id).map(|row| row.stage);
         match stage {
             None => false,
             Some(KeyStage::Running) => {
-                let ears = self.ears();
-                ears.get(request_id).is_some_and(|ear| !ear.boots.is_empty())
+                let listeners = self.listeners();
+                listeners.get(request_id).is_some_and(|listener| !listener.boots.is_empty())
             }
             Some(KeyStage::Certified | KeyStage::Active | KeyStage::Aborted) => true,
         }
     }
 
-    /// Whether somebody here listens to a generation.
-    pub(super) fn is_heard(&self, request_id: &[u8; 32]) -> bool {
-        self.ears().contains_key(request_id)
+    /// Returns whether a task of this coordinator listens to a generation.
+    pub(super) fn has_listener(&self, request_id: &[u8; 32]) -> bool {
+        self.listeners().contains_key(request_id)
     }
 
-    /// Takes a row's new state in.
-    pub(in crate::engine::key_lifecycle) fn note(&self, row: KeyRow) {
+    /// Records a generation's new state.
+    pub(in crate::engine::key_lifecycle) fn record(&self, row: KeyRow) {
         self.rows().insert(row.request_id, row);
     }
 
-    /// Takes in what a node says about a generation; about unknown ones nothing is kept.
-    pub(in crate::engine::key_lifecycle) fn hear(&self, index: u16, progress: v1::DkgProgress) {
+    /// Routes a node's progress message to its generation. Messages about unknown ones are dropped.
+    pub(in crate::engine::key_lifecycle) fn route_progress(
+        &self,
+        index: u16,
+        progress: v1::DkgProgress,
+    ) {
         let Ok(request_id) = <[u8; 32]>::try_from(progress.request_id.as_ref()) else {
             return;
         };
-        let ear = self.ears().get(&request_id).map(|ear| ear.sender.clone());
-        if ear.is_some_and(|ear| ear.try_send((index, progress)).is_err()) {
-            tracing::warn!(node = index, "a progress message of a key generation was dropped");
+        let listener = self.listeners().get(&request_id).map(|listener| listener.sender.clone());
+        if listener.is_some_and(|listener| listener.try_send((index, progress)).is_err()) {
+            tracing::warn!(node = index, "dropped a key generation progress message");
         }
     }
 
@@ -83,28 +91,28 @@ impl Ceremonies {
         &self,
         request_id: [u8; 32],
         boots: BTreeMap<u16, [u8; 16]>,
-    ) -> mpsc::Receiver<Heard> {
-        let (sender, receiver) = mpsc::channel(PROGRESS);
-        self.ears().insert(request_id, Ear { sender, boots });
+    ) -> mpsc::Receiver<NodeProgress> {
+        let (sender, receiver) = mpsc::channel(PROGRESS_QUEUE);
+        self.listeners().insert(request_id, Listener { sender, boots });
         receiver
     }
 
-    /// Nobody listens to it any more.
+    /// Removes a generation's listener.
     pub(in crate::engine::key_lifecycle) fn close(&self, request_id: &[u8; 32]) {
-        self.ears().remove(request_id);
+        self.listeners().remove(request_id);
     }
 
-    /// The generations that have a session on this node which is not in this start of it.
+    /// Returns the generations that had a session on this node under a different boot id.
     pub(super) fn lost(&self, index: u16, boot_id: Option<&[u8; 16]>) -> Vec<[u8; 32]> {
-        let ears = self.ears();
-        let lost = ears
-            .iter()
-            .filter(|(_, ear)| ear.boots.get(&index).is_some_and(|boot| Some(boot) != boot_id));
+        let listeners = self.listeners();
+        let lost = listeners.iter().filter(|(_, listener)| {
+            listener.boots.get(&index).is_some_and(|boot| Some(boot) != boot_id)
+        });
         lost.map(|(request_id, _)| *request_id).collect()
     }
 }
 
-/// A generation under way.
+/// A key generation in progress.
 pub(super) struct Ceremony {
     pub(super) row: KeyRow,
     pub(super) parts: BTreeMap<u16, Bytes>,
@@ -119,14 +127,14 @@ impl Ceremony {
         Self { row, parts, packages: BTreeMap::new(), certified: None, out }
     }
 
-    /// Tells whoever asked; somebody who does not listen is not waited for.
-    pub(super) fn tell(&self, mut progress: v1::DkgProgress) {
+    /// Sends progress to the caller, without waiting if it does not read.
+    pub(super) fn report(&self, mut progress: v1::DkgProgress) {
         progress.request_id = Bytes::copy_from_slice(&self.row.request_id);
         let _unheard = self.out.try_send(progress);
     }
 
-    /// A package that enough nodes report for the certified key.
-    pub(super) fn agreed(&self) -> Option<Bytes> {
+    /// Returns the package that a threshold of nodes reports for the certified key.
+    pub(super) fn agreed_package(&self) -> Option<Bytes> {
         let certified = self.certified?;
         let enough = usize::from(self.row.threshold);
         let mut votes: BTreeMap<&Bytes, usize> = BTreeMap::new();

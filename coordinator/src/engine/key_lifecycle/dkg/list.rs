@@ -1,4 +1,4 @@
-//! Keys as they are shown.
+//! Describes keys for `ListKeys`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl KeyLifecycle {
-    /// Every key and generation, for `ListKeys`: with the nodes that say they have it active.
+    /// Describes every key and generation, with the nodes that report it as active.
     pub(crate) fn key_infos(&self) -> Vec<v1::KeyInfo> {
         let mut rows: Vec<KeyRow> = self.ceremonies.rows().values().cloned().collect();
         rows.sort_by(|left, right| {
@@ -69,33 +69,33 @@ impl KeyLifecycle {
         info.holders = self.holders_of(key);
         let states = info.holders.iter().filter_map(|one| one.state.as_ref());
         let said: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
-        // Whoever of the nodes says the worst is believed: nothing but an alarm follows from it.
-        if self.orders.exported_keys().contains(&name) || said.contains("exported") {
+        // The worst state reported by any node is shown, since it leads to nothing but an alert.
+        if self.operations.exported_keys().contains(&name) || said.contains("exported") {
             "exported".clone_into(&mut info.state);
         } else if said.contains("conflict") {
             "conflict".clone_into(&mut info.state);
         } else if key.ended {
             "retired".clone_into(&mut info.state);
         }
-        if let Some(due) = self.due(key, now_ms) {
+        if let Some(due) = self.refresh_schedule(key, now_ms) {
             info.refresh_every_ms = due.every_ms;
             info.refresh_due_ms = due.due_ms;
             info.refresh_overdue = due.overdue;
         }
-        if let Some(order) = self.orders.busy().get(&name) {
+        if let Some(order) = self.operations.busy().get(&name) {
             info.order = Bytes::copy_from_slice(order);
         }
         info.next_attempt = self.next_attempt(&name, info.epoch.saturating_add(1));
     }
 
-    /// The members of a key, and whoever else says anything of it.
+    /// Returns the members of a key, and any other node that reports a state for it.
     fn holders_of(&self, key: &Key) -> Vec<v1::KeyHolder> {
         let name = key.id();
         let holder = |(number, node): (PartyIndex, NodeId)| {
             let link = self.links.get(number.get());
             let index = key.package.index_of(&node);
             let slim = |found: &v1::KeyState| {
-                // What only certificates are made of would fill an answer about many keys.
+                // Certificate parts would make a list of many keys too large.
                 Some(v1::KeyState { certificate_part: Bytes::new(), ..found.clone() })
             };
             let state = link.as_ref().and_then(|link| link.of_key(&name, slim));
@@ -110,7 +110,7 @@ impl KeyLifecycle {
         self.links.roster().by_index().filter_map(holder).collect()
     }
 
-    /// The connected members that say they hold a share of the active sharing.
+    /// Returns the connected members that report a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
         let (name, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
         let has = |state: &v1::KeyState| {

@@ -1,4 +1,5 @@
-//! Key generations that a restart, a lost link or a lost store interrupted: ended, completed, or taken up again.
+//! Aborts, completes or recovers key generations interrupted by a restart, a lost link or a lost
+//! store.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,10 +19,10 @@ use crate::{
     store::{KeyRow, KeyStage, KeyStep},
 };
 
-/// How long a node may be away before the key generations it takes part in are given up.
-const COME_BACK: Duration = Duration::from_secs(5);
+/// Time that a node may be disconnected before its key generations are aborted.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 
-/// What a node's status says of a generation, as progress.
+/// Converts a node's reported key state into a progress message.
 fn part_of(state: &v1::KeyState) -> v1::DkgProgress {
     v1::DkgProgress {
         request_id: state.request_id.clone(),
@@ -31,14 +32,14 @@ fn part_of(state: &v1::KeyState) -> v1::DkgProgress {
 }
 
 impl KeyLifecycle {
-    /// Goes on with generations that a restart interrupted; what is missing comes as nodes connect.
+    /// Resumes generations that a restart interrupted. Missing messages arrive as nodes connect.
     pub(in crate::engine) fn resume_ceremonies(self: &Arc<Self>) {
         let open: Vec<KeyRow> = self
             .ceremonies
             .rows()
             .values()
             .filter(|row| matches!(row.stage, KeyStage::Running | KeyStage::Certified))
-            .filter(|row| !self.ceremonies.is_heard(&row.request_id))
+            .filter(|row| !self.ceremonies.has_listener(&row.request_id))
             .cloned()
             .collect();
         for row in open {
@@ -46,46 +47,49 @@ impl KeyLifecycle {
         }
     }
 
-    /// Waits for what is missing of a generation that nodes have finished or will not finish.
+    /// Waits for the missing messages of a generation that is no longer running on the nodes.
     fn complete(self: &Arc<Self>, row: KeyRow) {
         let heard = self.ceremonies.open(row.request_id, BTreeMap::new());
-        // Nobody listens; ListKeys shows how it ends.
+        // There is no caller to inform; `ListKeys` shows the result.
         let (out, _) = mpsc::channel(1);
         self.tasks.spawn(Arc::clone(self).run_ceremony(Ceremony::new(row, out), heard, None));
     }
 
-    /// Ends the generations whose session on this node is gone: the node has not come back, or not as it was.
+    /// Aborts the generations whose session on this node is lost, because the node is still
+    /// disconnected or has restarted.
     pub(in crate::engine) fn end_lost_sessions(&self, index: u16) {
         let link = self.links.get(index);
         for request_id in self.ceremonies.lost(index, link.as_ref().map(|link| link.boot_id())) {
             let failure = refuse(
                 FailureCode::Unavailable,
-                "it left during the key generation",
-                "ask for a new key",
+                "it disconnected during the key generation",
+                "create a new key",
             );
             let aborted = v1::DkgProgress {
                 request_id: Bytes::copy_from_slice(&request_id),
                 failure: Some(failure),
                 ..stage("aborted")
             };
-            self.ceremonies.hear(index, aborted);
+            self.ceremonies.route_progress(index, aborted);
         }
     }
 
-    /// As [`KeyLifecycle::end_lost_sessions`], after a node had time to come back.
+    /// Calls [`Self::end_lost_sessions`] after the node has had time to reconnect.
     pub(in crate::engine) async fn end_lost_sessions_later(self: Arc<Self>, index: u16) {
         tokio::select! {
-            () = tokio::time::sleep(COME_BACK) => self.end_lost_sessions(index),
+            () = tokio::time::sleep(RECONNECT_GRACE) => self.end_lost_sessions(index),
             () = self.stopping.cancelled() => {}
         }
     }
 
-    /// Takes up a generation that the store does not know but enough nodes do: the store was lost or is an older copy.
+    /// Recovers a generation that enough nodes report but the store lacks, because the store was
+    /// lost or restored from an older copy.
     ///
-    /// It is then completed like an interrupted generation, so nothing is believed that is not certified by all nodes. A key that was
-    /// refreshed or reshared since is left to its history: the nodes that made it may be gone for good.
-    async fn adopt(self: &Arc<Self>, state: &v1::KeyState) {
-        if !self.is_borne_out(state) {
+    /// It is completed like an interrupted generation, so only what all members certified is
+    /// trusted. A key that was refreshed or reshared since is recovered from its history instead,
+    /// because its original members may be gone for good.
+    async fn recover_generation(self: &Arc<Self>, state: &v1::KeyState) {
+        if !self.is_corroborated(state) {
             return;
         }
         let request = v1::CreateKeyRequest {
@@ -105,35 +109,33 @@ impl KeyLifecycle {
         let claims = self.claims(&state.request_id);
         let members: Vec<_> =
             claims.iter().filter_map(|(index, _)| self.links.get(*index)).collect();
-        // Each name that is claimed: under a made-up one the honest members would know nothing.
+        // Check every claimed key id: honest members know nothing about an invented one.
         let names: BTreeSet<[u8; 32]> =
             claims.iter().filter_map(|(_, claim)| claim.key_id.as_ref().try_into().ok()).collect();
         for name in &names {
-            row.imported |= self.is_said_imported(name, &members, row.threshold).await;
+            row.imported |= self.is_reported_imported(name, &members, row.threshold).await;
         }
         let _one_at_a_time = self.governance.lock_administration().await;
         if self.ceremonies.rows().contains_key(&row.request_id) {
             return;
         }
         if let Err(error) = self.store.add_key(row.clone()).await {
-            tracing::error!(name = row.name, %error, "a key that the nodes have was not taken up");
+            tracing::error!(name = row.name, %error, "failed to recover a key from the nodes");
             return;
         }
-        tracing::warn!(
-            name = row.name,
-            "the nodes have a key that the store does not know; taking it up"
-        );
+        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
         self.complete_with_nodes(row);
     }
 
-    /// Goes on with a generation that was given up here while the nodes finished it among themselves: its last part had reached them, and
-    /// was lost on its way here with the node that sent it.
+    /// Resumes a generation that the coordinator aborted but the nodes finished among themselves:
+    /// they received the last certificate part, while its sender disconnected before it reached the
+    /// coordinator.
     async fn resume(self: &Arc<Self>, state: &v1::KeyState, request_id: [u8; 32]) {
-        if !self.is_borne_out(state) {
+        if !self.is_corroborated(state) {
             return;
         }
         let _one_at_a_time = self.governance.lock_administration().await;
-        // Meanwhile it may have been taken up already, or the name be in use.
+        // In the meantime it may have been resumed, or its name reused.
         let free = {
             let rows = self.ceremonies.rows();
             let mut named = rows.values().filter(|row| row.name == state.name);
@@ -147,18 +149,19 @@ impl KeyLifecycle {
             Ok(row) => {
                 tracing::warn!(
                     name = row.name,
-                    "nodes have finished a key generation that was given up here; going on with it"
+                    "the nodes finished a key generation that the coordinator had aborted; resuming it"
                 );
                 self.complete_with_nodes(row);
             }
             Err(error) => {
-                tracing::error!(name = state.name, %error, "a key that the nodes have was not taken up");
+                tracing::error!(name = state.name, %error, "failed to recover a key from the nodes");
             }
         }
     }
 
-    /// Whether enough nodes say the same of a generation, and its key has not been refreshed or reshared since.
-    fn is_borne_out(&self, state: &v1::KeyState) -> bool {
+    /// Returns whether enough nodes report the same generation, and its key has not been refreshed
+    /// or reshared since.
+    fn is_corroborated(&self, state: &v1::KeyState) -> bool {
         let same = |other: &v1::KeyState| {
             (&other.name, &other.scheme, other.threshold, &other.nodes)
                 == (&state.name, &state.scheme, state.threshold, &state.nodes)
@@ -170,7 +173,7 @@ impl KeyLifecycle {
                 >= threshold.max(usize::from(self.cluster.threshold))
     }
 
-    /// What the nodes say of a generation.
+    /// Returns each node's reported state of a generation.
     fn claims(&self, request_id: &Bytes) -> Vec<(u16, v1::KeyState)> {
         let links = self.links.all().into_iter();
         let claims = links.filter_map(|link| {
@@ -182,18 +185,18 @@ impl KeyLifecycle {
         claims.collect()
     }
 
-    /// Takes up a generation with what the nodes have said of it so far.
+    /// Completes a generation, starting from what the nodes have reported so far.
     fn complete_with_nodes(self: &Arc<Self>, row: KeyRow) {
         let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
-        self.ceremonies.note(row.clone());
+        self.ceremonies.record(row.clone());
         self.complete(row);
         for (index, claim) in claims {
-            self.ceremonies.hear(index, part_of(&claim));
+            self.ceremonies.route_progress(index, part_of(&claim));
         }
     }
 
-    /// Brings a node's keys up to date, and generations that wait for it. Done again and again: a node that could not take a certificate in
-    /// once takes it the next time.
+    /// Sends a node the certificates it lacks, and advances generations that wait for it. Runs
+    /// periodically, so a failed delivery is retried.
     pub(in crate::engine) async fn send_certificates(self: &Arc<Self>, link: &Arc<Link>) {
         let status = link.status();
         for state in status.iter().flat_map(|status| &status.keys) {
@@ -210,13 +213,13 @@ impl KeyLifecycle {
                 row => row.cloned(),
             };
             let Some(row) = row else {
-                self.adopt(state).await;
+                self.recover_generation(state).await;
                 continue;
             };
             match row.stage {
-                KeyStage::Running => self.ceremonies.hear(link.index(), part_of(state)),
-                KeyStage::Certified => self.hand_certificate(Arc::clone(link), &row),
-                KeyStage::Active => self.hand_certificate(Arc::clone(link), &row),
+                KeyStage::Running => self.ceremonies.route_progress(link.index(), part_of(state)),
+                KeyStage::Certified => self.send_dkg_certificate(Arc::clone(link), &row),
+                KeyStage::Active => self.send_dkg_certificate(Arc::clone(link), &row),
                 KeyStage::Aborted => self.resume(state, request_id).await,
             }
         }

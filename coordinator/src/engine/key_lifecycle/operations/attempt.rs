@@ -1,5 +1,5 @@
-//! One attempt at a new sharing of one key: told to everybody who takes part, listened to, ended by a certificate, by somebody who
-//! gives up, or by time.
+//! One attempt to reshare one key. It is started on all participants and ends with a certificate,
+//! an abort or a timeout.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,33 +17,34 @@ use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_fram
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
-use super::{Ear, Heard, KeyName, OrderId, refuse, reshares::Right};
+use super::{KeyIdBytes, Listener, NodeProgress, OperationId, refuse, reshares::ReshareAuthority};
 use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
     links::{CallError, Link},
 };
 
-/// How long everybody may take to be there before an attempt begins.
-const PRESENCE: Duration = Duration::from_secs(20);
-/// How long a node may take to answer the start.
+/// Time to wait for all participants to be ready before an attempt.
+const PARTICIPANT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for a node to answer the start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node may take to end a session.
+/// Timeout for a node to end a session.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a node may be away before the attempts whose session it had are given up.
-const COME_BACK: Duration = Duration::from_secs(5);
-/// How long the nodes may take to exchange the last parts among themselves before they are handed over from here.
-const HAND_OVER: Duration = Duration::from_secs(2);
-/// How often absences are looked at.
+/// Time that a node may be disconnected before its attempts are aborted.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+/// Time that the nodes get to exchange the last certificate parts before the coordinator sends
+/// them.
+const PART_EXCHANGE_GRACE: Duration = Duration::from_secs(2);
+/// Interval between checks for disconnected nodes.
 const TICK: Duration = Duration::from_millis(200);
-/// Progress messages that wait.
-const PROGRESS: usize = 256;
+/// Capacity of the progress queue.
+const PROGRESS_QUEUE: usize = 256;
 
-/// What is known of an attempt that runs.
-struct Running {
-    name: KeyName,
+/// The state of a running attempt.
+struct RunningAttempt {
+    name: KeyIdBytes,
     place: (Epoch, Attempt),
-    /// Everybody who takes part, by number, and the start of the node that its session lives in.
+    /// Each participant's node number, and the boot id under which its session began.
     boots: BTreeMap<u16, Option<[u8; 16]>>,
     gone: BTreeMap<u16, Instant>,
     parts: BTreeMap<u16, Bytes>,
@@ -51,11 +52,12 @@ struct Running {
     handed: bool,
 }
 
-/// The outer error ends the key: `None` if the service stops. The inner one ends the attempt.
-type Ended = Result<Result<(), Failure>, Option<Failure>>;
+/// The result of an attempt. The inner error fails the attempt. The outer error ends all work on
+/// the key, and is `None` at shutdown.
+type AttemptResult = Result<Result<(), Failure>, Option<Failure>>;
 
-/// Whether a node says that it has a record of a key.
-fn knows(link: &Link, name: &KeyName) -> bool {
+/// Returns whether a node reports a record of a key.
+fn knows(link: &Link, name: &KeyIdBytes) -> bool {
     link.of_key(name, |_| Some(())).is_some()
 }
 
@@ -65,17 +67,17 @@ fn named(number: u16, mut failure: Failure) -> Failure {
 }
 
 fn cancelled() -> Failure {
-    refuse(FailureCode::Aborted, "the order was cancelled", "")
+    refuse(FailureCode::Aborted, "the key operation was cancelled", "")
 }
 
-fn too_late(running: &Running) -> Failure {
+fn timeout_failure(running: &RunningAttempt) -> Failure {
     let silent: Vec<u16> = running
         .boots
         .keys()
         .copied()
         .filter(|number| !running.parts.contains_key(number))
         .collect();
-    let message = format!("the attempt took too long; nothing of nodes {silent:?}");
+    let message = format!("the attempt timed out; no certificate part from nodes {silent:?}");
     let hint = "these nodes may be waiting for a peer: check the logs of all participants";
     refuse(FailureCode::TimedOut, message, hint)
 }
@@ -87,12 +89,13 @@ impl KeyLifecycle {
         numbers.map(quorate_core::id::PartyIndex::get).collect()
     }
 
-    /// Waits until everybody who takes part is connected: an attempt that cannot succeed uses up no number. A node that came back from
-    /// a backup is waited for as well, but people's order may be just what it needs, so that one begins without its having caught up.
-    pub(super) async fn await_present(
+    /// Waits until all participants are connected, so that a hopeless attempt uses up no attempt
+    /// number. It also waits for a node restored from a backup to catch up. An operation signed by
+    /// approvers starts after the timeout regardless, since it may be what that node needs.
+    pub(super) async fn await_participants(
         &self,
         request: &Request,
-        right: &Right,
+        authority: &ReshareAuthority,
         stop: &CancellationToken,
     ) -> Result<(), Option<Failure>> {
         let numbers = self.numbers(&request.participants());
@@ -108,9 +111,9 @@ impl KeyLifecycle {
             if without(&|number| self.is_ready(number)).is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() >= PRESENCE {
+            if begun.elapsed() >= PARTICIPANT_TIMEOUT {
                 let mut absent = without(&|number| self.links.get(number).is_some());
-                if absent.is_empty() && matches!(right, Right::Ordered(_)) {
+                if absent.is_empty() && matches!(authority, ReshareAuthority::Approved(_)) {
                     return Ok(());
                 }
                 if absent.is_empty() {
@@ -119,7 +122,7 @@ impl KeyLifecycle {
                 let message = format!(
                     "nodes {absent:?} are not connected, or wait for their peers after a restore"
                 );
-                let hint = "start them, or have an order signed that does without them";
+                let hint = "start them, or sign a key operation that does not need them";
                 return Err(Some(refuse(FailureCode::Unavailable, message, hint)));
             }
             tokio::select! {
@@ -129,33 +132,33 @@ impl KeyLifecycle {
         }
     }
 
-    /// Whether a node is connected and has caught up with its peers.
+    /// Returns whether a node is connected and has caught up with its peers.
     pub(super) fn is_ready(&self, number: u16) -> bool {
         let status = self.links.get(number).and_then(|link| link.status());
         status.is_some_and(|status| status.catching_up.is_empty())
     }
 
-    /// Runs one attempt. With `Ok(Ok(()))` its certificate, or a higher one, has been stored.
+    /// Runs one attempt. `Ok(Ok(()))` means that its certificate, or a later one, is stored.
     pub(super) async fn attempt(
         self: &Arc<Self>,
-        id: &OrderId,
-        right: &Right,
+        id: &OperationId,
+        authority: &ReshareAuthority,
         key: &Arc<Key>,
         request: &Request,
         stop: &CancellationToken,
-    ) -> Ended {
+    ) -> AttemptResult {
         let name = key.id();
         let place = (request.epoch(), request.attempt());
-        let (sender, mut heard) = mpsc::channel(PROGRESS);
+        let (sender, mut heard) = mpsc::channel(PROGRESS_QUEUE);
         let numbers = self.numbers(&request.participants());
-        let ear = Ear {
+        let listener = Listener {
             place,
             numbers: numbers.iter().copied().collect(),
-            among_many: matches!(right, Right::Ordered(plan) if plan.keys.len() > 1),
+            is_batch: matches!(authority, ReshareAuthority::Approved(plan) if plan.keys.len() > 1),
             sender,
         };
-        self.ears().insert(name, ear);
-        let mut running = Running {
+        self.listeners().insert(name, listener);
+        let mut running = RunningAttempt {
             name,
             place,
             boots: numbers
@@ -167,15 +170,15 @@ impl KeyLifecycle {
             complete: None,
             handed: false,
         };
-        tracing::info!(key = %key.row.name, epoch = place.0.0, attempt = place.1.0, "new shares: attempt begins");
+        tracing::info!(key = %key.row.name, epoch = place.0.0, attempt = place.1.0, "reshare attempt started");
         for number in numbers {
-            self.start_at(number, id, right, key, request);
+            self.start_at(number, id, authority, key, request);
         }
-        let ended = self.listen_to(id, &mut running, &mut heard, stop).await;
-        self.ears().remove(&name);
+        let ended = self.await_attempt(id, &mut running, &mut heard, stop).await;
+        self.listeners().remove(&name);
         heard.close();
         while let Ok((number, progress)) = heard.try_recv() {
-            self.take_unheard(number, progress.certificate);
+            self.accept_stray_certificate(number, progress.certificate);
         }
         if !matches!(ended, Ok(Ok(())) | Err(None)) {
             self.stop_attempt(&running).await;
@@ -183,39 +186,42 @@ impl KeyLifecycle {
         ended
     }
 
-    fn ears(&self) -> std::sync::MutexGuard<'_, BTreeMap<KeyName, Ear>> {
-        self.orders.ears.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn listeners(&self) -> std::sync::MutexGuard<'_, BTreeMap<KeyIdBytes, Listener>> {
+        self.operations.listeners.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Whether a node takes part in the attempt at this place, as in those of many other keys.
-    pub(super) fn makes_among_many(
+    /// Returns whether a node takes part in this attempt as part of an operation on several keys.
+    pub(super) fn is_in_batch_attempt(
         &self,
-        name: &KeyName,
+        name: &KeyIdBytes,
         place: (Epoch, Attempt),
         number: u16,
     ) -> bool {
-        let ears = self.ears();
-        ears.get(name).is_some_and(|ear| ear.among_many && ear.is_for(place, number))
+        let listeners = self.listeners();
+        listeners
+            .get(name)
+            .is_some_and(|listener| listener.is_batch && listener.is_for(place, number))
     }
 
-    /// Takes in what a node says of a ceremony. A certificate counts whether or not anybody waits for it.
-    pub(in crate::engine) fn hear_reshare(
+    /// Handles a node's reshare progress. A certificate is processed even if no attempt is waiting
+    /// for it.
+    pub(in crate::engine) fn on_reshare_progress(
         self: &Arc<Self>,
         link: &Arc<Link>,
         progress: v1::ReshareProgress,
     ) {
-        let Ok(name) = <KeyName>::try_from(progress.key_id.as_ref()) else {
+        let Ok(name) = <KeyIdBytes>::try_from(progress.key_id.as_ref()) else {
             return;
         };
         if progress.stage == "active" && self.keys.get(&name).is_some() {
-            self.note_ack(&name, link.index(), progress.sharing.as_ref());
+            self.record_ack(&name, link.index(), progress.sharing.as_ref());
         }
         let place = (Epoch(progress.epoch), Attempt(progress.attempt));
         let sender = self
-            .ears()
+            .listeners()
             .get(&name)
-            .filter(|ear| ear.is_for(place, link.index()))
-            .map(|ear| ear.sender.clone());
+            .filter(|listener| listener.is_for(place, link.index()))
+            .map(|listener| listener.sender.clone());
         let heard = (link.index(), progress);
         let sent = match sender {
             Some(sender) => sender.try_send(heard),
@@ -224,26 +230,27 @@ impl KeyLifecycle {
         match sent {
             Ok(()) => {}
             Err(TrySendError::Closed((number, progress))) => {
-                self.take_unheard(number, progress.certificate);
+                self.accept_stray_certificate(number, progress.certificate);
             }
             Err(TrySendError::Full((node, _))) => {
-                tracing::warn!(node, "a progress message of a ceremony was dropped");
+                tracing::warn!(node, "dropped a reshare progress message");
             }
         }
     }
 
-    /// Takes a certificate, if there is one, that no attempt listens to. Its node is shown none, so only here is it seen to contradict.
-    fn take_unheard(self: &Arc<Self>, number: u16, certificate: Bytes) {
+    /// Processes a certificate, if any, that no attempt is waiting for. Its sender is not sent
+    /// another certificate, so a conflict can be detected only here.
+    fn accept_stray_certificate(self: &Arc<Self>, number: u16, certificate: Bytes) {
         if certificate.is_empty() {
             return;
         }
         let lifecycle = Arc::clone(self);
         self.tasks.spawn(async move {
-            if let Err(failure) = lifecycle.take_certificate(&certificate).await {
+            if let Err(failure) = lifecycle.accept_certificate(&certificate).await {
                 tracing::warn!(
                     node = number,
                     reason = failure.message,
-                    "a certificate was not taken"
+                    "failed to process a certificate"
                 );
             }
         });
@@ -252,15 +259,17 @@ impl KeyLifecycle {
     fn start_at(
         self: &Arc<Self>,
         number: u16,
-        id: &OrderId,
-        right: &Right,
+        id: &OperationId,
+        authority: &ReshareAuthority,
         key: &Arc<Key>,
         request: &Request,
     ) {
         let deadline_ms = self.config.links.round_timeout_ms();
-        let statements = match right {
-            Right::Ordered(_) => self.orders.look(id, |status| status.statements.clone()),
-            Right::Standing { .. } => None,
+        let statements = match authority {
+            ReshareAuthority::Approved(_) => {
+                self.operations.inspect(id, |status| status.statements.clone())
+            }
+            ReshareAuthority::Scheduled { .. } => None,
         };
         let (lifecycle, key) = (Arc::clone(self), Arc::clone(key));
         let start = v1::StartReshare {
@@ -287,18 +296,19 @@ impl KeyLifecycle {
                 },
             };
             let sender = lifecycle
-                .ears()
+                .listeners()
                 .get(&key.id())
-                .filter(|ear| ear.is_for(place, number))
-                .map(|ear| ear.sender.clone());
+                .filter(|listener| listener.is_for(place, number))
+                .map(|listener| listener.sender.clone());
             if let Some(sender) = sender {
-                // Nobody listens any more: the attempt is over.
+                // The receiver is gone if the attempt has ended.
                 let _over = sender.send((number, progress)).await;
             }
         });
     }
 
-    /// Starts the session of one node: a stranger to the key is shown its history, one behind is brought up first.
+    /// Starts one node's session. A node that is new to the key gets its history; one that is
+    /// behind first gets the missing certificates.
     async fn start_one(
         self: &Arc<Self>,
         number: u16,
@@ -312,17 +322,17 @@ impl KeyLifecycle {
         let link = self.links.get(number).ok_or_else(|| gone(&CallError::Gone))?;
         let id = key.id();
         if !knows(&link, &id) {
-            start.chain = Some(self.chain_of(key));
+            start.chain = Some(self.history_of(key));
         }
-        self.bring_up(&link, key).await;
+        self.update_node(&link, key).await;
         for last in [false, true] {
             let body = coordinator_frame::Body::StartReshare(start.clone());
             match link.call(body, START_TIMEOUT).await {
                 Ok(node_frame::Body::ReshareProgress(progress)) => return Ok(progress),
                 Ok(_) => return Err(gone(&CallError::WrongKind)),
                 Err(CallError::Refused(failure)) if !last => match failure.code() {
-                    FailureCode::NeedCertificate => self.bring_up_again(&link, key).await,
-                    FailureCode::Unknown => start.chain = Some(self.chain_of(key)),
+                    FailureCode::NeedCertificate => self.repair_node(&link, key).await,
+                    FailureCode::Unknown => start.chain = Some(self.history_of(key)),
                     _ => return Err(named(number, failure)),
                 },
                 Err(CallError::Refused(failure)) => return Err(named(number, failure)),
@@ -332,13 +342,13 @@ impl KeyLifecycle {
         Err(gone(&CallError::TimedOut))
     }
 
-    async fn listen_to(
+    async fn await_attempt(
         self: &Arc<Self>,
-        id: &OrderId,
-        running: &mut Running,
-        heard: &mut mpsc::Receiver<Heard>,
+        id: &OperationId,
+        running: &mut RunningAttempt,
+        heard: &mut mpsc::Receiver<NodeProgress>,
         stop: &CancellationToken,
-    ) -> Ended {
+    ) -> AttemptResult {
         let end = tokio::time::sleep(self.config.links.dkg_timeout);
         tokio::pin!(end);
         let mut ticks = tokio::time::interval(TICK);
@@ -353,14 +363,14 @@ impl KeyLifecycle {
             tokio::select! {
                 () = self.stopping.cancelled() => return Err(None),
                 () = stop.cancelled() => return Err(Some(cancelled())),
-                () = &mut end => return Ok(Err(too_late(running))),
+                () = &mut end => return Ok(Err(timeout_failure(running))),
                 Some((number, progress)) = heard.recv() => {
-                    if let Err(failure) = self.take_progress_of(id, running, number, progress).await {
+                    if let Err(failure) = self.record_reshare_progress(id, running, number, progress).await {
                         return Ok(Err(failure));
                     }
                 }
                 _ = ticks.tick() => {
-                    if let Err(failure) = self.look_around(running) {
+                    if let Err(failure) = self.check_participants(running) {
                         return Ok(Err(failure));
                     }
                 }
@@ -368,17 +378,17 @@ impl KeyLifecycle {
         }
     }
 
-    async fn take_progress_of(
+    async fn record_reshare_progress(
         self: &Arc<Self>,
-        id: &OrderId,
-        running: &mut Running,
+        id: &OperationId,
+        running: &mut RunningAttempt,
         number: u16,
         progress: v1::ReshareProgress,
     ) -> Result<(), Failure> {
         if !running.boots.contains_key(&number) {
             return Ok(());
         }
-        self.show_key(id, &running.name, |key| {
+        self.update_key_status(id, &running.name, |key| {
             let stage = progress.stage.as_str();
             if matches!(stage, "round1" | "round2" | "round3") {
                 stage.clone_into(&mut key.stage);
@@ -395,12 +405,16 @@ impl KeyLifecycle {
             }
         }
         if !progress.evidence.is_empty() {
-            self.keep_evidence(Some(number), None, progress.evidence.clone()).await;
+            self.record_evidence(Some(number), None, progress.evidence.clone()).await;
         }
         if !progress.certificate.is_empty()
-            && let Err(failure) = self.take_certificate(&progress.certificate).await
+            && let Err(failure) = self.accept_certificate(&progress.certificate).await
         {
-            tracing::warn!(node = number, reason = failure.message, "a certificate was not taken");
+            tracing::warn!(
+                node = number,
+                reason = failure.message,
+                "failed to process a certificate"
+            );
         }
         if progress.stage != "aborted" || running.parts.contains_key(&number) {
             return Ok(());
@@ -408,8 +422,9 @@ impl KeyLifecycle {
         Err(named(number, progress.failure.unwrap_or_default()))
     }
 
-    /// Ends an attempt whose session a node has lost; hands the parts over if the nodes do not get them to each other.
-    fn look_around(self: &Arc<Self>, running: &mut Running) -> Result<(), Failure> {
+    /// Fails an attempt if a node has lost its session, and sends the certificate parts if the
+    /// nodes have not exchanged them in time.
+    fn check_participants(self: &Arc<Self>, running: &mut RunningAttempt) -> Result<(), Failure> {
         for (number, boot) in &running.boots {
             if running.parts.contains_key(number) {
                 continue;
@@ -421,20 +436,20 @@ impl KeyLifecycle {
                 continue;
             }
             let since = *running.gone.entry(*number).or_insert_with(Instant::now);
-            if link.is_some() || since.elapsed() >= COME_BACK {
+            if link.is_some() || since.elapsed() >= RECONNECT_GRACE {
                 let message = format!("node {number} left during the ceremony");
                 return Err(refuse(FailureCode::Unavailable, message, "see its log"));
             }
         }
         let waited = running.complete.map(|since| since.elapsed());
-        if !running.handed && waited.is_some_and(|waited| waited >= HAND_OVER) {
+        if !running.handed && waited.is_some_and(|waited| waited >= PART_EXCHANGE_GRACE) {
             running.handed = true;
-            self.hand_parts(running);
+            self.send_certificate_parts(running);
         }
         Ok(())
     }
 
-    fn hand_parts(self: &Arc<Self>, running: &Running) {
+    fn send_certificate_parts(self: &Arc<Self>, running: &RunningAttempt) {
         let activate = v1::Activate {
             key_id: Bytes::copy_from_slice(&running.name),
             certificate: Bytes::new(),
@@ -449,19 +464,20 @@ impl KeyLifecycle {
                 let body = coordinator_frame::Body::Activate(activate);
                 match link.call(body, START_TIMEOUT).await {
                     Ok(node_frame::Body::ReshareProgress(progress)) => {
-                        lifecycle.hear_reshare(&link, progress);
+                        lifecycle.on_reshare_progress(&link, progress);
                     }
                     Ok(_) => {}
                     Err(error) => {
-                        tracing::warn!(node = link.index(), %error, "parts of a certificate not taken");
+                        tracing::warn!(node = link.index(), %error, "failed to send certificate parts");
                     }
                 }
             });
         }
     }
 
-    /// Has everybody end an attempt, and waits a little for their word: a node whose session still runs may begin no other.
-    async fn stop_attempt(&self, running: &Running) {
+    /// Tells all participants to stop an attempt and waits briefly for their answers, because a
+    /// node cannot start a session while another is running.
+    async fn stop_attempt(&self, running: &RunningAttempt) {
         let numbers = running.boots.keys();
         let links = numbers.filter_map(|number| self.links.get(*number));
         let calls = links.map(|link| {
@@ -472,7 +488,7 @@ impl KeyLifecycle {
             };
             async move {
                 let body = coordinator_frame::Body::StopReshare(stop);
-                // A node that does not hear of it gives up when its own time is over.
+                // A node that misses this aborts at its own timeout.
                 let _unheard = link.call(body, STOP_TIMEOUT).await;
             }
         });

@@ -1,5 +1,5 @@
-//! What is looked at again and again: nodes that are behind or ahead, keys that have ended, orders that nobody completes, refreshes
-//! that are due, nodes that came back from a backup.
+//! Periodic reconciliation: nodes that are behind or ahead, retired keys, expired operations, due
+//! refreshes, and nodes restored from a backup.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -7,79 +7,80 @@ use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
-use super::{KeyName, sharings::stated};
+use super::{KeyIdBytes, sharings::reported_sharing};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link};
 
-/// Between two looks.
+/// Interval between reconciliation passes.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Between two looks at keys that the store does not know, and at certificates that nodes lack.
-const UNKNOWN_KEYS: Duration = Duration::from_secs(10);
-/// How long a node may take to attest what it knows of another, or to take that in.
+/// Interval between checks for keys missing from the store and certificates missing from nodes.
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
+/// Timeout for a node to attest another node's state, or to process such attestations.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl KeyLifecycle {
-    /// Looks after keys and nodes until shutdown.
-    pub(in crate::engine::key_lifecycle) async fn tend(self: Arc<Self>) {
+    /// Reconciles keys and nodes until shutdown.
+    pub(in crate::engine::key_lifecycle) async fn reconcile(self: Arc<Self>) {
         let mut looked = tokio::time::Instant::now();
         loop {
             tokio::select! {
                 () = tokio::time::sleep(PAUSE) => {}
-                () = self.signing.behind() => {}
+                () = self.signing.certificate_missing() => {}
                 () = self.stopping.cancelled() => return,
             }
-            for (number, name) in self.signing.take_behind() {
+            for (number, name) in self.signing.take_missing_certificates() {
                 if let (Some(link), Some(key)) = (self.links.get(number), self.keys.get(&name)) {
-                    self.bring_up_again(&link, &key).await;
+                    self.repair_node(&link, &key).await;
                 }
             }
             for link in self.links.all() {
-                self.tend_node(&link).await;
+                self.reconcile_node(&link).await;
             }
-            if looked.elapsed() > UNKNOWN_KEYS {
+            if looked.elapsed() > RECOVERY_INTERVAL {
                 for link in self.links.all() {
                     self.send_certificates(&link).await;
                 }
-                self.adopt_keys().await;
+                self.recover_keys().await;
                 looked = tokio::time::Instant::now();
             }
             if self.store.leads() {
-                self.expire_orders().await;
-                self.propose_refreshes().await;
+                self.expire_operations().await;
+                self.start_due_refreshes().await;
             }
         }
     }
 
-    /// Brings one node up to date, or this coordinator up to the node.
-    pub(in crate::engine) async fn tend_node(self: &Arc<Self>, link: &Arc<Link>) {
+    /// Brings a node up to date with the coordinator, or the coordinator with the node.
+    pub(in crate::engine) async fn reconcile_node(self: &Arc<Self>, link: &Arc<Link>) {
         let Some(status) = link.status() else { return };
         if !status.catching_up.is_empty() {
             self.attest(link, &status.catching_up).await;
         }
-        let ended = self.orders.ended_keys();
+        let ended = self.operations.retired_keys();
         let begun = tokio::time::Instant::now();
         for state in &status.keys {
-            // A node that answers nothing must not keep the others waiting, however much it claims. The next look goes on with it.
+            // An unresponsive node must not delay the others, however many keys it reports. The
+            // next pass continues with it.
             if begun.elapsed() > NODE_TIMEOUT {
                 return;
             }
-            let Ok(name) = <KeyName>::try_from(state.key_id.as_ref()) else {
+            let Ok(name) = <KeyIdBytes>::try_from(state.key_id.as_ref()) else {
                 continue;
             };
             let Some(key) = self.keys.get(&name) else {
                 continue;
             };
             if state.state == "conflict" {
-                self.note_stopped(&name, &key, link.index()).await;
+                self.alert_key_stopped(&name, &key, link.index()).await;
             }
-            let Some(place) = stated(link, &name) else {
+            let Some(place) = reported_sharing(link, &name) else {
                 continue;
             };
             if place > key.sharing().place() {
-                if let Err(failure) = self.learn_from(link, &name).await {
-                    tracing::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "a node is ahead and its history was not taken");
+                if let Err(failure) = self.catch_up_from(link, &name).await {
+                    tracing::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
                 }
             } else {
-                self.bring_up(link, &key).await;
+                self.update_node(link, &key).await;
             }
             if ended.contains_key(&name) && matches!(state.state.as_str(), "active" | "lost") {
                 self.retire_at(link, &name).await;
@@ -87,18 +88,18 @@ impl KeyLifecycle {
         }
     }
 
-    /// Takes up keys that the store does not know and enough nodes have.
-    pub(in crate::engine) async fn adopt_keys(self: &Arc<Self>) {
-        let mut claims: BTreeMap<KeyName, Vec<Arc<Link>>> = BTreeMap::new();
+    /// Recovers keys that enough nodes have but the store lacks.
+    pub(in crate::engine) async fn recover_keys(self: &Arc<Self>) {
+        let mut claims: BTreeMap<KeyIdBytes, Vec<Arc<Link>>> = BTreeMap::new();
         for link in self.links.all() {
             let status = link.status();
             let states = status.iter().flat_map(|status| &status.keys);
             for state in states.filter(|state| state.state != "pending") {
-                let Ok(name) = <KeyName>::try_from(state.key_id.as_ref()) else {
+                let Ok(name) = <KeyIdBytes>::try_from(state.key_id.as_ref()) else {
                     continue;
                 };
                 let generation = state.request_id.as_ref().try_into();
-                let known = generation.is_ok_and(|id| self.ceremonies.is_cared_for(&id));
+                let known = generation.is_ok_and(|id| self.ceremonies.needs_no_recovery(&id));
                 if self.keys.get(&name).is_none() && !known {
                     claims.entry(name).or_default().push(Arc::clone(&link));
                 }
@@ -108,17 +109,18 @@ impl KeyLifecycle {
             if links.len() < usize::from(self.cluster.threshold) {
                 continue;
             }
-            if let Err(failure) = self.adopt_unknown(&name, &links).await {
+            if let Err(failure) = self.recover_unknown_key(&name, &links).await {
                 tracing::warn!(
                     key = hex::encode(name),
                     reason = failure.message,
-                    "a key that nodes have was not taken up"
+                    "failed to recover a key from the nodes"
                 );
             }
         }
     }
 
-    /// Has every other node say what it knows of a node that came back from a backup, and passes that on.
+    /// Collects the other nodes' attestations about a node restored from a backup, and sends them
+    /// to it.
     async fn attest(&self, link: &Arc<Link>, challenge: &Bytes) {
         let others = self.links.all().into_iter();
         let others = others.filter(|other| other.index() != link.index());
@@ -133,7 +135,7 @@ impl KeyLifecycle {
                     Ok(node_frame::Body::Attestation(answer)) => Some(answer.signed),
                     Ok(_) => None,
                     Err(error) => {
-                        tracing::warn!(node = other.index(), %error, "no attestation about another node");
+                        tracing::warn!(node = other.index(), %error, "failed to get an attestation about another node");
                         None
                     }
                 }
@@ -148,16 +150,16 @@ impl KeyLifecycle {
             Ok(node_frame::Body::Status(status)) => link.note_status(status),
             Ok(_) => {}
             Err(error) => {
-                tracing::warn!(node = link.index(), %error, "a node that came back from a backup stays locked");
+                tracing::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
             }
         }
     }
 
-    async fn expire_orders(&self) {
+    async fn expire_operations(&self) {
         let now_ms = clock::now_ms();
-        for (id, status) in self.orders.statuses() {
+        for (id, status) in self.operations.statuses() {
             if status.state == "waiting" && status.expires_ms <= now_ms {
-                self.end_order(&id, "expired", None).await;
+                self.end_operation(&id, "expired", None).await;
             }
         }
     }

@@ -1,5 +1,5 @@
-//! An order to replace shares, key by key: the first alone if it makes the pair setups, the others several at a time, each with as
-//! many attempts as the order allows.
+//! Runs a refresh or reshare, key by key. The first key runs alone if it creates the pair setups;
+//! the others run concurrently, each with as many attempts as the operation allows.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,43 +19,43 @@ use quorate_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{KeyName, OrderId, has_ended, refuse, request_of};
+use super::{KeyIdBytes, OperationId, has_ended, refuse, request_of};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, error::from_store, keys::Key};
 
-/// Pause before the second attempt; every further one waits twice as long.
+/// Delay before the second attempt. It doubles for each further one.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause.
+/// Maximum delay between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// How long members may take to say that they hold a certificate before the key counts as done all the same.
-const ACK_PATIENCE: Duration = Duration::from_secs(15);
+/// Time to wait for members to acknowledge a certificate. After that the key counts as done anyway.
+const ACK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// By what right a ceremony takes place.
+/// The authority under which a reshare runs.
 #[derive(Clone, Debug)]
-pub(super) enum Right {
-    /// People's order.
-    Ordered(Arc<Plan>),
-    /// The policy's interval.
-    Standing {
-        /// Whether the pairs make new setups.
+pub(super) enum ReshareAuthority {
+    /// An operation signed by approvers.
+    Approved(Arc<Plan>),
+    /// The policy's refresh interval.
+    Scheduled {
+        /// Whether to create new pair setups.
         fresh_pairs: bool,
     },
 }
 
-impl Right {
-    /// The request of an attempt, as every node builds it as well.
+impl ReshareAuthority {
+    /// Builds the request of an attempt, exactly as every node does.
     fn request(
         &self,
         lifecycle: &KeyLifecycle,
-        id: &OrderId,
+        id: &OperationId,
         key: &Key,
         attempt: u32,
     ) -> Result<Request, Failure> {
         let roster = lifecycle.links.roster();
         let request = match self {
-            Self::Ordered(plan) => {
+            Self::Approved(plan) => {
                 reshare::ordered(plan, &key.row.name, &key.package, attempt, roster)?
             }
-            Self::Standing { fresh_pairs } => {
+            Self::Scheduled { fresh_pairs } => {
                 let dealers: Vec<NodeId> = key.package.nodes().values().copied().collect();
                 let attempt = quorate_core::id::Attempt(attempt);
                 reshare::refresh(
@@ -71,52 +71,56 @@ impl Right {
         Ok(request)
     }
 
-    /// The attempts that are allowed.
-    fn attempts(&self, key: &KeyName) -> Option<(u32, u32)> {
+    /// Returns the first and last attempt number allowed.
+    fn attempts(&self, key: &KeyIdBytes) -> Option<(u32, u32)> {
         match self {
-            Self::Ordered(plan) => {
+            Self::Approved(plan) => {
                 let one: Option<&ReshareKey> = plan.keys.iter().find(|one| one.key.key == *key);
                 one.map(|one| (one.first, one.last))
             }
-            Self::Standing { .. } => Some((1, STANDING_ATTEMPTS)),
+            Self::Scheduled { .. } => Some((1, STANDING_ATTEMPTS)),
         }
     }
 }
 
 impl KeyLifecycle {
-    /// Carries an order of people out.
+    /// Runs a refresh or reshare signed by approvers.
     pub(super) async fn run_reshares(
         self: Arc<Self>,
-        id: OrderId,
+        id: OperationId,
         plan: Arc<Plan>,
         stop: CancellationToken,
     ) {
-        let right = Right::Ordered(Arc::clone(&plan));
-        let mut names: Vec<KeyName> = plan.keys.iter().map(|one| one.key.key).collect();
+        let authority = ReshareAuthority::Approved(Arc::clone(&plan));
+        let mut names: Vec<KeyIdBytes> = plan.keys.iter().map(|one| one.key.key).collect();
         if plan.fresh_pairs && !names.is_empty() {
-            // The others keep the setups that this one makes.
+            // The other keys reuse the pair setups that the first one creates.
             let first = names.remove(0);
-            let done = self.run_key(&id, &first, &right, true, &stop).await;
+            let done = self.run_key(&id, &first, &authority, true, &stop).await;
             if !done {
-                let why = "the key before it was to make the pair setups, and failed";
+                let why = "the first key, which was to create the pair setups, failed";
                 for name in &names {
-                    self.fail_key(&id, name, refuse(FailureCode::Aborted, why, "see that key"))
-                        .await;
+                    self.fail_key(
+                        &id,
+                        name,
+                        refuse(FailureCode::Aborted, why, "see the failure of that key"),
+                    )
+                    .await;
                 }
                 names.clear();
             }
         }
         let runs: Vec<BoxFuture<'_, bool>> = names
             .iter()
-            .map(|name| self.run_key(&id, name, &right, false, &stop).boxed())
+            .map(|name| self.run_key(&id, name, &authority, false, &stop).boxed())
             .collect();
         join_all(runs).await;
-        self.finish_order(&id).await;
+        self.finish_operation(&id).await;
     }
 
-    /// Ends an order whose keys have all ended; one that a shutdown interrupts stays as it is.
-    pub(super) async fn finish_order(&self, id: &OrderId) {
-        let Some(status) = self.orders.status(id) else {
+    /// Ends an operation whose keys have all ended. One interrupted by a shutdown is left as it is.
+    pub(super) async fn finish_operation(&self, id: &OperationId) {
+        let Some(status) = self.operations.status(id) else {
             return;
         };
         if !status.keys.iter().all(has_ended) {
@@ -124,57 +128,58 @@ impl KeyLifecycle {
         }
         let failed = status.keys.iter().find(|key| key.stage == "failed");
         match failed {
-            None => self.end_order(id, "done", None).await,
-            Some(key) => self.end_order(id, "failed", key.failure.clone()).await,
+            None => self.end_operation(id, "done", None).await,
+            Some(key) => self.end_operation(id, "failed", key.failure.clone()).await,
         }
     }
 
-    async fn fail_key(&self, id: &OrderId, name: &KeyName, failure: Failure) {
+    async fn fail_key(&self, id: &OperationId, name: &KeyIdBytes, failure: Failure) {
         tracing::error!(
             key = hex::encode(name),
             reason = failure.message,
-            "the shares of a key were not replaced"
+            "failed to reshare a key"
         );
-        self.show_key(id, name, |key| {
+        self.update_key_status(id, name, |key| {
             "failed".clone_into(&mut key.stage);
             key.failure = Some(failure);
             key.ended_ms = clock::now_ms();
         });
-        if let Err(error) = self.store_order(id).await {
-            tracing::error!(order = hex::encode(id), %error, "the state of an order was not stored");
+        if let Err(error) = self.store_operation(id).await {
+            tracing::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
         }
     }
 
-    /// One key of an order: true if its shares have been replaced.
+    /// Reshares one key of an operation. Returns true if its shares were replaced.
     pub(super) async fn run_key(
         self: &Arc<Self>,
-        id: &OrderId,
-        name: &KeyName,
-        right: &Right,
+        id: &OperationId,
+        name: &KeyIdBytes,
+        authority: &ReshareAuthority,
         makes_pairs: bool,
         stop: &CancellationToken,
     ) -> bool {
-        let Some(known) = self.orders.key(id, name) else {
+        let Some(known) = self.operations.key(id, name) else {
             return false;
         };
         if has_ended(&known) {
             return known.stage == "done";
         }
-        let _pairs = if makes_pairs { Some(self.orders.pairs.lock().await) } else { None };
-        let Ok(slot) = self.orders.slots.acquire().await else {
+        let _pairs = if makes_pairs { Some(self.operations.pairs.lock().await) } else { None };
+        let Ok(slot) = self.operations.slots.acquire().await else {
             return false;
         };
-        let tried = self.try_key(id, name, right, &known, stop).await;
-        // The next key begins at once, and one write stores the end of this one and its beginning.
+        let tried = self.try_key(id, name, authority, &known, stop).await;
+        // Let the next key start at once, so that one write stores both its start and this key's
+        // end.
         drop(slot);
         match tried {
             Ok(()) => {
-                self.show_key(id, name, |key| {
+                self.update_key_status(id, name, |key| {
                     "done".clone_into(&mut key.stage);
                     key.ended_ms = clock::now_ms();
                 });
-                if let Err(error) = self.store_order(id).await {
-                    tracing::error!(order = hex::encode(id), %error, "the state of an order was not stored");
+                if let Err(error) = self.store_operation(id).await {
+                    tracing::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
                 }
                 true
             }
@@ -182,23 +187,25 @@ impl KeyLifecycle {
                 self.fail_key(id, name, failure).await;
                 false
             }
-            // The service stops: after the restart it goes on where it is.
+            // The coordinator is shutting down and resumes from here after the restart.
             Err(None) => false,
         }
     }
 
     async fn try_key(
         self: &Arc<Self>,
-        id: &OrderId,
-        name: &KeyName,
-        right: &Right,
+        id: &OperationId,
+        name: &KeyIdBytes,
+        authority: &ReshareAuthority,
         known: &v1::OrderKey,
         stop: &CancellationToken,
     ) -> Result<(), Option<Failure>> {
-        let unknown = || refuse(FailureCode::Unknown, "the key is not here", "list the keys");
+        let unknown =
+            || refuse(FailureCode::Unknown, "key not found in the cluster", "list the keys");
         let epoch = known.epoch;
-        let (first, last) = right.attempts(name).ok_or_else(unknown)?;
-        // An attempt that a restart interrupted may still be running at the nodes; it is listened to again, and not begun again.
+        let (first, last) = authority.attempts(name).ok_or_else(unknown)?;
+        // An attempt interrupted by a restart may still be running on the nodes, so it is rejoined
+        // under the same number.
         let interrupted = !matches!(known.stage.as_str(), "" | "queued") && known.attempt > 0;
         let mut attempt =
             if interrupted { known.attempt } else { self.next_attempt(name, epoch).max(first) };
@@ -208,43 +215,42 @@ impl KeyLifecycle {
         loop {
             let key = self.keys.get(name).ok_or_else(unknown)?;
             if key.package.epoch().0 >= epoch {
-                return self.settle_key(id, &key, epoch).await.map_err(Some);
+                return self.await_acknowledgements(id, &key, epoch).await.map_err(Some);
             }
             if attempt > last {
-                let message =
-                    format!("the attempts that are allowed are used up, {first} to {last}");
+                let message = format!("all allowed attempts, {first} to {last}, are used up");
                 let failure = refuse(
                     FailureCode::Aborted,
                     message,
-                    "look at the failure of the last attempt, then have a new order signed",
+                    "check the failure of the last attempt, then sign a new key operation",
                 );
-                let last = self.orders.key(id, name).and_then(|key| key.failure);
+                let last = self.operations.key(id, name).and_then(|key| key.failure);
                 let reasons = last.map(|last| last.message);
                 return Err(Some(failure.reasons(reasons)));
             }
-            let request = right.request(self, id, &key, attempt)?;
-            self.await_present(&request, right, stop).await?;
+            let request = authority.request(self, id, &key, attempt)?;
+            self.await_participants(&request, authority, stop).await?;
             let request = self.choose_possession_proofs(&key, request, refused_with_proofs)?;
-            // The number is used up from here on, whatever happens.
-            self.show_key(id, name, |one| {
+            // From here on the attempt number is used up, whatever happens.
+            self.update_key_status(id, name, |one| {
                 one.attempt = attempt;
                 "started".clone_into(&mut one.stage);
                 one.started_ms = clock::now_ms();
                 one.nodes = self.nodes_of(&request);
             });
-            self.store_order(id).await.map_err(from_store)?;
-            match self.attempt(id, right, &key, &request, stop).await? {
+            self.store_operation(id).await.map_err(from_store)?;
+            match self.attempt(id, authority, &key, &request, stop).await? {
                 Ok(()) => {}
                 Err(failure) => {
                     if failure.code() == FailureCode::Version {
                         refused_with_proofs = Some(request.has_possession_proofs());
                     }
-                    tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "an attempt to replace the shares failed");
-                    self.show_key(id, name, |one| {
+                    tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
+                    self.update_key_status(id, name, |one| {
                         "queued".clone_into(&mut one.stage);
                         one.failure = Some(failure);
                     });
-                    self.store_order(id).await.map_err(from_store)?;
+                    self.store_operation(id).await.map_err(from_store)?;
                     attempt = self.next_attempt(name, epoch).max(attempt.saturating_add(1));
                     tokio::select! {
                         () = tokio::time::sleep(pause) => {}
@@ -257,9 +263,10 @@ impl KeyLifecycle {
         }
     }
 
-    /// Adds proofs of possession to a request unless a connected node or, as the nodes report, another coordinator could not read them.
-    /// An absent node does not count: proofs matter
-    /// most when a compromised node is removed. If the key or its nodes require proofs, only the participants count.
+    /// Adds proofs of possession to a request unless a connected node or, as the nodes report,
+    /// another coordinator could not read them. An absent node does not count: proofs matter most
+    /// when a compromised node is removed. If the key or its nodes require proofs, only the
+    /// participants count.
     ///
     /// # Errors
     /// `VERSION` if proofs are required and a participant cannot read them.
@@ -299,10 +306,15 @@ impl KeyLifecycle {
         Ok(request)
     }
 
-    /// The lowest attempt of an epoch that no order is known to have used. What the nodes say they have signed counts as far as so many
-    /// members say it that one of them is honest: a single one could otherwise claim that all the numbers are used up.
-    pub(in crate::engine::key_lifecycle) fn next_attempt(&self, name: &KeyName, epoch: u32) -> u32 {
-        let own = self.orders.next_attempt(name, epoch);
+    /// Returns the lowest attempt of an epoch that is not known to be used. An attempt reported by
+    /// nodes counts only if a threshold of members report it, so that one is honest; otherwise a
+    /// single node could claim that all numbers are used up.
+    pub(in crate::engine::key_lifecycle) fn next_attempt(
+        &self,
+        name: &KeyIdBytes,
+        epoch: u32,
+    ) -> u32 {
+        let own = self.operations.next_attempt(name, epoch);
         let Some(key) = self.keys.get(name) else {
             return own;
         };
@@ -321,25 +333,30 @@ impl KeyLifecycle {
         own.max(believed.map_or(0, |attempt| attempt.saturating_add(1)))
     }
 
-    /// Waits until the members say that they hold the certificate, and new ones have been told what was spent; those that do not are told
-    /// again for as long as it takes.
-    async fn settle_key(&self, id: &OrderId, key: &Key, epoch: u32) -> Result<(), Failure> {
+    /// Waits until the members acknowledge the certificate and new members have caught up on past
+    /// spending. After the timeout, reconciliation keeps retrying the rest.
+    async fn await_acknowledgements(
+        &self,
+        id: &OperationId,
+        key: &Key,
+        epoch: u32,
+    ) -> Result<(), Failure> {
         let sharing = key.sharing();
         if sharing.epoch.0 > epoch {
-            // Overtaken by a later order; this one was carried out before, or is no more to be.
+            // Superseded by a later operation: this one has already run, or no longer can.
             return Ok(());
         }
         let name = key.id();
-        self.show_key(id, &name, |one| {
+        self.update_key_status(id, &name, |one| {
             "certified".clone_into(&mut one.stage);
             one.attempt = sharing.attempt.0;
             one.sharing = Some(reshare::sharing_to_wire(reshare::sharing_of(&key.package)));
         });
         let begun = std::time::Instant::now();
         loop {
-            let more = self.orders.acked(&name).notified();
+            let more = self.operations.acked(&name).notified();
             let acked = self.acked(&name, sharing.place());
-            self.show_key(id, &name, |one| {
+            self.update_key_status(id, &name, |one| {
                 for node in &mut one.nodes {
                     node.acked = acked.contains(&node.node);
                     node.connected = self.is_connected(node.node);
@@ -354,11 +371,11 @@ impl KeyLifecycle {
             if missing.is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() >= ACK_PATIENCE {
-                tracing::warn!(key = %key.row.name, nodes = ?missing, "these members have not taken the new sharing yet; they are told again when they come");
+            if begun.elapsed() >= ACK_TIMEOUT {
+                tracing::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
                 return Ok(());
             }
-            // A status can tell as well, and wakes nobody.
+            // Poll as well, because a node's status can also acknowledge and does not notify.
             let _look_again = tokio::time::timeout(Duration::from_millis(50), more).await;
         }
     }
@@ -367,7 +384,8 @@ impl KeyLifecycle {
         u16::try_from(node).is_ok_and(|index| self.links.get(index).is_some())
     }
 
-    /// Everybody who has to do with a request, as shown: dealers, new members, and those who only lose their share.
+    /// Describes every node involved in a request: dealers, new members, and members that only lose
+    /// their share.
     fn nodes_of(&self, request: &Request) -> Vec<v1::OrderNode> {
         let roster = self.links.roster();
         let mut nodes: Vec<NodeId> = request.participants().into_iter().collect();

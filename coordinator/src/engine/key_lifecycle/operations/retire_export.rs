@@ -1,4 +1,4 @@
-//! Orders that end a key's use: taken out of use, or handed out.
+//! Key operations that end a key's use: retirement and export.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -8,7 +8,7 @@ use quorate_policy::statement::{Exportation, Retirement};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use tokio_util::sync::CancellationToken;
 
-use super::{KeyName, OrderId, refuse};
+use super::{KeyIdBytes, OperationId, refuse};
 use crate::{
     clock,
     engine::key_lifecycle::KeyLifecycle,
@@ -16,16 +16,16 @@ use crate::{
     links::{CallError, Link},
 };
 
-/// Between two rounds of asking nodes whose operators have not consented.
+/// Interval between export requests to nodes whose operators have not consented.
 const EXPORT_PAUSE: Duration = Duration::from_secs(2);
-/// How long a node may take to judge and store such an order.
+/// Timeout for a node to verify and store a retirement or export.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl KeyLifecycle {
-    /// Marks the keys that people have ordered to sign no more, or that were handed out.
-    pub(in crate::engine::key_lifecycle) fn end_keys(&self) {
-        let mut names: BTreeSet<KeyName> = self.orders.ended_keys().into_keys().collect();
-        names.extend(self.orders.exported_keys());
+    /// Marks retired and exported keys as ended.
+    pub(in crate::engine::key_lifecycle) fn mark_ended_keys(&self) {
+        let mut names: BTreeSet<KeyIdBytes> = self.operations.retired_keys().into_keys().collect();
+        names.extend(self.operations.exported_keys());
         for name in names {
             if let Some(key) = self.keys.get(&name).filter(|key| !key.ended) {
                 let ended = Key { ended: true, ..Key::clone(&key) };
@@ -34,8 +34,8 @@ impl KeyLifecycle {
         }
     }
 
-    pub(super) async fn run_retirement(self: Arc<Self>, id: OrderId, matter: Retirement) {
-        self.end_keys();
+    pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, matter: Retirement) {
+        self.mark_ended_keys();
         let name = matter.key.key;
         let told = self.holders(&name).into_iter().map(|link| {
             let lifecycle = &self;
@@ -51,17 +51,17 @@ impl KeyLifecycle {
             }
         });
         let nodes = join_all(told).await;
-        self.show_key(&id, &name, |key| {
+        self.update_key_status(&id, &name, |key| {
             "done".clone_into(&mut key.stage);
             key.nodes = nodes;
             key.ended_ms = clock::now_ms();
         });
-        self.end_order(&id, "done", None).await;
+        self.end_operation(&id, "done", None).await;
     }
 
-    /// Shows a node that a key has been taken out of use; true if it has taken note.
-    pub(super) async fn retire_at(&self, link: &Link, name: &KeyName) -> bool {
-        let ended = self.orders.ended_keys();
+    /// Sends a key's retirement to a node. Returns true if the node acknowledged it.
+    pub(super) async fn retire_at(&self, link: &Link, name: &KeyIdBytes) -> bool {
+        let ended = self.operations.retired_keys();
         let Some(statements) = ended.get(name).cloned() else {
             return false;
         };
@@ -70,43 +70,44 @@ impl KeyLifecycle {
             Ok(node_frame::Body::KeyState(_)) => true,
             Ok(_) => false,
             Err(error) => {
-                tracing::warn!(node = link.index(), %error, "the end of a key was not taken note of");
+                tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
                 false
             }
         }
     }
 
-    /// The connected members of a key.
-    fn holders(&self, name: &KeyName) -> Vec<Arc<Link>> {
+    /// Returns the connected members of a key.
+    fn holders(&self, name: &KeyIdBytes) -> Vec<Arc<Link>> {
         let key = self.keys.get(name);
         let nodes = key.map(|key| key.package.nodes().clone()).unwrap_or_default();
         let links = nodes.values().filter_map(|node| self.links.by_node(node));
         links.collect()
     }
 
-    /// Gathers what the nodes give, as far as their own operators let them. The order waits for those until it expires or is cancelled.
+    /// Collects the shares of the nodes whose operators consent. Waits for the others until the
+    /// operation expires or is cancelled.
     pub(super) async fn run_export(
         self: Arc<Self>,
-        id: OrderId,
+        id: OperationId,
         matter: Exportation,
         stop: CancellationToken,
     ) {
         let name = matter.key.key;
         let needed = self.keys.get(&name).map_or(u16::MAX, |key| key.package.params().threshold());
         loop {
-            let Some(status) = self.orders.status(&id) else {
+            let Some(status) = self.operations.status(&id) else {
                 return;
             };
             let mut exported = status.exported;
-            let reasons = self.gather(&id, &name, &status.statements, &mut exported).await;
-            self.end_keys();
+            let reasons = self.collect_exports(&id, &name, &status.statements, &mut exported).await;
+            self.mark_ended_keys();
             if exported.len() >= usize::from(needed) {
-                self.show_key(&id, &name, |key| {
+                self.update_key_status(&id, &name, |key| {
                     "done".clone_into(&mut key.stage);
                     key.failure = None;
                     key.ended_ms = clock::now_ms();
                 });
-                return self.end_order(&id, "done", None).await;
+                return self.end_operation(&id, "done", None).await;
             }
             let failure = refuse(
                 FailureCode::NotYet,
@@ -115,17 +116,17 @@ impl KeyLifecycle {
                     exported.len(),
                     reasons.join("; ")
                 ),
-                "two operators of each node must let it, on its own machine",
+                "two operators of each node must consent, on that node's machine",
             );
             if status.expires_ms <= clock::now_ms() {
-                self.show_key(&id, &name, |key| {
+                self.update_key_status(&id, &name, |key| {
                     "failed".clone_into(&mut key.stage);
                     key.failure = Some(failure.clone());
                     key.ended_ms = clock::now_ms();
                 });
-                return self.end_order(&id, "expired", Some(failure)).await;
+                return self.end_operation(&id, "expired", Some(failure)).await;
             }
-            self.show_key(&id, &name, |key| key.failure = Some(failure));
+            self.update_key_status(&id, &name, |key| key.failure = Some(failure));
             tokio::select! {
                 () = tokio::time::sleep(EXPORT_PAUSE) => {}
                 () = stop.cancelled() => return,
@@ -134,17 +135,17 @@ impl KeyLifecycle {
         }
     }
 
-    /// Asks every member once that has given nothing yet; what is new is stored before anything follows from it. The reasons of the
-    /// others.
-    async fn gather(
+    /// Asks each member that has not exported yet, and stores new shares before acting on them.
+    /// Returns the reasons of the members that gave none.
+    async fn collect_exports(
         &self,
-        id: &OrderId,
-        name: &KeyName,
+        id: &OperationId,
+        name: &KeyIdBytes,
         statements: &[Bytes],
         exported: &mut Vec<v1::Exported>,
     ) -> Vec<String> {
         let Some(key) = self.keys.get(name) else {
-            return vec!["the key is not here".to_owned()];
+            return vec!["key not found in the cluster".to_owned()];
         };
         let index = |link: &Link| {
             let index = key.package.index_of(&link.node());
@@ -167,7 +168,7 @@ impl KeyLifecycle {
                 Ok(node_frame::Body::Exported(part))
                     if part.key_id.as_ref() == name && part.index == index(&link) =>
                 {
-                    tracing::error!(node = number, key = %key.row.name, "alert: a node has handed its share of a key out");
+                    tracing::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
                     exported.push(part);
                     gave = true;
                 }
@@ -176,9 +177,9 @@ impl KeyLifecycle {
             }
         }
         if gave {
-            self.show(id, |status| status.exported.clone_from(exported));
-            if let Err(error) = self.store_order(id).await {
-                tracing::error!(order = hex::encode(id), %error, "a share that was handed out was not stored; it is asked for again");
+            self.update_status(id, |status| status.exported.clone_from(exported));
+            if let Err(error) = self.store_operation(id).await {
+                tracing::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
             }
             let detail = serde_json::json!({
                 "what": "export",
@@ -188,7 +189,7 @@ impl KeyLifecycle {
             });
             let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
             if let Err(error) = noted {
-                tracing::error!(%error, "an alert was not stored");
+                tracing::error!(%error, "failed to store an alert");
             }
         }
         reasons

@@ -1,5 +1,6 @@
-//! Refreshes that nobody has to order, by the policy's interval or after an import: proposed when they are due, permitted by every
-//! node on its own policy and clock, and reported when they do not happen.
+//! Scheduled refreshes, by the policy's interval or after an import. They need no approvers: the
+//! coordinator starts them when they are due, and every node checks them against its own policy and
+//! clock. An overdue refresh raises an alert.
 
 use std::{
     collections::BTreeSet,
@@ -11,23 +12,24 @@ use quorate_core::id::NodeId;
 use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
 use quorate_proto::v1;
 
-use super::{OrderId, SCHEDULED, reshares::Right};
+use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
 
-/// A refresh is overdue when a tenth of its interval has passed since it was due, and so many milliseconds at least.
+/// Minimum grace period, in milliseconds. A refresh is overdue once it is late by this and by a
+/// tenth of its interval.
 const GRACE_MS: u64 = 30_000;
-/// The least pause after a proposal that came to nothing, in milliseconds.
+/// Minimum delay after a failed scheduled refresh, in milliseconds.
 const PAUSE_MS: u64 = 60_000;
 
-/// When the shares of a key are to be replaced.
+/// The refresh schedule of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::key_lifecycle) struct Due {
+pub(in crate::engine::key_lifecycle) struct RefreshSchedule {
     pub(in crate::engine::key_lifecycle) every_ms: u64,
     pub(in crate::engine::key_lifecycle) due_ms: u64,
     pub(in crate::engine::key_lifecycle) overdue: bool,
 }
 
-impl Due {
+impl RefreshSchedule {
     fn new(every_ms: u64, since_ms: u64, now_ms: u64) -> Self {
         let due_ms = since_ms.saturating_add(every_ms);
         let grace_ms = (every_ms / 10).max(GRACE_MS);
@@ -36,28 +38,33 @@ impl Due {
 }
 
 impl KeyLifecycle {
-    /// When a key's shares are to be replaced: those of an imported key at once, others by the policy in force; `None` if it has no
-    /// interval for the key.
-    pub(in crate::engine::key_lifecycle) fn due(&self, key: &Key, now_ms: u64) -> Option<Due> {
+    /// Returns a key's refresh schedule: at once for an imported key, otherwise by the policy in
+    /// force. Returns `None` if the policy has no interval for the key.
+    pub(in crate::engine::key_lifecycle) fn refresh_schedule(
+        &self,
+        key: &Key,
+        now_ms: u64,
+    ) -> Option<RefreshSchedule> {
         if key.row.imported && key.package.epoch().0 == 0 && !key.ended {
-            return Some(Due::new(0, key.since_ms, now_ms));
+            return Some(RefreshSchedule::new(0, key.since_ms, now_ms));
         }
         let policy = self.governance.policy_at(now_ms).ok()?;
         let every = refresh_every(policy.document(), &key.id())?;
-        (!key.ended).then(|| Due::new(every.as_ms(), key.since_ms, now_ms))
+        (!key.ended).then(|| RefreshSchedule::new(every.as_ms(), key.since_ms, now_ms))
     }
 
-    /// Proposes the refreshes that are due and can take place, and raises an alert about those that are overdue.
-    pub(super) async fn propose_refreshes(self: &Arc<Self>) {
+    /// Starts the refreshes that are due and possible, and raises an alert for overdue ones.
+    pub(super) async fn start_due_refreshes(self: &Arc<Self>) {
         let now_ms = clock::now_ms();
-        let busy = self.orders.busy();
-        // Of the keys that one committee has, the first that is due makes new setups for all of them.
+        let busy = self.operations.busy();
+        // The first due key of a committee creates new pair setups for all of that committee's
+        // keys.
         let mut renewed: BTreeSet<Vec<NodeId>> = BTreeSet::new();
         for key in self.keys.all() {
-            let Some(due) = self.due(&key, now_ms) else {
+            let Some(due) = self.refresh_schedule(&key, now_ms) else {
                 continue;
             };
-            self.say_overdue(&key, due).await;
+            self.alert_if_overdue(&key, due).await;
             let name = key.id();
             let missing =
                 key.package.nodes().values().any(|node| self.links.by_node(node).is_none());
@@ -66,21 +73,21 @@ impl KeyLifecycle {
                 || busy.contains_key(&name)
                 || missing
                 || next > STANDING_ATTEMPTS
-                || self.failed_lately(&key, now_ms)
+                || self.failed_recently(&key, now_ms)
             {
                 continue;
             }
             let committee: Vec<NodeId> = key.package.nodes().values().copied().collect();
             let fresh_pairs = key.package.purpose().needs_pairs() && renewed.insert(committee);
-            self.propose(&key, fresh_pairs, now_ms).await;
+            self.start_refresh(&key, fresh_pairs, now_ms).await;
         }
     }
 
-    /// Whether a refresh of this sharing came to nothing a short while ago.
-    fn failed_lately(&self, key: &Key, now_ms: u64) -> bool {
+    /// Returns whether a scheduled refresh of this sharing failed recently.
+    fn failed_recently(&self, key: &Key, now_ms: u64) -> bool {
         let epoch = key.package.epoch().0.saturating_add(1);
         let name = key.id();
-        self.orders.statuses().iter().any(|(_, status)| {
+        self.operations.statuses().iter().any(|(_, status)| {
             let about = |one: &v1::OrderKey| one.key_id.as_ref() == name && one.epoch == epoch;
             status.kind == SCHEDULED
                 && status.keys.iter().any(about)
@@ -88,10 +95,10 @@ impl KeyLifecycle {
         })
     }
 
-    async fn say_overdue(&self, key: &Key, due: Due) {
+    async fn alert_if_overdue(&self, key: &Key, due: RefreshSchedule) {
         let name = key.id();
         let is_news = {
-            let mut said = self.orders.overdue.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut said = self.operations.overdue.lock().unwrap_or_else(PoisonError::into_inner);
             if due.overdue {
                 said.insert(name)
             } else {
@@ -110,12 +117,12 @@ impl KeyLifecycle {
             "due_ms": due.due_ms,
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            tracing::error!(%error, "an alert was not stored");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
-    async fn propose(self: &Arc<Self>, key: &Arc<Key>, fresh_pairs: bool, now_ms: u64) {
-        let mut id: OrderId = [0; 32];
+    async fn start_refresh(self: &Arc<Self>, key: &Arc<Key>, fresh_pairs: bool, now_ms: u64) {
+        let mut id: OperationId = [0; 32];
         if getrandom::fill(&mut id).is_err() {
             return;
         }
@@ -143,21 +150,21 @@ impl KeyLifecycle {
             updated_ms: now_ms,
             ..Default::default()
         };
-        self.note_order(id, None, status);
-        if let Err(error) = self.store_order(&id).await {
-            tracing::error!(%error, "a refresh was not stored");
-            self.orders.table().remove(&id);
+        self.track_operation(id, None, status);
+        if let Err(error) = self.store_operation(&id).await {
+            tracing::error!(%error, "failed to store a scheduled refresh");
+            self.operations.table().remove(&id);
             return;
         }
         tracing::info!(key = %key.row.name, "a refresh is due");
-        let Some((_, stop)) = self.orders.take_up(&id) else {
+        let Some((_, stop)) = self.operations.claim(&id) else {
             return;
         };
         let lifecycle = Arc::clone(self);
         self.tasks.spawn(async move {
-            let right = Right::Standing { fresh_pairs };
-            lifecycle.run_key(&id, &name, &right, fresh_pairs, &stop).await;
-            lifecycle.finish_order(&id).await;
+            let authority = ReshareAuthority::Scheduled { fresh_pairs };
+            lifecycle.run_key(&id, &name, &authority, fresh_pairs, &stop).await;
+            lifecycle.finish_operation(&id).await;
         });
     }
 }
@@ -169,11 +176,14 @@ mod tests {
     #[test]
     fn a_refresh_is_due_after_its_interval_and_overdue_a_while_later() {
         let day = 86_400_000;
-        let at = |now_ms| Due::new(day, 1_000, now_ms);
+        let at = |now_ms| RefreshSchedule::new(day, 1_000, now_ms);
         assert_eq!(at(0).due_ms, day + 1_000);
         assert!(!at(day + 1_000).overdue);
         assert!(!at(day + day / 10 + 1_000).overdue);
         assert!(at(day + day / 10 + 1_001).overdue);
-        assert!(!Due::new(10_000, 0, 40_000).overdue && Due::new(10_000, 0, 40_001).overdue);
+        assert!(
+            !RefreshSchedule::new(10_000, 0, 40_000).overdue
+                && RefreshSchedule::new(10_000, 0, 40_001).overdue
+        );
     }
 }

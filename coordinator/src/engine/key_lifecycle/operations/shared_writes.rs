@@ -1,20 +1,22 @@
-//! Storing one value that many tasks change: one write at a time, which serves everybody who asked before it began.
+//! Coalesces the writes of a value that many tasks change. One write runs at a time, and serves
+//! every caller that asked before it began.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Mutex;
 
-/// The writes of one value.
+/// The write queue of one value.
 #[derive(Debug, Default)]
 pub(super) struct SharedWrites {
-    /// How many were asked for.
+    /// The number of writes requested.
     asked: AtomicU64,
-    /// How many of them a write that succeeded has served.
+    /// The number of requests covered by a successful write.
     served: Mutex<u64>,
 }
 
 impl SharedWrites {
-    /// Returns when the value is stored as it was at this call, or later. `write` must read the value when it is polled, not before.
+    /// Returns when the value is stored as it was at this call, or later. `write` must read the
+    /// value when it is polled, not before.
     ///
     /// # Errors
     /// That of `write`.
@@ -38,7 +40,8 @@ mod tests {
 
     use super::*;
 
-    /// Five tasks count a value up and store it; one of the writes fails. What was written, and who was told that it is stored.
+    /// Runs five tasks that increment and store a value; write number `failing` fails. Returns the
+    /// values written, and whether each task succeeded.
     async fn five(failing: usize) -> (Vec<u8>, Vec<bool>) {
         let (writes, value, written) =
             (SharedWrites::default(), Cell::new(0), RefCell::new(Vec::new()));
@@ -56,12 +59,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_during_a_write_shares_the_next_one() {
+    async fn callers_during_a_write_share_the_next_one() {
         assert_eq!(five(0).await, (vec![1, 5], vec![true; 5]));
     }
 
     #[tokio::test]
-    async fn a_write_that_failed_serves_nobody() {
+    async fn a_failed_write_is_not_shared() {
         assert_eq!(five(2).await, (vec![1, 5, 5], vec![true, false, true, true, true]));
     }
 }

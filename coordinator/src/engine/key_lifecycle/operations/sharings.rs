@@ -1,7 +1,8 @@
-//! Certified sharings: taken in by the rules the nodes follow too, stored, and spread until everybody concerned has them.
+//! Certified sharings: accepts them by the same rules as the nodes, stores them, and delivers them
+//! to every node concerned.
 //!
-//! A certificate proves itself to whoever knows the sharing before it, so it does not matter who brings it. Only a certificate lets a
-//! node erase an old share, so it is worth chasing those who do not have it.
+//! Anyone who knows the previous sharing can verify a certificate, so its source does not matter. A
+//! node erases an old share only when it has the certificate, so delivery is retried.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +23,7 @@ use quorate_core::{
 };
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
-use super::{KeyName, refuse};
+use super::{KeyIdBytes, refuse};
 use crate::{
     clock,
     engine::key_lifecycle::KeyLifecycle,
@@ -32,17 +33,18 @@ use crate::{
     store::{KeyRow, KeyStage, KeyStep, SharingRow},
 };
 
-/// How long a node may take to store a certificate or to show a history.
+/// Timeout for a node to store a certificate or return a key's history.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node that makes many certificates may take to say that it has one, before it is shown another node's copy.
-const OWN_COPY: Duration = Duration::from_secs(1);
+/// Time that a node resharing many keys gets to acknowledge its own certificate, before it is sent
+/// another node's copy.
+const OWN_CERTIFICATE_GRACE: Duration = Duration::from_secs(1);
 
 fn malformed(message: String) -> Failure {
     refuse(FailureCode::Malformed, message, "see the node's log")
 }
 
-/// The sharing that a node's status names for a key.
-pub(super) fn stated(link: &Link, name: &KeyName) -> Option<(Epoch, Attempt)> {
+/// Returns the sharing that a node's status reports for a key.
+pub(super) fn reported_sharing(link: &Link, name: &KeyIdBytes) -> Option<(Epoch, Attempt)> {
     link.of_key(name, |key| {
         let sharing = key.sharing.as_ref()?;
         Some((Epoch(sharing.epoch), Attempt(sharing.attempt)))
@@ -50,29 +52,30 @@ pub(super) fn stated(link: &Link, name: &KeyName) -> Option<(Epoch, Attempt)> {
 }
 
 impl KeyLifecycle {
-    /// Takes a certificate in; one that is known, or lower than what is known, changes nothing.
+    /// Processes a certificate. One that is already known, or older, changes nothing.
     ///
     /// # Errors
-    /// `MALFORMED` if it does not hold, `STALE` if it does not continue what is known of the key.
-    pub(super) async fn take_certificate(self: &Arc<Self>, bytes: &Bytes) -> Result<(), Failure> {
-        let not_held = |error: &dyn core::fmt::Display| {
-            let message = format!("the certificate does not hold: {error}");
+    /// `MALFORMED` if it is invalid, `STALE` if it does not continue the key's known lineage.
+    pub(super) async fn accept_certificate(self: &Arc<Self>, bytes: &Bytes) -> Result<(), Failure> {
+        let invalid = |error: &dyn core::fmt::Display| {
+            let message = format!("the certificate is invalid: {error}");
             refuse(FailureCode::Malformed, message, "do not send it again")
         };
-        let name = Certificate::key_of(bytes).map_err(|error| not_held(&error))?;
+        let name = Certificate::key_of(bytes).map_err(|error| invalid(&error))?;
         let name = *name.as_bytes();
         let key = self.keys.get(&name).ok_or_else(crate::error::unknown)?;
-        // Every holder shows it when it has it.
+        // Every holder sends the certificate, so duplicates are common.
         let last = key.lineage.chain().last();
         if last.is_some_and(|last| last.encode() == *bytes) {
             return Ok(());
         }
         let known = Known::NOTHING.roster(self.links.roster()).package(&key.package);
         let certificate = Certificate::decode_known(bytes, &known);
-        let certificate = certificate.map_err(|error| not_held(&error))?;
+        let certificate = certificate.map_err(|error| invalid(&error))?;
         let sharing = certificate.sharing();
         let turn = {
-            let mut turns = self.orders.learning.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut turns =
+                self.operations.certificate_locks.lock().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(turns.entry(name).or_default())
         };
         let _one_at_a_time = turn.lock().await;
@@ -82,11 +85,12 @@ impl KeyLifecycle {
             Ok(learned) => learned,
             Err(refusal) => {
                 self.report_refusal(&key, &refusal).await;
-                if matches!(refusal, Refusal::Conflict { .. }) && self.is_new(&name, None) {
-                    self.show_conflict(&name, bytes);
+                if matches!(refusal, Refusal::Conflict { .. }) && self.is_new_conflict(&name, None)
+                {
+                    self.broadcast_conflict(&name, bytes);
                 }
                 let hint = match refusal {
-                    Refusal::Gap { .. } => "show the certificates in between first",
+                    Refusal::Gap { .. } => "send the intermediate certificates first",
                     _ => "follow docs/runbooks/key-fork.md",
                 };
                 return Err(refuse(FailureCode::Stale, refusal.to_string(), hint));
@@ -105,19 +109,21 @@ impl KeyLifecycle {
         self.store.add_sharing(row).await.map_err(from_store)?;
         if matches!(learned, Learned::Activated(_)) {
             tracing::warn!(key = %key.row.name, sharing = %sharing, "the shares of a key have been replaced");
-            self.take_into_use(key);
+            self.activate_sharing(key);
         } else {
-            // Certified beside the chain; what comes later may continue it.
+            // Certified on a side branch, which a later certificate may continue.
             self.keys.insert(Arc::new(key));
         }
         Ok(())
     }
 
-    /// Since when the nodes have a sharing of a key, or whichever they have: what the middle one of them says, or now. The next refresh is
-    /// due by it, also at a coordinator that has lost its store.
-    fn held_since(&self, name: &KeyName, place: Option<(Epoch, Attempt)>) -> u64 {
+    /// Returns the median of the times since which nodes report holding a sharing (any sharing, for
+    /// `None`), or now. The next refresh is scheduled from it, even if the coordinator has lost its
+    /// store.
+    fn held_since(&self, name: &KeyIdBytes, place: Option<(Epoch, Attempt)>) -> u64 {
         let links = self.links.all();
-        let holders = links.iter().filter(|link| place.is_none() || stated(link, name) == place);
+        let holders =
+            links.iter().filter(|link| place.is_none() || reported_sharing(link, name) == place);
         let said = holders.filter_map(|link| {
             link.of_key(name, |key| (key.since_ms != 0).then_some(key.since_ms))
         });
@@ -127,44 +133,45 @@ impl KeyLifecycle {
         said.get(said.len() / 2).map_or(now_ms, |said_ms| now_ms.min(*said_ms))
     }
 
-    /// Signs with a new sharing from now on, and spreads it.
-    fn take_into_use(self: &Arc<Self>, key: Key) {
+    /// Activates a new sharing for signing, and sends its certificate to the nodes.
+    fn activate_sharing(self: &Arc<Self>, key: Key) {
         let key = Arc::new(key);
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             let (lifecycle, key) = (Arc::clone(self), Arc::clone(&key));
-            let makes_it = self.makes_among_many(&key.id(), key.sharing().place(), link.index());
+            let makes_it = self.is_in_batch_attempt(&key.id(), key.sharing().place(), link.index());
             self.tasks.spawn(async move {
                 if makes_it {
                     let acked = lifecycle.await_ack(&key, link.index());
-                    let _late = tokio::time::timeout(OWN_COPY, acked).await;
+                    let _late = tokio::time::timeout(OWN_CERTIFICATE_GRACE, acked).await;
                 }
-                lifecycle.bring_up(&link, &key).await;
+                lifecycle.update_node(&link, &key).await;
                 lifecycle.signing.refill(&key, &link);
             });
         }
     }
 
-    /// Waits until a node has said that it holds the certificate of the key's sharing.
+    /// Waits until a node has acknowledged the certificate of the key's sharing.
     async fn await_ack(&self, key: &Key, number: u16) {
         let name = key.id();
         loop {
-            let more = self.orders.acked(&name).notified();
-            if self.place_of(&name, number) >= Some(key.sharing().place()) {
+            let more = self.operations.acked(&name).notified();
+            if self.sharing_at(&name, number) >= Some(key.sharing().place()) {
                 return;
             }
             more.await;
         }
     }
 
-    /// Whether this has not been said since the start.
-    fn is_new(&self, name: &KeyName, node: Option<u16>) -> bool {
-        let said = self.orders.contradicted.lock();
+    /// Records a conflict. Returns whether it was not yet reported since the process started.
+    fn is_new_conflict(&self, name: &KeyIdBytes, node: Option<u16>) -> bool {
+        let said = self.operations.reported_conflicts.lock();
         said.unwrap_or_else(PoisonError::into_inner).insert((*name, node))
     }
 
-    /// Shows every node a certificate that contradicts the one in use; each judges it for itself, and stops the key.
-    fn show_conflict(self: &Arc<Self>, name: &KeyName, certificate: &Bytes) {
+    /// Sends every node a certificate that conflicts with the active one. Each verifies it and
+    /// stops using the key.
+    fn broadcast_conflict(self: &Arc<Self>, name: &KeyIdBytes, certificate: &Bytes) {
         for link in self.links.all() {
             let activate = v1::Activate {
                 key_id: Bytes::copy_from_slice(name),
@@ -174,18 +181,19 @@ impl KeyLifecycle {
             self.tasks.spawn(async move {
                 let body = coordinator_frame::Body::Activate(activate);
                 if let Err(error) = link.call(body, NODE_TIMEOUT).await {
-                    tracing::warn!(node = link.index(), %error, "what a node says of a contradicting certificate");
+                    tracing::warn!(node = link.index(), %error, "the node returned an error for a conflicting certificate");
                 }
             });
         }
     }
 
-    /// Raises an alert, once, about a node that has stopped a key because its sharings contradict each other.
-    pub(super) async fn note_stopped(&self, name: &KeyName, key: &Key, node: u16) {
-        if !self.is_new(name, Some(node)) {
+    /// Raises an alert, once, for a node that has stopped using a key because of conflicting
+    /// sharings.
+    pub(super) async fn alert_key_stopped(&self, name: &KeyIdBytes, key: &Key, node: u16) {
+        if !self.is_new_conflict(name, Some(node)) {
             return;
         }
-        tracing::error!(key = %key.row.name, node, "alert: a node knows two certified sharings for one place, and signs with the key no more");
+        tracing::error!(key = %key.row.name, node, "alert: a node has two conflicting certified sharings and has stopped signing with the key");
         let detail = serde_json::json!({
             "what": "conflict",
             "key": hex::encode(name),
@@ -193,7 +201,7 @@ impl KeyLifecycle {
         });
         let noted = self.store.note("alert", None, detail, clock::now_ms());
         if let Err(error) = noted.await {
-            tracing::error!(%error, "an alert was not stored");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
@@ -201,7 +209,7 @@ impl KeyLifecycle {
         let is_due = match refusal {
             Refusal::Conflict { .. } => true,
             Refusal::Fork { .. } | Refusal::Unproven { .. } => {
-                let alerts = self.orders.refusal_alerts.lock();
+                let alerts = self.operations.refusal_alerts.lock();
                 let mut alerts = alerts.unwrap_or_else(PoisonError::into_inner);
                 alerts.insert(key.id(), key.sharing()) != Some(key.sharing())
             }
@@ -210,72 +218,79 @@ impl KeyLifecycle {
         if !is_due {
             return;
         }
-        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate contradicts what is certified; follow docs/runbooks/key-fork.md");
+        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate conflicts with the key's lineage; follow docs/runbooks/key-fork.md");
         let detail = serde_json::json!({
             "what": "contradicting certificate",
             "key": hex::encode(key.id()),
             "why": refusal.to_string(),
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            tracing::error!(%error, "an alert was not stored");
+            tracing::error!(%error, "failed to store an alert");
         }
     }
 
-    /// The nodes that have said that they hold the certificate of this place or a higher one.
-    pub(super) fn acked(&self, name: &KeyName, place: (Epoch, Attempt)) -> BTreeSet<u32> {
+    /// Returns the nodes that have acknowledged the certificate of this sharing or a later one.
+    pub(super) fn acked(&self, name: &KeyIdBytes, place: (Epoch, Attempt)) -> BTreeSet<u32> {
         let roster = self.links.roster();
         let numbers = roster.by_index().map(|(index, _)| index.get());
         numbers
-            .filter(|number| self.place_of(name, *number).is_some_and(|at| at >= place))
+            .filter(|number| self.sharing_at(name, *number).is_some_and(|at| at >= place))
             .map(u32::from)
             .collect()
     }
 
-    /// Where a node is with a key, as far as it has said: by its acknowledgements and its status.
-    fn place_of(&self, name: &KeyName, number: u16) -> Option<(Epoch, Attempt)> {
-        let acks = self.orders.acks.lock();
+    /// Returns a node's latest sharing of a key, from its acknowledgements and its status.
+    fn sharing_at(&self, name: &KeyIdBytes, number: u16) -> Option<(Epoch, Attempt)> {
+        let acks = self.operations.acks.lock();
         let acked = acks.unwrap_or_else(PoisonError::into_inner).get(&(*name, number)).copied();
-        let told = self.links.get(number).and_then(|link| stated(&link, name));
+        let told = self.links.get(number).and_then(|link| reported_sharing(&link, name));
         acked.max(told)
     }
 
-    pub(super) fn note_ack(&self, name: &KeyName, number: u16, sharing: Option<&v1::Sharing>) {
+    pub(super) fn record_ack(&self, name: &KeyIdBytes, number: u16, sharing: Option<&v1::Sharing>) {
         let Some(sharing) = sharing else { return };
         let place = (Epoch(sharing.epoch), Attempt(sharing.attempt));
-        let mut acks = self.orders.acks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acks = self.operations.acks.lock().unwrap_or_else(PoisonError::into_inner);
         let known = acks.entry((*name, number)).or_insert(place);
         *known = place.max(*known);
-        self.orders.acked(name).notify_waiters();
+        self.operations.acked(name).notify_waiters();
     }
 
-    /// Shows a node the certificates that it does not have, lowest first. Nodes that have no record of the key have no use for them.
-    pub(super) async fn bring_up(&self, link: &Link, key: &Key) {
-        if let Some(place) = self.place_of(&key.id(), link.index())
-            && !self.show_certificates(link, key, place).await
+    /// Sends a node the certificates it lacks, oldest first. Skips nodes without a record of the
+    /// key.
+    pub(super) async fn update_node(&self, link: &Link, key: &Key) {
+        if let Some(place) = self.sharing_at(&key.id(), link.index())
+            && !self.send_sharing_certificates(link, key, place).await
         {
-            self.bring_up_again(link, key).await;
+            self.repair_node(link, key).await;
         }
     }
 
-    /// As [`KeyLifecycle::bring_up`], for a node that says itself that something is missing: what it acknowledged before does not count, and
-    /// it is shown all of its own epoch, where it may be beside the chain. If that is not enough, it is on a deeper fork and is shown the
-    /// whole chain.
-    pub(super) async fn bring_up_again(&self, link: &Link, key: &Key) {
-        self.orders
+    /// Like [`Self::update_node`], for a node that reports a missing certificate. Discards its
+    /// acknowledgements and sends all certificates from its own epoch on, in case it is on a side
+    /// branch. If that is not enough, it is on a deeper fork and gets the whole chain.
+    pub(super) async fn repair_node(&self, link: &Link, key: &Key) {
+        self.operations
             .acks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(&(key.id(), link.index()));
-        let (epoch, _) = stated(link, &key.id()).unwrap_or_default();
+        let (epoch, _) = reported_sharing(link, &key.id()).unwrap_or_default();
         let below = (epoch.min(key.sharing().epoch), Attempt(0));
         let origin = (Epoch(0), Attempt(0));
-        if !self.show_certificates(link, key, below).await && below != origin {
-            self.show_certificates(link, key, origin).await;
+        if !self.send_sharing_certificates(link, key, below).await && below != origin {
+            self.send_sharing_certificates(link, key, origin).await;
         }
     }
 
-    /// False if the node refused one because it does not know what that one continues.
-    async fn show_certificates(&self, link: &Link, key: &Key, place: (Epoch, Attempt)) -> bool {
+    /// Sends the certificates after `place`. Returns false if the node refused one because it lacks
+    /// the predecessor.
+    async fn send_sharing_certificates(
+        &self,
+        link: &Link,
+        key: &Key,
+        place: (Epoch, Attempt),
+    ) -> bool {
         let name = key.id();
         let missing = key.above(place);
         if missing.is_empty() {
@@ -283,7 +298,7 @@ impl KeyLifecycle {
         }
         let entry = (name, link.index());
         let free =
-            self.orders.spreading.lock().unwrap_or_else(PoisonError::into_inner).insert(entry);
+            self.operations.deliveries.lock().unwrap_or_else(PoisonError::into_inner).insert(entry);
         if !free {
             return true;
         }
@@ -300,22 +315,22 @@ impl KeyLifecycle {
             let body = coordinator_frame::Body::Activate(activate);
             match link.call(body, NODE_TIMEOUT).await {
                 Ok(node_frame::Body::ReshareProgress(progress)) => {
-                    self.note_ack(&name, link.index(), progress.sharing.as_ref());
+                    self.record_ack(&name, link.index(), progress.sharing.as_ref());
                 }
                 Ok(_) => break,
                 Err(error) => {
-                    tracing::warn!(node = link.index(), key = %key.row.name, %error, "a certificate was not taken; it is shown again");
+                    tracing::warn!(node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
                     known = !matches!(&error, CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate);
                     break;
                 }
             }
         }
-        self.orders.spreading.lock().unwrap_or_else(PoisonError::into_inner).remove(&entry);
+        self.operations.deliveries.lock().unwrap_or_else(PoisonError::into_inner).remove(&entry);
         known
     }
 
-    /// The public history of a key, for a node that has no record of it.
-    pub(super) fn chain_of(&self, key: &Key) -> v1::Chain {
+    /// Returns the public history of a key, for a node that has no record of it.
+    pub(super) fn history_of(&self, key: &Key) -> v1::Chain {
         let chain = key.lineage.chain().iter();
         v1::Chain {
             key_id: Bytes::copy_from_slice(&key.id()),
@@ -328,26 +343,26 @@ impl KeyLifecycle {
         }
     }
 
-    async fn ask_chain(&self, link: &Link, name: &KeyName) -> Result<v1::Chain, Failure> {
+    async fn fetch_history(&self, link: &Link, name: &KeyIdBytes) -> Result<v1::Chain, Failure> {
         let query = v1::ChainQuery { key_id: Bytes::copy_from_slice(name) };
         let answer = link.call(coordinator_frame::Body::ChainQuery(query), NODE_TIMEOUT).await;
         match answer {
             Ok(node_frame::Body::Chain(chain)) => Ok(chain),
-            Ok(_) => Err(malformed("an answer of the wrong kind".to_owned())),
+            Ok(_) => Err(malformed("unexpected response type".to_owned())),
             Err(error) => Err(malformed(error.to_string())),
         }
     }
 
-    /// Whether a dealer brought a key, as one of the first `threshold` members that answer says: one of so many is honest, and a warning
-    /// too many is the smaller harm.
-    pub(in crate::engine::key_lifecycle) async fn is_said_imported(
+    /// Returns whether any of the first `threshold` members to answer reports the key as imported.
+    /// One of them is honest, and a false warning is the lesser harm.
+    pub(in crate::engine::key_lifecycle) async fn is_reported_imported(
         &self,
-        name: &KeyName,
+        name: &KeyIdBytes,
         members: &[Arc<Link>],
         threshold: u16,
     ) -> bool {
         let mut answers: FuturesUnordered<_> =
-            members.iter().map(|link| self.ask_chain(link, name)).collect();
+            members.iter().map(|link| self.fetch_history(link, name)).collect();
         let mut denials = 0_u16;
         while denials < threshold
             && let Some(answer) = answers.next().await
@@ -361,32 +376,33 @@ impl KeyLifecycle {
         false
     }
 
-    /// Asks a node that is ahead for the certificates that are missing here: the store is an older copy, or a certificate was formed
-    /// that nobody brought.
-    pub(super) async fn learn_from(
+    /// Fetches missing certificates from a node that is ahead, because the store is an older copy
+    /// or a certificate never reached the coordinator.
+    pub(super) async fn catch_up_from(
         self: &Arc<Self>,
         link: &Link,
-        name: &KeyName,
+        name: &KeyIdBytes,
     ) -> Result<(), Failure> {
-        let chain = self.ask_chain(link, name).await?;
+        let chain = self.fetch_history(link, name).await?;
         for certificate in &chain.certificates {
-            self.take_certificate(certificate).await?;
+            self.accept_certificate(certificate).await?;
         }
         Ok(())
     }
 
-    /// Takes up a key that the store does not know: it was lost or is an older copy. The record of the key is believed only if more
-    /// than half of those who made it show the same one, and only with the certificate of all of them.
-    pub(super) async fn adopt_unknown(
+    /// Recovers a key that the store lacks because it was lost or is an older copy. The key's
+    /// public package is trusted only if more than half of the original members return the same
+    /// one, and only with a certificate from all of them.
+    pub(super) async fn recover_unknown_key(
         self: &Arc<Self>,
-        name: &KeyName,
+        name: &KeyIdBytes,
         links: &[Arc<Link>],
     ) -> Result<(), Failure> {
         let mut shown: BTreeMap<Bytes, Vec<v1::Chain>> = BTreeMap::new();
         for link in links {
-            if let Ok(chain) = self.ask_chain(link, name).await {
+            if let Ok(chain) = self.fetch_history(link, name).await {
                 let base = PublicKeyPackage::decode(&chain.base);
-                // Only who made the key can say what it was like.
+                // Only an original member can attest the original package.
                 if base.is_ok_and(|base| base.index_of(&link.node()).is_some()) {
                     shown.entry(chain.base.clone()).or_default().push(chain);
                 }
@@ -394,26 +410,26 @@ impl KeyLifecycle {
         }
         let most = shown.into_iter().max_by_key(|(_, chains)| chains.len());
         let (base, mut chains) =
-            most.ok_or_else(|| malformed("no node shows its history".to_owned()))?;
+            most.ok_or_else(|| malformed("no node returned the key's history".to_owned()))?;
         let base = PublicKeyPackage::decode(&base)
             .map_err(|error| malformed(format!("the key's record does not decode: {error}")))?;
-        // The record brings its own threshold, so more than half of its members have to show it, whatever it says.
+        // The package states its own threshold, so require a majority of its members regardless.
         let enough = (base.nodes().len() / 2).saturating_add(1);
         if chains.len() < enough.max(usize::from(self.cluster.threshold)) {
-            return Err(malformed("too few nodes show the same record".to_owned()));
+            return Err(malformed("too few nodes returned the same key record".to_owned()));
         }
-        // What one of them adds or leaves out does not keep the others from being heard.
+        // Try every history, so that one node's additions or omissions cannot block the others.
         chains.sort_by_key(|chain| chain.certificates.len());
         let imported = chains.iter().any(|chain| chain.imported);
         let mut last = Ok(());
         for chain in &chains {
-            let taken = self.adopt_key(name, &base, chain, imported).await;
+            let taken = self.recover_key(name, &base, chain, imported).await;
             if taken.is_err() {
                 last = taken;
                 continue;
             }
             for certificate in &chain.certificates {
-                if let Err(failure) = self.take_certificate(certificate).await {
+                if let Err(failure) = self.accept_certificate(certificate).await {
                     last = Err(failure);
                     break;
                 }
@@ -422,10 +438,10 @@ impl KeyLifecycle {
         if self.keys.get(name).is_some() { Ok(()) } else { last }
     }
 
-    /// Takes up a key from the certificate of its generation.
-    async fn adopt_key(
+    /// Recovers a key from the certificate of its generation.
+    async fn recover_key(
         &self,
-        name: &KeyName,
+        name: &KeyIdBytes,
         base: &PublicKeyPackage,
         chain: &v1::Chain,
         imported: bool,
@@ -442,9 +458,9 @@ impl KeyLifecycle {
             .map_err(|error| malformed(error.to_string()))?;
         let parts: Vec<&[u8]> = chain.base_parts.iter().map(AsRef::as_ref).collect();
         let certificate = DkgCertificate::from_parts(&roster, parts)
-            .map_err(|error| malformed(format!("the key's certificate does not hold: {error}")))?;
+            .map_err(|error| malformed(format!("the key's certificate is invalid: {error}")))?;
         if certificate.key_id() != base.key_id() || base.key_id().as_bytes() != name {
-            return Err(malformed("the certificate is of another key".to_owned()));
+            return Err(malformed("the certificate belongs to another key".to_owned()));
         }
         let request_id = chain.key_request.as_ref().try_into();
         let request_id = request_id.map_err(|_| malformed("no request id".to_owned()))?;
@@ -468,14 +484,11 @@ impl KeyLifecycle {
             imported,
         };
         let _one_at_a_time = self.governance.lock_administration().await;
-        if self.keys.get(name).is_some() || self.ceremonies.is_cared_for(&request_id) {
+        if self.keys.get(name).is_some() || self.ceremonies.needs_no_recovery(&request_id) {
             return Ok(());
         }
-        tracing::warn!(
-            name = row.name,
-            "the nodes have a key that the store does not know; taking it up"
-        );
-        // A generation that waits for nodes which may never show themselves again ends here.
+        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
+        // End a generation that is waiting for nodes which may never reconnect.
         self.ceremonies.close(&request_id);
         if !self.ceremonies.has(&request_id) {
             self.store.add_key(row).await.map_err(from_store)?;
@@ -487,7 +500,7 @@ impl KeyLifecycle {
             if let Some(key) = Key::read(&row).map_err(from_store)? {
                 self.keys.insert(Arc::new(key));
             }
-            self.ceremonies.note(row);
+            self.ceremonies.record(row);
         }
         Ok(())
     }

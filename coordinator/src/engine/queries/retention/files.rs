@@ -1,4 +1,4 @@
-//! The files of the archive: one for each kind of line and day.
+//! The archive files: one per kind of row and day.
 
 use std::{
     collections::BTreeMap,
@@ -71,7 +71,7 @@ fn append(path: &Path, text: &[u8]) -> io::Result<()> {
         .mode(0o600)
         .custom_flags(quorate_keystore::NO_FOLLOW)
         .open(path)?;
-    // A crash may have cut the last line short. What it was about is still in the store, and written again.
+    // A crash may have truncated the last line. Its row is still in the store and is written again.
     let end = end_of_lines(&mut file)?;
     file.set_len(end)?;
     file.seek(SeekFrom::Start(end))?;
@@ -79,7 +79,7 @@ fn append(path: &Path, text: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Where the last whole line ends.
+/// Returns the offset just after the last complete line.
 fn end_of_lines(file: &mut File) -> io::Result<u64> {
     const BLOCK: usize = 4_096;
     let mut end = file.metadata()?.len();
@@ -119,7 +119,7 @@ mod tests {
         let two = lines(&[(LATE, "one"), (LATE + 1, "two")]);
         archive.add("events", two).await.unwrap();
         let day = folder.join("events-2026-12-24.jsonl");
-        // As long as several blocks: the end of a line is looked for from behind.
+        // Longer than several blocks, because the search for a line end runs backwards.
         fs::write(&day, format!("one\n{}", "x".repeat(10_000))).unwrap();
         archive.add("events", lines(&[(LATE, "three")])).await.unwrap();
         assert_eq!(fs::read_to_string(&day).unwrap(), "one\nthree\n");

@@ -1,11 +1,11 @@
-//! What was in the store, as JSON: the same row always gives the same line.
+//! Renders store rows as JSON lines. The same row always gives the same line.
 
 use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use crate::store::{EventRow, Record, RequestId};
 
-/// A finished request with its approvals and receipts.
+/// Renders a finished request with its approvals and first-seen acknowledgements.
 pub(super) fn request(record: &Record) -> String {
     // Every field is named, so that a new one is not forgotten here.
     let v1::RequestStatus {
@@ -64,7 +64,7 @@ pub(super) fn request(record: &Record) -> String {
     line.to_string()
 }
 
-/// A row of the audit trail. `detail` is the text that its hash is over.
+/// Renders a row of the event table. `detail` is the exact text that its hash covers.
 pub(super) fn event(row: &EventRow) -> String {
     let line = json!({
         "seq": row.seq, "at_ms": row.at_ms, "kind": row.kind, "request_id": row.request.as_ref().map(RequestId::to_string),

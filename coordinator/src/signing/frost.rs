@@ -1,4 +1,5 @@
-//! One run: the robust coordinator of one request, fed from the pools and the links.
+//! One FROST signature: drives the robust coordinator with commitments from the pools and shares
+//! from the links.
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
@@ -21,59 +22,60 @@ use quorate_proto::{
 };
 
 use super::{
-    Job, LATE_MS, NoSignature, Signing, TaskOutcome, TaskSigned, pools::Ready, tally::Tally,
+    LATE_MS, Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned, pools::PooledCommitment,
+    tally::Tally,
 };
 use crate::{
     clock,
     links::{CallError, Link},
 };
 
-/// What a run waits for.
-enum Heard {
-    /// A node answered, or did not.
+/// An event that a run waits for.
+enum RunEvent {
+    /// A node answered, or its call failed.
     Answer { index: u16, attempt: Attempt, result: Box<Result<node_frame::Body, CallError>> },
-    /// An attempt has taken longer than it should.
+    /// An attempt is taking longer than expected.
     Late { attempt: Attempt },
-    /// A node without a stock was asked for a commitment.
-    Stocked { index: u16, result: Box<Result<Ready, CallError>> },
+    /// A node with an empty pool answered the request for a commitment.
+    CommitmentFetched { index: u16, result: Box<Result<PooledCommitment, CallError>> },
 }
 
-struct Asked {
+struct PendingAttempt {
     package: Package,
     signers: Vec<u16>,
 }
 
-/// How a node stands in this run.
+/// A node's state in this run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum SignerState {
     /// Not asked yet.
     Spare,
     /// Its commitment is with the robust coordinator, or on its way.
     Offered,
     /// It was asked for a share and has not answered.
     Owing,
-    /// It has given a good share and may be asked again.
+    /// It has returned a valid share and may be asked again.
     Answered,
-    /// It refused, lied or stayed silent.
+    /// It refused, cheated or timed out.
     Out,
 }
 
 pub(super) struct Run<'a> {
     signing: &'a Arc<Signing>,
-    job: &'a Job,
+    job: &'a SigningJob,
     number: u32,
     task: &'a Task,
     base: u32,
     start: Instant,
     links: BTreeMap<u16, Arc<Link>>,
     order: Vec<u16>,
-    standing: BTreeMap<u16, Standing>,
-    offered: BTreeMap<Vec<u8>, (u16, Ready)>,
-    asked: BTreeMap<Attempt, Asked>,
+    states: BTreeMap<u16, SignerState>,
+    offered: BTreeMap<Vec<u8>, (u16, PooledCommitment)>,
+    asked: BTreeMap<Attempt, PendingAttempt>,
     shares: BTreeMap<(Attempt, u16), Bytes>,
     next: Vec<(u16, Vec<Bytes>)>,
-    heard: FuturesUnordered<BoxFuture<'static, Heard>>,
-    /// Answers and stocks that are still to come; late marks are not among them.
+    events: FuturesUnordered<BoxFuture<'static, RunEvent>>,
+    /// The number of outstanding calls, not counting lateness timers.
     open: usize,
     tally: Tally,
     timings_us: BTreeMap<String, u64>,
@@ -83,14 +85,14 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     pub(super) fn new(
         signing: &'a Arc<Signing>,
-        job: &'a Job,
+        job: &'a SigningJob,
         number: u32,
         task: &'a Task,
         base: u32,
     ) -> Self {
-        // From here on nodes go by their index in the key.
+        // From here on nodes are identified by their index in the key.
         let order: Vec<(u16, Arc<Link>)> = signing
-            .order(job)
+            .rank_members(job)
             .into_iter()
             .filter_map(|link| Some((job.key.package.index_of(&link.node())?.get(), link)))
             .collect();
@@ -103,14 +105,14 @@ impl<'a> Run<'a> {
             task,
             base,
             start: Instant::now(),
-            standing: links.keys().map(|index| (*index, Standing::Spare)).collect(),
+            states: links.keys().map(|index| (*index, SignerState::Spare)).collect(),
             order: order.iter().map(|(index, _)| *index).collect(),
             links,
             offered: BTreeMap::new(),
             asked: BTreeMap::new(),
             shares: BTreeMap::new(),
             next: Vec::new(),
-            heard: FuturesUnordered::new(),
+            events: FuturesUnordered::new(),
             open: 0,
             tally: Tally::default(),
             timings_us: BTreeMap::new(),
@@ -118,13 +120,13 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Runs to the end.
+    /// Runs to completion.
     pub(super) async fn finish(mut self) -> TaskOutcome {
         let result = match self.work().await {
             Ok(()) => self.conclude(),
-            Err(error) => Err(NoSignature::internal(error.to_string())),
+            Err(error) => Err(SigningFailure::internal(error.to_string())),
         };
-        self.tidy();
+        self.clean_up();
         TaskOutcome { result, found: self.tally.found }
     }
 
@@ -146,25 +148,25 @@ impl<'a> Run<'a> {
             self.offer(&mut robust, index)?;
         }
         while self.done.is_none() && self.open > 0 {
-            let Some(heard) = self.heard.next().await else {
+            let Some(events) = self.events.next().await else {
                 break;
             };
-            self.on(&mut robust, heard)?;
+            self.on(&mut robust, events)?;
         }
         Ok(())
     }
 
-    fn on(&mut self, robust: &mut Coordinator, heard: Heard) -> Result<(), Error> {
-        match heard {
-            Heard::Stocked { index, result } => {
+    fn on(&mut self, robust: &mut Coordinator, events: RunEvent) -> Result<(), Error> {
+        match events {
+            RunEvent::CommitmentFetched { index, result } => {
                 self.open = self.open.saturating_sub(1);
                 match *result {
                     Ok(ready) => self.give(robust, index, ready),
                     Err(error) => self.lose(robust, index, &error),
                 }
             }
-            Heard::Late { attempt } => self.late(robust, attempt),
-            Heard::Answer { index, attempt, result } => {
+            RunEvent::Late { attempt } => self.late(robust, attempt),
+            RunEvent::Answer { index, attempt, result } => {
                 self.open = self.open.saturating_sub(1);
                 match *result {
                     Ok(node_frame::Body::Share(share)) => self.share(robust, index, attempt, share),
@@ -180,7 +182,7 @@ impl<'a> Run<'a> {
         let Some(link) = self.links.get(&index).cloned() else {
             return Ok(());
         };
-        self.standing.insert(index, Standing::Offered);
+        self.states.insert(index, SignerState::Offered);
         let ready = self.signing.pools.take(&self.job.key, &link);
         self.signing.refill(&self.job.key, &link);
         if let Some(ready) = ready {
@@ -188,17 +190,22 @@ impl<'a> Run<'a> {
         }
         let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
         self.open = self.open.saturating_add(1);
-        self.heard.push(
+        self.events.push(
             async move {
                 let result = Box::new(signing.prepare_one(&key, &link).await);
-                Heard::Stocked { index, result }
+                RunEvent::CommitmentFetched { index, result }
             }
             .boxed(),
         );
         Ok(())
     }
 
-    fn give(&mut self, robust: &mut Coordinator, index: u16, ready: Ready) -> Result<(), Error> {
+    fn give(
+        &mut self,
+        robust: &mut Coordinator,
+        index: u16,
+        ready: PooledCommitment,
+    ) -> Result<(), Error> {
         let party = PartyIndex::new(index)?;
         let commitment = ready.commitment;
         self.offered.insert(commitment.encode(), (index, ready));
@@ -206,7 +213,8 @@ impl<'a> Run<'a> {
         self.follow(actions)
     }
 
-    /// Does what the robust coordinator wants. What it refuses changes nothing here: the answer was late or repeated.
+    /// Executes the robust coordinator's actions. Its refusals are ignored: they mean that an
+    /// answer was late or repeated.
     fn follow(&mut self, actions: Result<Vec<Action>, Error>) -> Result<(), Error> {
         let actions = match actions {
             Ok(actions) => actions,
@@ -257,27 +265,27 @@ impl<'a> Run<'a> {
                 continue;
             };
             self.tally.found.asked.insert(link.index());
-            self.standing.insert(*index, Standing::Owing);
-            let sign = v1::Sign { vouchers: self.job.vouchers_for(link.index()), ..sign.clone() };
+            self.states.insert(*index, SignerState::Owing);
+            let sign = v1::Sign { vouchers: self.job.proofs_for(link.index()), ..sign.clone() };
             let (index, frame) = (*index, coordinator_frame::Body::Sign(sign));
             self.open = self.open.saturating_add(1);
-            self.heard.push(
+            self.events.push(
                 async move {
                     let result = Box::new(link.call(frame, deadline).await);
-                    Heard::Answer { index, attempt, result }
+                    RunEvent::Answer { index, attempt, result }
                 }
                 .boxed(),
             );
         }
         let late_after = self.signing.config.late_after;
-        self.heard.push(
+        self.events.push(
             async move {
                 tokio::time::sleep(late_after).await;
-                Heard::Late { attempt }
+                RunEvent::Late { attempt }
             }
             .boxed(),
         );
-        self.asked.insert(attempt, Asked { package, signers });
+        self.asked.insert(attempt, PendingAttempt { package, signers });
     }
 
     fn share(
@@ -297,10 +305,10 @@ impl<'a> Run<'a> {
             Ok((party, value)) if party.get() == index => {
                 self.shares.insert((attempt, index), share.envelope);
                 self.tally.gave(self.number_of(index));
-                self.standing.insert(index, Standing::Answered);
+                self.states.insert(index, SignerState::Answered);
                 let before = clock::micros_since(self.start);
                 match robust.on_share(party, attempt, value) {
-                    // The last liar that there was room for: the robust coordinator has ended.
+                    // One cheater too many: the robust coordinator has aborted.
                     Err(Error::Aborted(_)) => self.exclude(index, attempt),
                     actions => self.follow(actions)?,
                 }
@@ -311,8 +319,8 @@ impl<'a> Run<'a> {
                     self.timings_us.insert("aggregate".into(), after.saturating_sub(before));
                     return Ok(());
                 }
-                if self.standing.get(&index) == Some(&Standing::Out) || !self.is_hopeful() {
-                    self.widen(robust)
+                if self.states.get(&index) == Some(&SignerState::Out) || !self.can_still_succeed() {
+                    self.offer_free_nodes(robust)
                 } else {
                     Ok(())
                 }
@@ -324,7 +332,7 @@ impl<'a> Run<'a> {
                 let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
                 self.accuse(robust, index, abort.fault.to_string(), evidence.into())
             }
-            // A node of another build has done nothing wrong.
+            // A node of another build is not at fault.
             Err(Error::Rejected(Rejection::VersionMismatch { got })) => {
                 self.lose(robust, index, &CallError::OtherVersion(got))
             }
@@ -337,39 +345,39 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether some attempt may still succeed with the nodes that owe it a share.
-    fn is_hopeful(&self) -> bool {
+    /// Returns whether some attempt can still succeed with the nodes that owe it a share.
+    fn can_still_succeed(&self) -> bool {
         self.asked.values().any(|asked| {
             asked.signers.iter().all(|index| {
-                matches!(self.standing.get(index), Some(Standing::Owing | Standing::Answered))
+                matches!(self.states.get(index), Some(SignerState::Owing | SignerState::Answered))
             })
         })
     }
 
     fn exclude(&mut self, index: u16, attempt: Attempt) {
-        self.standing.insert(index, Standing::Out);
-        let convicted = self.asked.get(&attempt).zip(self.shares.get(&(attempt, index))).map(
+        self.states.insert(index, SignerState::Out);
+        let blamed = self.asked.get(&attempt).zip(self.shares.get(&(attempt, index))).map(
             |(asked, envelope)| {
                 let roster = self.signing.links.roster();
                 wire::convict(roster, &asked.package, self.job.id, self.on_wire(attempt), envelope)
             },
         );
-        let (fault, evidence) = match convicted {
+        let (fault, evidence) = match blamed {
             Some(Ok(abort)) => {
                 let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
                 (abort.fault.to_string(), Bytes::from(evidence))
             }
             Some(Err(_)) | None => ("its signature share does not verify".to_owned(), Bytes::new()),
         };
-        self.caught(index, fault, evidence);
+        self.record_culprit(index, fault, evidence);
     }
 
-    fn caught(&mut self, index: u16, fault: String, evidence: Bytes) {
+    fn record_culprit(&mut self, index: u16, fault: String, evidence: Bytes) {
         let number = self.number_of(index);
-        self.tally.caught(self.signing, number, fault, evidence);
+        self.tally.record_culprit(self.signing, number, fault, evidence);
     }
 
-    /// The number in the cluster file of a member of the key.
+    /// Maps an index in the key to the node's number in the cluster file.
     fn number_of(&self, index: u16) -> u16 {
         self.links.get(&index).map_or(index, |link| link.index())
     }
@@ -381,11 +389,11 @@ impl<'a> Run<'a> {
         fault: String,
         evidence: Bytes,
     ) -> Result<(), Error> {
-        self.caught(index, fault, evidence);
+        self.record_culprit(index, fault, evidence);
         self.drop_out(robust, index)
     }
 
-    /// A node gave no share: it refused, or could not be reached.
+    /// Handles a node that refused or could not be reached.
     fn lose(
         &mut self,
         robust: &mut Coordinator,
@@ -400,7 +408,7 @@ impl<'a> Run<'a> {
         }
         if matches!(error, CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate)
         {
-            self.signing.note_behind(link.index(), &self.job.key);
+            self.signing.record_missing_certificate(link.index(), &self.job.key);
         }
         self.tally.lost(&link, error);
         tracing::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
@@ -408,10 +416,10 @@ impl<'a> Run<'a> {
     }
 
     fn drop_out(&mut self, robust: &mut Coordinator, index: u16) -> Result<(), Error> {
-        self.standing.insert(index, Standing::Out);
+        self.states.insert(index, SignerState::Out);
         let actions = robust.on_silence(PartyIndex::new(index)?);
         self.follow(actions)?;
-        self.widen(robust)
+        self.offer_free_nodes(robust)
     }
 
     fn late(&mut self, robust: &mut Coordinator, attempt: Attempt) -> Result<(), Error> {
@@ -422,20 +430,21 @@ impl<'a> Run<'a> {
             .signers
             .iter()
             .copied()
-            .filter(|index| self.standing.get(index) == Some(&Standing::Owing))
+            .filter(|index| self.states.get(index) == Some(&SignerState::Owing))
             .collect();
         for index in &owing {
             if let Some(link) = self.links.get(index) {
-                link.shun(clock::now_ms().saturating_add(LATE_MS));
+                link.deprioritise(clock::now_ms().saturating_add(LATE_MS));
             }
             let actions = robust.on_silence(PartyIndex::new(*index)?);
             self.follow(actions)?;
         }
-        if owing.is_empty() { Ok(()) } else { self.widen(robust) }
+        if owing.is_empty() { Ok(()) } else { self.offer_free_nodes(robust) }
     }
 
-    /// Offers everybody who is free: those not asked yet, and those who have answered.
-    fn widen(&mut self, robust: &mut Coordinator) -> Result<(), Error> {
+    /// Offers every free node to the robust coordinator: those not asked yet, and those that have
+    /// answered.
+    fn offer_free_nodes(&mut self, robust: &mut Coordinator) -> Result<(), Error> {
         if self.done.is_some() {
             return Ok(());
         }
@@ -444,7 +453,7 @@ impl<'a> Run<'a> {
             .iter()
             .copied()
             .filter(|index| {
-                matches!(self.standing.get(index), Some(Standing::Spare | Standing::Answered))
+                matches!(self.states.get(index), Some(SignerState::Spare | SignerState::Answered))
             })
             .collect();
         for index in free {
@@ -453,7 +462,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    fn conclude(&mut self) -> Result<TaskSigned, NoSignature> {
+    fn conclude(&mut self) -> Result<TaskSigned, SigningFailure> {
         let Some(signature) = self.done else {
             return Err(self.tally.conclude(self.job.key.package.params()));
         };
@@ -470,11 +479,11 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Returns unused commitments and takes the new ones in, away from the caller's path.
-    fn tidy(&mut self) {
+    /// Returns unused commitments to the pools, and verifies new ones in the background.
+    fn clean_up(&mut self) {
         for (index, ready) in core::mem::take(&mut self.offered).into_values() {
             if let Some(link) = self.links.get(&index) {
-                self.signing.pools.give_back(&self.job.key, link, ready);
+                self.signing.pools.restore(&self.job.key, link, ready);
             }
         }
         let next = core::mem::take(&mut self.next);
@@ -484,7 +493,7 @@ impl<'a> Run<'a> {
             };
             let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
             self.signing.tasks.spawn(async move {
-                signing.keep(&key, &link, envelopes).await;
+                signing.pool_commitments(&key, &link, envelopes).await;
                 signing.refill(&key, &link);
             });
         }

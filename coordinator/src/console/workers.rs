@@ -1,23 +1,24 @@
-//! Long computations run away from the threads that have payments signed, and few at a time.
+//! Bounded pools that run long computations off the threads that sign payments.
 
 use tokio::sync::Semaphore;
 
 use super::internal;
 use crate::http::Problem;
 
-/// For what takes long with a large policy.
-pub(super) static POLICIES: Lane = Lane::new(2);
-/// Strangers can fill it, so nothing else waits there.
-pub(super) static SIGN_INS: Lane = Lane::new(1);
+/// The pool for work that is slow for a large policy.
+pub(super) static POLICIES: WorkerPool = WorkerPool::new(2);
+/// The pool for sign-ins. Unauthenticated callers can fill it, so nothing else uses it.
+pub(super) static SIGN_INS: WorkerPool = WorkerPool::new(1);
 
-pub(super) struct Lane(Semaphore);
+pub(super) struct WorkerPool(Semaphore);
 
-impl Lane {
+impl WorkerPool {
     const fn new(at_once: usize) -> Self {
         Self(Semaphore::const_new(at_once))
     }
 
-    /// Work that has begun keeps its place when its caller leaves; work that waits leaves with the caller.
+    /// Runs `work` in a slot. If the caller is cancelled, running work keeps its slot and queued
+    /// work is dropped.
     pub(super) async fn run<T: Send + 'static>(
         &'static self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -35,11 +36,11 @@ impl Lane {
 mod tests {
     use futures_util::FutureExt as _;
 
-    use super::Lane;
+    use super::WorkerPool;
 
     #[tokio::test]
-    async fn callers_that_leave_start_no_more_than_there_is_room_for() {
-        static LANE: Lane = Lane::new(1);
+    async fn cancelled_callers_do_not_exceed_the_pool_size() {
+        static LANE: WorkerPool = WorkerPool::new(1);
         let (end, ended) = std::sync::mpsc::channel::<()>();
         let (run, ran) = std::sync::mpsc::channel();
         assert!(LANE.run(move || ended.recv()).now_or_never().is_none());

@@ -1,4 +1,4 @@
-//! What the audit log is told of sign-ins.
+//! Audit entries for sign-ins and sign-outs.
 
 use quorate_audit::{Entry, Kind};
 
@@ -9,7 +9,7 @@ fn from(guest: &Guest, entry: Entry) -> Entry {
     entry.with("source_ip", guest.remote.map(|remote| remote.0.to_string()))
 }
 
-/// `event` is `signed-in` or `signed-out`.
+/// Records a session event. `event` is `signed-in` or `signed-out`.
 pub(super) fn session(guest: &Guest, event: &str, holder: &Holder) {
     let recorder = guest.api().recorder();
     let entry = recorder

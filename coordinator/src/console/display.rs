@@ -1,4 +1,4 @@
-//! Small things as several pages say them.
+//! Display values and formatting that several pages share.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use crate::{
     store::search::{Payment, Transfer},
 };
 
-/// How something stands; its name is a class of the style sheet.
+/// A status colour. Its name is a CSS class.
 #[derive(Clone, Copy)]
 pub(super) enum Tone {
     Bad,
@@ -46,7 +46,7 @@ impl Display for Tone {
     }
 }
 
-/// A colour never comes without words.
+/// A status badge. A colour is never shown without text.
 pub(super) struct Mark {
     pub(super) tone: Tone,
     pub(super) text: String,
@@ -63,7 +63,7 @@ impl Fact {
     }
 }
 
-/// An instant as markup. Always in UTC, like the lines that people sign and the files that they export.
+/// A time, rendered as HTML. Always in UTC, like signed summaries and exported files.
 pub(super) struct Time {
     ms: u64,
     counts_down: bool,
@@ -101,7 +101,7 @@ pub(super) fn state(t: Text, state: State) -> Mark {
     tone.says(t.name("state", state.as_str()))
 }
 
-/// In the largest unit that says it exactly.
+/// Formats a period in the largest unit that represents it exactly.
 pub(super) fn period(t: Text, period: Period) -> String {
     let units = [
         (86_400_000, "value.days"),
@@ -136,7 +136,8 @@ pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
     unit(document, chain, asset).map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
 }
 
-/// A payment in two phrases. They are this coordinator's, for finding it; nobody signs them.
+/// A payment's amount and recipient in brief. The coordinator writes them for lists only; nobody
+/// signs them.
 pub(super) struct Summary {
     pub(super) amount: String,
     pub(super) recipient: String,

@@ -1,4 +1,4 @@
-//! What surrounds every page, and the headers that pages and files go out with.
+//! The layout around every page, and the response headers of pages and files.
 
 use askama::Template;
 use axum::{
@@ -36,11 +36,11 @@ struct Layout<'a> {
     assets: &'a str,
     frame: Option<Frame<'a>>,
     live: bool,
-    /// Rendered by another template, and so escaped.
+    /// HTML rendered by another template, and therefore already escaped.
     content: String,
 }
 
-/// What only somebody who is signed in sees of it.
+/// The parts of the layout that only a signed-in user sees.
 struct Frame<'a> {
     section: &'a str,
     person: &'a str,
@@ -74,7 +74,7 @@ impl Guest {
         self.send(StatusCode::OK, None, title, page.render())
     }
 
-    /// A page for a browser; the problem document for everybody else.
+    /// Renders an error as a page for browsers, and as a problem document for other clients.
     pub(super) fn explain(&self, problem: Problem) -> Outcome {
         self.send_error(None, problem)
     }
@@ -138,13 +138,13 @@ impl Visit {
         self.guest.send(status, Some(self.frame(section).await), title, page.render())
     }
 
-    /// As [`Guest::explain`].
+    /// Like [`Guest::explain`], with the signed-in layout.
     pub(super) async fn explain(&self, problem: Problem) -> Outcome {
         self.guest.send_error(Some(self.frame("").await), problem)
     }
 
     async fn frame<'a>(&'a self, section: &'a str) -> Frame<'a> {
-        // A number in the menu is not worth the way to the freeze.
+        // A failure to count for the menu badge must not block the way to the freeze page.
         let quorums = quorum::open(self).await.unwrap_or_default();
         let quorums = quorums.iter().filter(|quorum| quorum.asks_me).count();
         let requests = self.calls.waiting_requests();
@@ -160,13 +160,14 @@ impl Visit {
         }
     }
 
-    /// Whether a request lacks an approval that this person could give with the passkey of the session.
+    /// Returns whether a request lacks an approval that this person can give with the session's
+    /// passkey.
     pub(super) fn is_asked(&self, status: &v1::RequestStatus) -> bool {
         let mut groups = self.groups_missing_me(status);
         groups.any(|group| group.parse().is_ok_and(|group| self.passkey_counts_in(&group)))
     }
 
-    /// The groups in which a request lacks this person's approval, by whichever credential.
+    /// Returns the groups in which a request lacks this person's approval, with any credential.
     pub(super) fn groups_missing_me<'a>(
         &'a self,
         status: &'a v1::RequestStatus,
@@ -177,14 +178,15 @@ impl Visit {
             .map(|need| need.group.as_str())
     }
 
-    /// Whether the options of a group accept the passkey of the session.
+    /// Returns whether a group's options accept the session's passkey.
     pub(super) fn passkey_counts_in(&self, group: &GroupId) -> bool {
         let options = self.document().group_options(group);
         options.may_count(&(&self.me.passkey).into())
     }
 }
 
-/// A download. Its name is made of the program's words and the policy's names, which need no quoting.
+/// Builds a download response. File names consist of constants and policy names, which need no
+/// quoting.
 pub(super) fn file(name: &str, media_type: &str, body: impl Into<Body>) -> Response {
     let disposition = format!("attachment; filename=\"{name}\"");
     ([(header::CONTENT_TYPE, media_type), (header::CONTENT_DISPOSITION, &disposition)], body.into())

@@ -1,7 +1,9 @@
-//! Streams beside the links, such as those on which nodes are asked what they read in a request.
+//! Auxiliary streams beside the links, such as those on which nodes provide signed transaction
+//! summaries.
 //!
-//! A stream belongs to its connection and is found through the proved link of that connection. A node's certificate alone is asked
-//! nothing, and cannot take the place of the node's own stream.
+//! A stream belongs to its connection and is found through that connection's authenticated link. A
+//! peer with only a node's certificate is therefore never called, and cannot replace the node's own
+//! stream.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -20,18 +22,18 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::Link;
 
-/// Questions that wait for one node; to any more it is silent.
+/// Maximum queued calls per node. Further calls get no answer.
 const QUEUE: usize = 64;
 
-struct Question<C, A> {
+struct QueuedCall<C, A> {
     call: C,
     answer: oneshot::Sender<A>,
 }
 
-type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<Question<C, A>>>;
+type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<QueuedCall<C, A>>>;
 
 /// Serves `NodeReader`.
-pub(crate) type Readers = Streams<ReadingCall, ReadingAnswer>;
+pub(crate) type SummaryStreams = Streams<ReadingCall, ReadingAnswer>;
 
 /// The streams of one service, with its calls and answers; at most one for each connection.
 #[derive(Clone, Debug)]
@@ -46,11 +48,12 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
         Self { streams: Arc::default(), tasks, stopping }
     }
 
-    /// Asks the node of a link; `None` at once for an older build. The caller puts a deadline around it.
+    /// Calls the node of a link. Returns `None` at once for an older build. The caller applies the
+    /// timeout.
     pub(crate) async fn ask(&self, link: &Link, call: C) -> Option<A> {
         let (answer, answered) = oneshot::channel();
         let stream = self.streams().get(&link.connection())?.clone();
-        stream.try_send(Question { call, answer }).ok()?;
+        stream.try_send(QueuedCall { call, answer }).ok()?;
         answered.await.ok()
     }
 
@@ -58,7 +61,7 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a node's stream on; `what` it gives there, for refusals.
+    /// Registers a node's stream. `what` names its content in error messages.
     pub(super) fn serve(
         &self,
         request: Request<Streaming<A>>,
@@ -82,18 +85,18 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
             return Err(failure.hint("dial again").into());
         }
         let (calls, outgoing) = mpsc::channel(1);
-        let readers = self.clone();
+        let streams = self.clone();
         self.tasks.spawn(async move {
-            let passing = pass_on(questions, calls, request.into_inner());
-            readers.stopping.run_until_cancelled(passing).await;
-            readers.streams().remove(&connection);
+            let passing = forward(questions, calls, request.into_inner());
+            streams.stopping.run_until_cancelled(passing).await;
+            streams.streams().remove(&connection);
         });
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 }
 
 #[tonic::async_trait]
-impl NodeReader for Readers {
+impl NodeReader for SummaryStreams {
     type OfferStream = ReceiverStream<Result<ReadingCall, Status>>;
 
     async fn offer(
@@ -104,15 +107,15 @@ impl NodeReader for Readers {
     }
 }
 
-/// Puts one question after the other, until the stream ends or says what it was not asked. Nothing waits unread in the connection, where
-/// it would hold up the link.
-async fn pass_on<C, A>(
-    mut questions: mpsc::Receiver<Question<C, A>>,
+/// Forwards calls one at a time, until the stream ends or sends an unsolicited message. Nothing is
+/// left unread in the connection, where it would block the link.
+async fn forward<C, A>(
+    mut questions: mpsc::Receiver<QueuedCall<C, A>>,
     calls: mpsc::Sender<Result<C, Status>>,
     mut answers: Streaming<A>,
 ) -> Option<()> {
     loop {
-        let Question { call, answer } = tokio::select! {
+        let QueuedCall { call, answer } = tokio::select! {
             question = questions.recv() => question?,
             _ = answers.message() => return None,
         };

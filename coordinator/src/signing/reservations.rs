@@ -1,5 +1,5 @@
-//! The round before the signature, where a request is more than its signers have room for: nodes with more room book parts of it, and give
-//! their signed word for them.
+//! Collects reservation proofs (`Voucher` on the wire) before signing, if a request exceeds its
+//! signers' remaining quota. Nodes with more quota reserve shares of it and sign a proof.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use quorate_proto::{
     v1::{self, FailureCode, coordinator_frame, node_frame},
 };
 
-use super::{Job, SILENT_MS, Signing, books_nothing};
+use super::{SILENT_MS, Signing, SigningJob, reserves_nothing};
 use crate::{
     clock,
     keys::Key,
@@ -24,27 +24,27 @@ use crate::{
     store::bookings::Plan,
 };
 
-/// How long a node is waited for whose clock is behind, before it is asked again.
+/// Delays before retrying a node whose clock is behind.
 const CLOCK_PAUSES_MS: [u64; 5] = [50, 100, 200, 400, 800];
 
 fn is_early(error: &CallError) -> bool {
     matches!(error, CallError::Refused(failure) if failure.code() == FailureCode::NotYet)
 }
 
-/// Nodes that did not vouch for what they were asked to book.
+/// The nodes that gave no reservation proof.
 #[derive(Debug, Default)]
-pub(crate) struct Lacking {
-    /// Those that refused, and booked nothing for that.
+pub(crate) struct MissingProofs {
+    /// Nodes that refused and reserved nothing.
     pub(crate) refused: BTreeSet<u16>,
-    /// Those of them where a limit has no room.
+    /// The refusing nodes that have no remaining quota.
     pub(crate) full: BTreeSet<u16>,
-    /// Those that did not for other reasons: it is of no use to ask them again for this request at once.
+    /// Nodes that failed for other reasons. An immediate retry for this request is pointless.
     pub(crate) others: BTreeSet<u16>,
-    /// What each of them said.
+    /// The reason of each failure.
     pub(crate) reasons: Vec<String>,
 }
 
-/// What each node is to book.
+/// Returns the quota shares that each node must reserve.
 fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
     let mut all: BTreeMap<u16, Vec<v1::Part>> = BTreeMap::new();
     for division in &plan.divisions {
@@ -58,7 +58,7 @@ fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
     all
 }
 
-/// A meter as nodes are asked about it.
+/// Converts a limit counter to its wire type.
 pub(crate) fn meter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
     v1::Meter {
         scope: meter.scope().to_owned(),
@@ -68,11 +68,15 @@ pub(crate) fn meter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
 }
 
 impl Signing {
-    /// Has the nodes of a plan book their parts, all at once.
+    /// Asks all nodes of a plan concurrently to reserve their quota shares.
     ///
     /// # Errors
-    /// [`Lacking`], if not every one of them vouches. What the others have booked counts for the same request later on.
-    pub(crate) async fn vouch(&self, job: &Job) -> Result<BTreeMap<u16, Bytes>, Lacking> {
+    /// [`MissingProofs`] unless every node returns a proof. The others' reservations still count
+    /// for a later attempt at the same request.
+    pub(crate) async fn collect_reservation_proofs(
+        &self,
+        job: &SigningJob,
+    ) -> Result<BTreeMap<u16, Bytes>, MissingProofs> {
         if !job.plan.vouched {
             return Ok(BTreeMap::new());
         }
@@ -80,50 +84,50 @@ impl Signing {
             let link = self.links.get(node);
             async move {
                 let answer = match &link {
-                    Some(link) => self.ask_to_book(job, link, parts).await,
+                    Some(link) => self.request_reservation(job, link, parts).await,
                     None => Err(CallError::Gone),
                 };
                 (node, link, answer)
             }
         });
-        let (mut vouchers, mut lacking) = (BTreeMap::new(), Lacking::default());
+        let (mut vouchers, mut missing) = (BTreeMap::new(), MissingProofs::default());
         for (node, link, answer) in join_all(asked).await {
             match answer {
                 Ok(Some(voucher)) => {
                     vouchers.insert(node, voucher);
                 }
                 Ok(None) => {
-                    lacking.others.insert(node);
-                    let reason = format!("node {node} did not vouch for its part");
-                    lacking.reasons.push(reason);
+                    missing.others.insert(node);
+                    let reason = format!("node {node} gave no reservation proof");
+                    missing.reasons.push(reason);
                 }
                 Err(error) => {
-                    tracing::info!(request = %job.id, node, %error, "no voucher from this node");
-                    lacking.reasons.push(format!("node {node}: {error}"));
-                    self.note_refusal(&mut lacking, (node, link.as_deref()), &job.key, &error);
+                    tracing::info!(request = %job.id, node, %error, "no reservation proof from this node");
+                    missing.reasons.push(format!("node {node}: {error}"));
+                    self.record_refusal(&mut missing, (node, link.as_deref()), &job.key, &error);
                 }
             }
         }
-        if lacking.reasons.is_empty() { Ok(vouchers) } else { Err(lacking) }
+        if missing.reasons.is_empty() { Ok(vouchers) } else { Err(missing) }
     }
 
-    fn note_refusal(
+    fn record_refusal(
         &self,
-        lacking: &mut Lacking,
+        missing: &mut MissingProofs,
         (node, link): (u16, Option<&Link>),
         key: &Key,
         error: &CallError,
     ) {
-        if matches!(error, CallError::Refused(failure) if books_nothing(failure.code())) {
-            lacking.refused.insert(node);
+        if matches!(error, CallError::Refused(failure) if reserves_nothing(failure.code())) {
+            missing.refused.insert(node);
         }
         match error {
             CallError::Refused(failure) if failure.code() == FailureCode::Limit => {
-                lacking.full.insert(node);
+                missing.full.insert(node);
                 return;
             }
             CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate => {
-                self.note_behind(node, key);
+                self.record_missing_certificate(node, key);
             }
             CallError::Refused(_) => {}
             CallError::Busy
@@ -132,17 +136,17 @@ impl Signing {
             | CallError::WrongKind
             | CallError::OtherVersion(_) => {
                 if let Some(link) = link {
-                    link.shun(clock::now_ms().saturating_add(SILENT_MS));
+                    link.deprioritise(clock::now_ms().saturating_add(SILENT_MS));
                 }
             }
         }
-        lacking.others.insert(node);
+        missing.others.insert(node);
     }
 
-    /// Asks one node; `None` if it answers without a voucher that holds.
-    async fn ask_to_book(
+    /// Asks one node to reserve. Returns `None` if its answer has no valid proof.
+    async fn request_reservation(
         &self,
-        job: &Job,
+        job: &SigningJob,
         link: &Arc<Link>,
         parts: Vec<v1::Part>,
     ) -> Result<Option<Bytes>, CallError> {
@@ -156,21 +160,22 @@ impl Signing {
             parts,
             key: (!is_member).then(|| self.record_of(&job.key)),
         };
-        let receipt = self.announce_until_ripe(link, announce).await?;
+        let receipt = self.announce_with_retries(link, announce).await?;
         if receipt.voucher.is_empty() {
-            // Software of before this was asked of nodes.
-            link.note_mute();
+            // Older builds give no reservation proofs.
+            link.mark_without_quota_reports();
             return Ok(None);
         }
-        let holds = self.holds(job, link, &receipt.voucher);
+        let holds = self.is_valid_proof(job, link, &receipt.voucher);
         if !holds {
-            tracing::warn!(request = %job.id, node = link.index(), "dropped a voucher that does not hold");
+            tracing::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");
         }
         Ok(holds.then_some(receipt.voucher))
     }
 
-    /// Sends a request to be booked, again after a moment to a node whose clock is a little behind and for which a delay has not ended.
-    async fn announce_until_ripe(
+    /// Sends a reservation request, with retries for a node whose clock is slightly behind, so that
+    /// a delay has not ended for it yet.
+    async fn announce_with_retries(
         &self,
         link: &Link,
         announce: v1::Announce,
@@ -191,8 +196,9 @@ impl Signing {
         }
     }
 
-    /// Whether a voucher is this node's, for this request and this sharing of its key, about all that it was asked to book, and signed.
-    fn holds(&self, job: &Job, link: &Link, bytes: &[u8]) -> bool {
+    /// Returns whether a proof is signed by this node, is for this request and sharing, and covers
+    /// everything the node was asked to reserve.
+    fn is_valid_proof(&self, job: &SigningJob, link: &Link, bytes: &[u8]) -> bool {
         let Some(voucher) = Voucher::decode(bytes) else {
             return false;
         };
@@ -214,7 +220,7 @@ impl Signing {
             && is_signed
     }
 
-    /// The public side of a key, with the signatures of the members that are connected.
+    /// Returns a key's public package with the confirmations of the connected members.
     pub(crate) fn record_of(&self, key: &Key) -> v1::KeyRecord {
         let name = key.id();
         let confirmations = self.links.all().into_iter().filter_map(|link| {

@@ -1,4 +1,5 @@
-//! Who is asked: members of a key by what is known of them, and by the room that they have under the limits.
+//! Signer selection: ranks the members of a key by their past behaviour, remaining quota and
+//! latency.
 
 use std::{
     collections::BTreeSet,
@@ -8,29 +9,32 @@ use std::{
 use quorate_core::id::Purpose;
 use quorate_policy::keepers::Keepers;
 
-use super::{Job, Signing};
+use super::{Signing, SigningJob};
 use crate::{clock, division::Nodes, keys::Key, links::Link};
 
-/// How much slower than four times the nearest a node must be to be asked later, in microseconds.
+/// A node is far if its round-trip time exceeds four times the nearest node's by this many
+/// microseconds.
 const FAR_US: u64 = 100_000;
 
-/// How long a node that has no room for a wallet, and cannot say how much it has, is asked last for that wallet, in milliseconds.
-const CROWDED_MS: u64 = 30_000;
+/// Time for which a node is deprioritised for a wallet if it has no remaining quota and cannot
+/// report its usage, in milliseconds.
+const OUT_OF_QUOTA_MS: u64 = 30_000;
 
 impl Signing {
-    /// The connected members of a key that may be chosen, by node number.
+    /// Returns the connected members of a key that are not drained.
     pub(super) fn members(&self, key: &Key) -> Vec<Arc<Link>> {
         let links = key.package.nodes().values();
         let links = links.filter_map(|node| self.links.by_node(node));
         links.filter(|link| !self.is_drained(link.index())).collect()
     }
 
-    /// Whether enough members of a key are connected.
+    /// Returns whether enough members of a key are connected.
     pub(crate) fn has_quorum(&self, key: &Key) -> bool {
         self.members(key).len() >= usize::from(key.package.params().threshold())
     }
 
-    /// Whether enough of these holders of a key may be asked together. Disputes concern only ECDSA.
+    /// Returns whether enough of these holders of a key can sign together. Disputes concern only
+    /// ECDSA.
     pub(crate) fn has_signer_set(&self, key: &Key, holders: &[u16]) -> bool {
         let size = usize::from(key.package.params().threshold());
         if holders.len() < size || key.package.purpose() != Purpose::Ecdsa {
@@ -38,11 +42,11 @@ impl Signing {
         }
         let links = self.links.all().into_iter();
         let links = links.map(|link| (link.index(), link)).collect();
-        self.disputes.edges(&links).pick(holders, size).is_some()
+        self.disputes.exclusions(&links).pick(holders, size).is_some()
     }
 
-    /// The nodes as a decision about a request for this wallet sees them. Where too few are connected to sign, it waits for more, so they
-    /// all count as connected.
+    /// Returns the state of the nodes, as input for evaluating a request of this wallet. If too few
+    /// are connected to sign, the request waits for more, so all count as connected.
     pub(crate) fn nodes(
         &self,
         key: &Key,
@@ -57,10 +61,10 @@ impl Signing {
         let far_us = far_us(&members);
         let is_good = |link: &&Arc<Link>| {
             let node = link.index();
-            !self.is_convicted(node)
+            !self.is_blamed(node)
                 && !self.dissenters.contains(link)
-                && !link.is_shunned(now_ms)
-                && !self.is_crowded(wallet, node, now_ms)
+                && !link.is_deprioritised(now_ms)
+                && !self.is_out_of_quota(wallet, node, now_ms)
         };
         let near = |link: &&Arc<Link>| is_good(link) && link.rtt_us() <= far_us;
         let roster = self.links.roster();
@@ -70,11 +74,11 @@ impl Signing {
         let nodes = Nodes {
             keepers,
             up: links.iter().map(number).collect(),
-            mute: links.iter().filter(|link| link.is_mute()).map(number).collect(),
+            mute: links.iter().filter(|link| link.lacks_quota_reports()).map(number).collect(),
             full: links
                 .iter()
                 .map(number)
-                .filter(|node| self.is_crowded(wallet, *node, now_ms))
+                .filter(|node| self.is_out_of_quota(wallet, *node, now_ms))
                 .collect(),
             committee: committee.collect(),
             signers: vec![
@@ -88,8 +92,9 @@ impl Signing {
         if self.has_quorum(key) { nodes } else { nodes.all_up(now_ms) }
     }
 
-    /// The connected members of a key, best first: unsuspected, with room, near, idle; turns decide between equals.
-    pub(super) fn order(&self, job: &Job) -> Vec<Arc<Link>> {
+    /// Ranks the connected members of a key, best first: not suspected, with remaining quota, near,
+    /// idle. Ties rotate.
+    pub(super) fn rank_members(&self, job: &SigningJob) -> Vec<Arc<Link>> {
         let now_ms = clock::now_ms();
         let members = job.key.package.nodes();
         let links = self.members(&job.key);
@@ -105,10 +110,10 @@ impl Signing {
                     position.wrapping_add(turn).checked_rem(members.len()).unwrap_or_default();
                 let room = planned.iter().position(|node| *node == link.index());
                 let rank = (
-                    self.is_convicted(link.index()),
+                    self.is_blamed(link.index()),
                     self.dissenters.contains(&link),
-                    link.is_shunned(now_ms),
-                    self.is_crowded(wallet, link.index(), now_ms),
+                    link.is_deprioritised(now_ms),
+                    self.is_out_of_quota(wallet, link.index(), now_ms),
                     room.unwrap_or(planned.len()),
                     link.rtt_us() > far_us,
                     link.in_flight(),
@@ -121,32 +126,33 @@ impl Signing {
         ranked.into_iter().map(|(_, link)| link).collect()
     }
 
-    pub(super) fn is_convicted(&self, index: u16) -> bool {
-        self.convicted.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
+    pub(super) fn is_blamed(&self, index: u16) -> bool {
+        self.blamed.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
     }
 
-    fn is_crowded(&self, wallet: &str, index: u16, now_ms: u64) -> bool {
-        let mut crowded = self.crowded.lock().unwrap_or_else(PoisonError::into_inner);
+    fn is_out_of_quota(&self, wallet: &str, index: u16, now_ms: u64) -> bool {
+        let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (wallet.to_owned(), index);
-        match crowded.get(&key) {
+        match out_of_quota.get(&key) {
             Some(until_ms) if *until_ms > now_ms => true,
             Some(_) => {
-                crowded.remove(&key);
+                out_of_quota.remove(&key);
                 false
             }
             None => false,
         }
     }
 
-    /// Remembers for a while that nodes have no room for a wallet, and cannot say how much they have.
-    pub(crate) fn note_crowded(&self, wallet: &str, nodes: &BTreeSet<u16>) {
-        let until_ms = clock::now_ms().saturating_add(CROWDED_MS);
-        let mut crowded = self.crowded.lock().unwrap_or_else(PoisonError::into_inner);
-        crowded.extend(nodes.iter().map(|node| ((wallet.to_owned(), *node), until_ms)));
+    /// Deprioritises, for a while, nodes that have no remaining quota for a wallet and cannot
+    /// report their usage.
+    pub(crate) fn mark_out_of_quota(&self, wallet: &str, nodes: &BTreeSet<u16>) {
+        let until_ms = clock::now_ms().saturating_add(OUT_OF_QUOTA_MS);
+        let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
+        out_of_quota.extend(nodes.iter().map(|node| ((wallet.to_owned(), *node), until_ms)));
     }
 }
 
-/// From which round-trip time on a node is far, in microseconds.
+/// Returns the round-trip time above which a node is far, in microseconds.
 fn far_us(links: &[Arc<Link>]) -> u64 {
     let measured = links.iter().map(|link| link.rtt_us());
     let nearest = measured.filter(|rtt| *rtt > 0).min();
