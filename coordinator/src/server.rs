@@ -1,4 +1,4 @@
-//! Starting and stopping: store, links, engine, services, in this order, and back.
+//! Starts the store, links, engine and services in this order, and stops them in reverse.
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
@@ -38,10 +38,10 @@ use crate::{
     store::{Postgres, Sqlite, Store},
 };
 
-/// Calls that one connection may have under way; nodes and busy backends use one connection each.
+/// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
 const CALLS_PER_CONNECTION: usize = 512;
 
-/// How long closing connections and background work may take after the drain.
+/// Time allowed for closing connections and ending background tasks after the drain.
 const CLOSING: Duration = Duration::from_secs(5);
 
 /// Runs a coordinator until `shutdown` is ready, then drains and stops.
@@ -70,8 +70,8 @@ pub async fn run_with_ready(
     start(config, ready, Box::pin(shutdown)).await
 }
 
-/// An ordinary function that takes and gives trait objects, because the body of an `async fn` is compiled again in every crate
-/// that awaits it, and this one is the whole coordinator.
+/// Boxes the server's future. The body of an `async fn` is compiled again in every crate that
+/// awaits it, and this one is the whole coordinator.
 fn start<'a>(
     config: Config,
     ready: oneshot::Sender<SocketAddr>,
@@ -111,17 +111,15 @@ async fn serve(
     let channel_events = monitor.events();
     let http = http::Listener::bind(&config, monitor.clone()).await?;
     let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
-    engine.start(reports);
-    tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
-    tasks.spawn(Arc::clone(&engine).probe_store());
-    engine.start_audit(channel_events);
+    let supervisor = &engine.supervisor;
+    supervisor.start(reports, channel_events, exporter);
 
     let api =
         Api::new(Arc::clone(&engine), monitor, &config.limits, tasks.clone(), stopping.clone());
     let link_service = LinkService::new(Arc::clone(&links), tasks.clone());
     let (reporter, health_service) = tonic_health::server::health_reporter();
     let mut health = GrpcHealth::new(reporter);
-    health.update(&engine).await;
+    health.update(supervisor).await;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .build_v1()
@@ -130,7 +128,7 @@ async fn serve(
         })?;
     let unread = Unread::new(&config.limits);
     if let Some(http) = http {
-        tasks.spawn(Arc::clone(&engine).index_payments());
+        tasks.spawn(Arc::clone(&engine.queries).index_payments());
         tasks.spawn(http.serve(api.clone(), Arc::clone(&unread), stopping.clone()));
     }
     let server = acceptor::server()
@@ -143,13 +141,13 @@ async fn serve(
         .add_service(reflection)
         .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
-            NodeWitnessServer::new(engine.audit.witnesses.clone())
+            NodeWitnessServer::new(engine.audit.witnesses())
                 .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
-            NodeReaderServer::new(engine.readers.clone())
+            NodeReaderServer::new(engine.requests.summary_streams())
                 .max_decoding_message_size(limits::READING),
         )
         .add_service(
@@ -175,24 +173,24 @@ async fn serve(
         .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
     let mut server = tokio::spawn(server);
     tracing::info!(%address, "coordinator ready");
-    let watched = Arc::clone(&engine);
-    quorate_service::systemd::ready(move || Arc::clone(&watched).answers());
-    // Nobody may be interested in the address.
+    let watched = Arc::clone(supervisor);
+    quorate_service::systemd::ready(move || Arc::clone(&watched).is_responsive());
+    // The receiver may have been dropped.
     let _uninterested = ready.send(address);
 
     let served = tokio::select! {
         () = shutdown => {
-            tracing::info!("shutting down: no new requests, signatures under way are finished");
+            tracing::info!("shutting down: refusing new requests and finishing signatures in progress");
             health.shut_down().await;
-            if tokio::time::timeout(config.limits.drain, engine.drain()).await.is_err() {
-                tracing::warn!("some signatures did not come in time; they go on after the next start");
+            if tokio::time::timeout(config.limits.drain, supervisor.drain()).await.is_err() {
+                tracing::warn!("some signatures did not finish in time; they resume after the next start");
             }
             stopping.cancel();
             links.close();
             tokio::time::timeout(CLOSING, &mut server).await.ok()
         }
         served = &mut server => Some(served),
-        () = health.follow(&engine) => None,
+        () = health.follow(supervisor) => None,
     };
     stopping.cancel();
     links.close();
@@ -201,7 +199,7 @@ async fn serve(
     if tokio::time::timeout(CLOSING, tasks.wait()).await.is_err() {
         tracing::warn!("background work did not end in time");
     }
-    engine.close_audit().await;
+    supervisor.close().await;
     match served {
         Some(Ok(Err(error))) => Err(RunError::Server(error)),
         _ => Ok(()),

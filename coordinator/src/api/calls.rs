@@ -23,7 +23,7 @@ use crate::store::{
     search::{Found, Search},
 };
 
-/// What a client or an operator may do, once admitted.
+/// The calls available to an admitted client or operator.
 #[derive(Clone, Debug)]
 pub(crate) struct Calls {
     pub(super) api: Api,
@@ -32,7 +32,7 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// The further calls of an operator.
+    /// Returns the operator-only calls, if the caller is an operator.
     pub(crate) fn operator(&self) -> Result<OperatorCalls, Failure> {
         if self.role != RoleKind::Operator {
             let failure = Failure::new(FailureCode::NotAuthorised, "only operators may call this");
@@ -43,7 +43,8 @@ impl Calls {
         Ok(OperatorCalls { api: self.api.clone() })
     }
 
-    /// Prepares a request for this caller. Every request that is sent to a caller passes through here.
+    /// Prepares a request for this caller. Every request that is sent to a caller passes through
+    /// here.
     pub(crate) async fn present(
         &self,
         mut status: v1::RequestStatus,
@@ -53,7 +54,7 @@ impl Calls {
     }
 
     async fn present_all(&self, statuses: &mut [v1::RequestStatus]) -> Result<(), Failure> {
-        self.api.engine.warn_of_other_versions(statuses).await?;
+        self.api.engine.queries.warn_of_other_versions(statuses).await?;
         for status in statuses {
             self.signatures.redact(status);
         }
@@ -68,14 +69,14 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         match result {
             Ok(status) => self.present(status).await,
-            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+            Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
         }
     }
 
     pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.submit(intent).await };
-        match self.api.to_the_end(call).await {
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.submit(intent).await };
+        match self.api.run_to_completion(call).await {
             Ok(status) => self.present(status).await,
             Err(failure) => match holder_of_key(&failure) {
                 Some(id) => self.answer(RequestId::from_bytes(id), Err(failure)).await,
@@ -85,38 +86,38 @@ impl Calls {
     }
 
     pub(crate) async fn explain(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
-        self.api.engine.explain(intent).await
+        self.api.engine.requests.explain(intent).await
     }
 
     pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
-        self.answer(id, self.api.engine.status(id).await).await
+        self.answer(id, self.api.engine.requests.status(id).await).await
     }
 
-    /// The changes of a request until it has ended, and the place among the watchers, to be held as long as they are.
-    /// Pass each status to [`Self::present`] before sending it.
+    /// Subscribes to a request until it ends. Hold the returned watcher slot as long as the
+    /// subscription, and pass each status to [`Self::present`] before sending it.
     pub(crate) async fn follow(
         &self,
         id: RequestId,
     ) -> Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure> {
         let place = self.api.watcher()?;
-        match self.api.engine.follow(id).await {
+        match self.api.engine.requests.watch(id).await {
             Ok(changes) => Ok((changes, place)),
-            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+            Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
         }
     }
 
     pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
-        self.api.engine.readings(id).await
+        self.api.engine.requests.summaries(id).await
     }
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
-        let mut page = self.api.engine.page(query).await?;
+        let mut page = self.api.engine.queries.page(query).await?;
         self.present_all(&mut page.requests).await?;
         Ok(page)
     }
 
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
-        let mut found = self.api.engine.search(search).await?;
+        let mut found = self.api.engine.queries.search(search).await?;
         for payment in &mut found.payments {
             self.signatures.redact_payment(payment);
         }
@@ -128,9 +129,9 @@ impl Calls {
         id: RequestId,
         statement: Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.cancel(id, statement).await };
-        self.answer(id, self.api.to_the_end(call).await).await
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.cancel(id, statement).await };
+        self.answer(id, self.api.run_to_completion(call).await).await
     }
 
     pub(crate) async fn approve(
@@ -138,35 +139,35 @@ impl Calls {
         id: RequestId,
         statement: Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.approve(id, statement).await };
-        self.answer(id, self.api.to_the_end(call).await).await
+        let requests = Arc::clone(&self.api.engine.requests);
+        let call = async move { requests.approve(id, statement).await };
+        self.answer(id, self.api.run_to_completion(call).await).await
     }
 
-    /// The wallets of the active policy, by id.
+    /// Returns the wallets of the active policy, ordered by id.
     pub(crate) fn wallets(&self) -> Result<Vec<v1::WalletInfo>, Failure> {
         self.wallets_from("", usize::MAX)
     }
 
-    /// At most so many of them, from this id on.
+    /// Returns at most `most` wallets, starting at the id `first`.
     pub(crate) fn wallets_from(
         &self,
         first: &str,
         most: usize,
     ) -> Result<Vec<v1::WalletInfo>, Failure> {
-        let policy = self.api.engine.policy()?;
+        let policy = self.api.engine.governance.policy()?;
         let wallets = policy.document().wallets().values();
         let wallets = wallets.filter(|wallet| wallet.id.as_str() >= first).take(most);
         Ok(wallets.map(|wallet| self.api.wallet_info(wallet)).collect())
     }
 
     pub(crate) fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
-        self.api.engine.policy()
+        self.api.engine.governance.policy()
     }
 
-    /// A policy by version; 0 is the active one.
+    /// Returns a policy by version; 0 is the active one.
     pub(crate) fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
-        self.api.engine.policy_info(version)
+        self.api.engine.governance.policy_info(version)
     }
 
     pub(crate) fn cluster(&self) -> v1::ClusterInfo {
@@ -175,7 +176,7 @@ impl Calls {
 
     pub(crate) async fn freeze(&self, statements: Vec<Bytes>) -> Result<v1::FreezeState, Failure> {
         self.order(statements, &[StatementKind::Freeze]).await?;
-        Ok(self.api.engine.freeze_state())
+        Ok(self.api.engine.governance.freeze_state())
     }
 
     pub(crate) async fn unfreeze(
@@ -183,16 +184,16 @@ impl Calls {
         statements: Vec<Bytes>,
     ) -> Result<v1::FreezeState, Failure> {
         self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
-        Ok(self.api.engine.freeze_state())
+        Ok(self.api.engine.governance.freeze_state())
     }
 
-    /// Gives all credentials that are suspended then.
+    /// Suspends credentials, and returns all that are now suspended.
     pub(crate) async fn suspend(
         &self,
         statements: Vec<Bytes>,
     ) -> Result<Vec<v1::Suspended>, Failure> {
         self.order(statements, &[StatementKind::Suspend]).await?;
-        Ok(self.api.engine.suspended())
+        Ok(self.api.engine.governance.suspended())
     }
 
     async fn order(
@@ -201,13 +202,13 @@ impl Calls {
         kinds: &'static [StatementKind],
     ) -> Result<(), Failure> {
         at_most("statements", &statements, MAX_STATEMENTS)?;
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.order(statements, kinds).await };
-        self.api.to_the_end(call).await
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.apply_actions(statements, kinds).await };
+        self.api.run_to_completion(call).await
     }
 }
 
-/// What only an operator may do.
+/// The calls available only to operators.
 #[derive(Debug)]
 pub(crate) struct OperatorCalls {
     api: Api,
@@ -218,16 +219,16 @@ impl OperatorCalls {
         &self,
         signed: v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.install_policy(signed).await };
-        self.api.to_the_end(call).await
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.install_policy(signed).await };
+        self.api.run_to_completion(call).await
     }
 
     pub(crate) fn propose_policy(
         &self,
         signed: &v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
-        self.api.engine.propose_policy(signed)
+        self.api.engine.governance.propose_policy(signed)
     }
 
     pub(crate) async fn submit_order(
@@ -235,32 +236,33 @@ impl OperatorCalls {
         order: v1::KeyOrderRequest,
     ) -> Result<v1::OrderStatus, Failure> {
         at_most("statements", &order.statements, MAX_STATEMENTS)?;
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.submit_order(order).await };
-        self.api.to_the_end(call).await
+        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+        let call = async move { key_lifecycle.submit_operation(order).await };
+        self.api.run_to_completion(call).await
     }
 
-    /// An order and its changes. Whoever waits for them holds a [place](Self::watcher).
+    /// Subscribes to a key operation. A caller that waits for changes must hold a
+    /// [slot](Self::watcher).
     pub(crate) fn follow_order(
         &self,
         id: &[u8],
     ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
-        self.api.engine.follow_order(id)
+        self.api.engine.key_lifecycle.watch_operation(id)
     }
 
     pub(crate) fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
         self.api.watcher()
     }
 
-    /// Newest first; a limit of 0 is none.
+    /// Lists key operations, newest first. A limit of 0 means the maximum.
     pub(crate) fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
-        self.api.engine.list_orders(ended, limit)
+        self.api.engine.key_lifecycle.list_operations(ended, limit)
     }
 
     pub(crate) async fn cancel_order(&self, id: Bytes) -> Result<v1::OrderStatus, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.cancel_order(&id).await };
-        self.api.to_the_end(call).await
+        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+        let call = async move { key_lifecycle.cancel_operation(&id).await };
+        self.api.run_to_completion(call).await
     }
 
     pub(crate) async fn drain_node(
@@ -268,13 +270,13 @@ impl OperatorCalls {
         index: u32,
         drained: bool,
     ) -> Result<v1::NodeInfo, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.drain_node(index, drained).await };
-        let index = self.api.to_the_end(call).await?;
+        let supervisor = Arc::clone(&self.api.engine.supervisor);
+        let call = async move { supervisor.drain_node(index, drained).await };
+        let index = self.api.run_to_completion(call).await?;
         Ok(self.api.node_info(index))
     }
 
     pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
-        self.api.engine.events(after, limit).await
+        self.api.engine.queries.events(after, limit).await
     }
 }

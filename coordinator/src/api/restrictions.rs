@@ -1,4 +1,5 @@
-//! Restrictions, for gRPC and HTTP. Any admitted caller may hand one in: what counts is who has signed it.
+//! Restrictions, for gRPC and HTTP. Any admitted caller may submit one; its signatures authorise
+//! it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -9,21 +10,21 @@ use quorate_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Calls};
+use super::{Api, Calls, LIST_BYTES};
 
 impl Calls {
     pub(crate) async fn restrict(
         &self,
         signed: v1::InstallPolicy,
     ) -> Result<v1::RestrictionAdded, Failure> {
-        let engine = Arc::clone(&self.api.engine);
-        let call = async move { engine.restrict(signed).await };
-        self.api.to_the_end(call).await
+        let governance = Arc::clone(&self.api.engine.governance);
+        let call = async move { governance.restrict(signed).await };
+        self.api.run_to_completion(call).await
     }
 
-    /// Those in force but these, as many as fit an answer.
+    /// Returns the restrictions in force, except those in `have`, as many as fit a response.
     fn restrictions(&self, have: &BTreeSet<RecordId>) -> Vec<v1::RestrictionInfo> {
-        self.api.engine.restrictions(have)
+        self.api.engine.governance.restrictions(have, LIST_BYTES)
     }
 }
 

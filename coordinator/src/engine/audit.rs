@@ -1,9 +1,4 @@
-//! This coordinator's audit log: what goes into it, and having it and the logs of the nodes cosigned.
-
-mod entries;
-mod proofs;
-mod rounds;
-mod trail;
+//! The coordinator's audit log, and the cosigning of all logs in the cluster.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -20,33 +15,23 @@ use tokio::sync::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::Engine;
-use crate::{clock, config::Config, links::Witnesses};
+use super::resources::Resources;
+use crate::{
+    clock,
+    config::Config,
+    links::{Links, Witnesses},
+    store::Store,
+};
 
-/// Between two looks at the trail and the clock.
-const LOOK: Duration = Duration::from_millis(500);
-/// How long the last rows of the trail may take at shutdown; the next start copies the rest.
-const CLOSING: Duration = Duration::from_secs(2);
+mod cosigning;
+mod entries;
+mod event_copy;
+mod proofs;
 
-/// What the coordinator keeps in memory about logs.
-pub(crate) struct Audit {
-    pub(crate) witnesses: Witnesses,
-    /// Held while rows of the trail are copied.
-    copied: Mutex<trail::Copied>,
-    rounds: rounds::Rounds,
-    searches: proofs::Searches,
-}
-
-impl Audit {
-    pub(super) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
-        Self {
-            witnesses: Witnesses::new(tasks, stopping),
-            copied: Mutex::default(),
-            rounds: rounds::Rounds::default(),
-            searches: proofs::Searches::default(),
-        }
-    }
-}
+/// Interval between checks of the event table and the clock.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time allowed for copying the last events at shutdown. The next start copies the rest.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens the coordinator's log.
 pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, OpenError> {
@@ -71,50 +56,92 @@ pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, O
     Recorder::open(&start, Box::new(clock::now_ms))
 }
 
-impl Engine {
-    /// Starts the tasks that fill the log and have all logs cosigned.
-    pub(crate) fn start_audit(self: &Arc<Self>, channel: broadcast::Receiver<Event>) {
-        self.note_certificate();
-        let engine = Arc::clone(self);
-        self.tasks.spawn(async move {
-            let work = async {
-                tokio::join!(
-                    engine.keep_log(),
-                    engine.follow_channel(channel),
-                    engine.keep_cosigned()
-                )
-            };
-            engine.stopping.run_until_cancelled(work).await;
-        });
-    }
+/// Writes the coordinator's audit log and has all logs of the cluster cosigned.
+pub(crate) struct Audit {
+    cluster: Arc<ClusterFile>,
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    links: Arc<Links>,
+    tasks: TaskTracker,
+    stopping: CancellationToken,
+    recorder: Recorder,
+    witnesses: Witnesses,
+    /// Locked while rows of the event table are copied.
+    copied: Mutex<event_copy::CopyProgress>,
+    rounds: cosigning::Rounds,
+    searches: proofs::SearchSlots,
+}
 
-    /// Writes the last entries, once nothing else is at work.
-    pub(crate) async fn close_audit(&self) {
-        let _late = tokio::time::timeout(CLOSING, self.copy_trail()).await;
-        self.recorder.close().await;
-    }
-
-    async fn keep_log(&self) {
-        let mut was_believed = true;
-        loop {
-            self.copy_trail().await;
-            self.recorder.tick();
-            let fault = clock::believed().err().map(|failure| failure.message);
-            if fault.is_none() != was_believed {
-                was_believed = fault.is_none();
-                let event = if was_believed { "believed" } else { "fault" };
-                let entry = self.recorder.entry(Kind::CLOCK, event);
-                self.recorder.note_folded(entry.with("reason", fault));
-            }
-            tokio::time::sleep(LOOK).await;
+impl Audit {
+    pub(super) fn new(resources: &Resources, recorder: Recorder) -> Self {
+        Self {
+            cluster: Arc::clone(&resources.cluster),
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            links: Arc::clone(&resources.links),
+            tasks: resources.tasks.clone(),
+            stopping: resources.stopping.clone(),
+            recorder,
+            witnesses: Witnesses::new(resources.tasks.clone(), resources.stopping.clone()),
+            copied: Mutex::default(),
+            rounds: cosigning::Rounds::default(),
+            searches: proofs::SearchSlots::default(),
         }
     }
 
-    async fn follow_channel(&self, mut events: broadcast::Receiver<Event>) {
+    /// Returns the writer of the audit log.
+    pub(crate) const fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// Returns the gRPC service through which nodes cosign logs.
+    pub(crate) fn witnesses(&self) -> Witnesses {
+        self.witnesses.clone()
+    }
+
+    /// Starts the tasks that write the log and collect cosignatures for all logs.
+    pub(super) fn start(self: &Arc<Self>, channel: broadcast::Receiver<Event>) {
+        self.record_certificate();
+        let audit = Arc::clone(self);
+        self.tasks.spawn(async move {
+            let work = async {
+                tokio::join!(
+                    audit.maintain_log(),
+                    audit.record_channel_events(channel),
+                    audit.cosign_periodically()
+                )
+            };
+            audit.stopping.run_until_cancelled(work).await;
+        });
+    }
+
+    /// Writes the last entries. Call it after all other tasks have ended.
+    pub(super) async fn close(&self) {
+        let _late = tokio::time::timeout(CLOSE_TIMEOUT, self.copy_events()).await;
+        self.recorder.close().await;
+    }
+
+    async fn maintain_log(&self) {
+        let mut was_trusted = true;
+        loop {
+            self.copy_events().await;
+            self.recorder.tick();
+            let fault = clock::believed().err().map(|failure| failure.message);
+            if fault.is_none() != was_trusted {
+                was_trusted = fault.is_none();
+                let event = if was_trusted { "believed" } else { "fault" };
+                let entry = self.recorder.entry(Kind::CLOCK, event);
+                self.recorder.note_folded(entry.with("reason", fault));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn record_channel_events(&self, mut events: broadcast::Receiver<Event>) {
         loop {
             match events.recv().await {
                 Ok(Event::FilesReplaced(Part::Credential)) | Err(RecvError::Lagged(_)) => {
-                    self.note_certificate();
+                    self.record_certificate();
                 }
                 Ok(event) => self.recorder.note_channel(&event),
                 Err(RecvError::Closed) => return,
@@ -122,7 +149,7 @@ impl Engine {
         }
     }
 
-    fn note_certificate(&self) {
+    fn record_certificate(&self) {
         if let Ok(leaf) = read_leaf(&self.config.tls.cert, &self.cluster.cluster_id) {
             self.recorder.note_certificate(&leaf);
         }

@@ -1,4 +1,4 @@
-//! The entry for a row of the trail: the row, and what the store knows beside it.
+//! Builds the audit entry for a row of the event table, adding details from the store.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,13 +8,13 @@ use quorate_policy::{intent::SignedIntent, statement::SignedStatement};
 use quorate_proto::v1::RequestStatus;
 use sha2::{Digest as _, Sha256};
 
-use super::{
-    super::{Engine, versions},
-    trail::short_hash,
+use super::event_copy::short_hash;
+use crate::{
+    engine::conflicts,
+    store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
 };
-use crate::store::{EventRow, Record, RequestId, StoreError, versions::ConflictQuery};
 
-/// What kind of entry the trail's word for a step makes.
+/// Maps an event name to the kind of its audit entry.
 fn kind(word: &str) -> Kind {
     match word {
         "submit" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
@@ -32,16 +32,16 @@ fn kind(word: &str) -> Kind {
     }
 }
 
-/// Reads what one batch of rows is about, each request once.
-pub(super) struct Sources<'e> {
-    engine: &'e Engine,
-    /// `None` for one that the store has archived or forgotten.
+/// Builds the entries of one batch of rows, reading each request at most once.
+pub(super) struct EntryBuilder<'e> {
+    store: &'e dyn Store,
+    /// `None` for a request that the store has archived or deleted.
     requests: BTreeMap<RequestId, Option<Arc<Record>>>,
 }
 
-impl<'e> Sources<'e> {
-    pub(super) const fn new(engine: &'e Engine) -> Self {
-        Self { engine, requests: BTreeMap::new() }
+impl<'e> EntryBuilder<'e> {
+    pub(super) const fn new(store: &'e dyn Store) -> Self {
+        Self { store, requests: BTreeMap::new() }
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
@@ -64,7 +64,7 @@ impl<'e> Sources<'e> {
             .with("outcome", outcome)
             .with("trail", row.seq)
             .with("trail_hash", short_hash(row));
-        let store = &self.engine.store;
+        let store = self.store;
         Ok(match (word, row.request) {
             ("submit" | "release", Some(id)) => match self.request(id).await? {
                 Some(record) => about_request(entry, word, &record),
@@ -88,7 +88,7 @@ impl<'e> Sources<'e> {
             ("freeze" | "unfreeze" | "suspend" | "retire", _) => {
                 let rows = store.orders().await?;
                 let mut orders = rows.iter().filter(|order| order.accepted_ms == row.at_ms);
-                // Of two in one millisecond it is not known which this is.
+                // Two actions in the same millisecond cannot be told apart.
                 match (orders.next(), orders.next()) {
                     (Some(order), None) => by(entry, people(&order.statements)),
                     _ => entry,
@@ -101,10 +101,10 @@ impl<'e> Sources<'e> {
     /// Adds the warning about another version to the entry of a request that ended unsigned.
     async fn with_other_version(&self, entry: Entry, record: &Record) -> Result<Entry, StoreError> {
         let query = ConflictQuery::Stored(record.id);
-        let conflicts = self.engine.conflicting(query).await?;
-        let replaces = versions::replaced(&record.status, &conflicts);
+        let conflicts = conflicts::find(self.store, query).await?;
+        let replaces = conflicts::replaced(&record.status, &conflicts);
         let entry = entry.with("replaces", (!replaces.is_empty()).then(|| hex::encode(replaces)));
-        let Some(warning) = versions::warning(&conflicts) else {
+        let Some(warning) = conflicts::warning(&conflicts) else {
             return Ok(entry);
         };
         let reasons = entry.text("reason").into_iter().chain([warning.message.as_str()]);
@@ -117,8 +117,8 @@ impl<'e> Sources<'e> {
         if let Some(known) = self.requests.get(&id) {
             return Ok(known.clone());
         }
-        // From the store: what is in memory may be older than the row.
-        let record = match self.engine.store.request(id).await {
+        // Read from the store, because the copy in memory may be older than the row.
+        let record = match self.store.request(id).await {
             Ok(record) => Some(Arc::new(record)),
             Err(error @ StoreError::Unavailable(_)) => return Err(error),
             Err(_) => None,
@@ -152,7 +152,7 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
         "deny" => {
             let reasons = status.reasons.iter().map(|reason| reason.message.as_str());
             let reason = reasons.collect::<Vec<_>>().join("; ");
-            // One that a freeze refused may have been submitted again since.
+            // A request denied because of a freeze may have been submitted again since.
             let is_denied = record.state == crate::state::State::Denied;
             entry.with("reason", is_denied.then_some(reason))
         }

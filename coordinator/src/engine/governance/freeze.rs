@@ -1,0 +1,208 @@
+//! Governance actions: one approver can freeze signing or suspend a credential; lifting a freeze
+//! takes a quorum.
+
+use std::{sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    governance::Phase,
+    records::{Moment, Record, RecordId},
+    statement::{SignedStatement, StatementKind},
+    time::format_utc,
+};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
+
+use super::{Governance, decode_statement, verify_statement};
+use crate::{clock, engine::deadlines::Wake, links::Link};
+
+/// Maximum statements in one governance action.
+const MAX_STATEMENTS: usize = 64;
+/// Maximum freezes listed in a `FreezeState`.
+const MAX_LISTED_FREEZES: usize = 32;
+/// Timeout for a node to verify and store a governance action.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn name(record: &RecordId) -> Bytes {
+    Bytes::copy_from_slice(record.as_bytes())
+}
+
+/// Returns the name of a governance action in the event table.
+pub(super) const fn event_name(kind: StatementKind) -> &'static str {
+    match kind {
+        StatementKind::Freeze => "freeze",
+        StatementKind::Suspend => "suspend",
+        StatementKind::Retire => "retire",
+        _ => "unfreeze",
+    }
+}
+
+pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
+    if statements.is_empty() {
+        return;
+    }
+    let order = coordinator_frame::Body::Order(v1::Order { statements });
+    if let Err(error) = link.call(order, ACTION_TIMEOUT).await {
+        tracing::warn!(node = link.index(), %error, "failed to send a governance action to the node");
+    }
+}
+
+impl Governance {
+    /// Describes the current freeze: by whom and since when. Returns `None` if signing is not
+    /// frozen.
+    pub(in crate::engine) fn freeze_description(&self) -> Option<String> {
+        let state = self.freeze_state();
+        let end = match (state.frozen, state.lifts_ms) {
+            (false, _) => return None,
+            (true, 0) => String::new(),
+            (true, lifts_ms) => format!(" until {}", format_utc(lifts_ms)),
+        };
+        let since = format_utc(state.since_ms);
+        let by = state.by;
+        Some(format!("signing was stopped by {by} at {since}{end}"))
+    }
+
+    /// Returns the current freeze state.
+    pub(crate) fn freeze_state(&self) -> v1::FreezeState {
+        let now = Moment::of_wall(clock::now_ms());
+        let records = self.policies.records();
+        let (since_ms, lifts_ms) = match records.phase(&now) {
+            Phase::Running => return v1::FreezeState::default(),
+            Phase::Frozen { since_ms } => (since_ms, 0),
+            Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
+        };
+        let standing = records.standing(&now);
+        let by = standing.last().map(|last| last.by.clone());
+        let standing = standing.into_iter().take(MAX_LISTED_FREEZES);
+        let standing = standing.map(|one| v1::Standing {
+            record: name(&one.record),
+            by: one.by,
+            since_ms: one.since_ms,
+        });
+        v1::FreezeState {
+            frozen: true,
+            by: by.unwrap_or_default(),
+            since_ms,
+            lifts_ms,
+            standing: standing.collect(),
+        }
+    }
+
+    /// Returns the suspended credentials.
+    pub(crate) fn suspended(&self) -> Vec<v1::Suspended> {
+        let now = Moment::of_wall(clock::now_ms());
+        let records = self.policies.records();
+        let suspended = records.suspended(&now).map(|one| v1::Suspended {
+            record: name(&one.record),
+            person: one.holder.clone(),
+            credential: one.credential.clone(),
+            by: one.by.clone(),
+            since_ms: one.since_ms,
+        });
+        suspended.collect()
+    }
+
+    /// Applies a governance action durably and sends it to every connected node. Only statements of
+    /// `kinds` are accepted.
+    ///
+    /// # Errors
+    /// `MALFORMED`, `NOT_AUTHORISED`, `REPLAYED`, or `CONFLICT` if nothing is frozen.
+    pub(crate) async fn apply_actions(
+        self: &Arc<Self>,
+        statements: Vec<Bytes>,
+        kinds: &[StatementKind],
+    ) -> Result<(), Failure> {
+        let resumes = kinds.contains(&StatementKind::Unfreeze);
+        if resumes || statements.is_empty() || statements.len() > MAX_STATEMENTS {
+            return self.apply_action(statements, kinds).await;
+        }
+        // A statement that needs no quorum is an action of its own, even if several arrive
+        // together.
+        let mut outcome = Ok(());
+        for alone in statements.chunks(1) {
+            let done = self.apply_action(alone.to_vec(), kinds).await;
+            // A refused statement must not keep the others from taking effect.
+            outcome = outcome.and(done);
+        }
+        outcome
+    }
+
+    async fn apply_action(
+        self: &Arc<Self>,
+        statements: Vec<Bytes>,
+        kinds: &[StatementKind],
+    ) -> Result<(), Failure> {
+        let malformed = |message: String| {
+            Failure::new(FailureCode::Malformed, message).hint("do not send it again")
+        };
+        if statements.is_empty() || statements.len() > MAX_STATEMENTS {
+            let message = format!("a governance action must have 1 to {MAX_STATEMENTS} statements");
+            return Err(malformed(message));
+        }
+        let signed = statements
+            .iter()
+            .map(|bytes| decode_statement(bytes))
+            .collect::<Result<Vec<_>, _>>()?;
+        if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
+            return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
+        }
+        let record = Record::order(signed.clone());
+        let record = record.ok_or_else(|| {
+            malformed(
+                "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
+            )
+        })?;
+        let _one_at_a_time = self.lock_administration().await;
+        let now_ms = clock::now_ms();
+        let (id, kind) = (record.id(), record.kind());
+        if self.policies.records().follows(&id) {
+            let failure =
+                Failure::new(FailureCode::Replayed, "this governance action was already applied");
+            return Err(failure.hint("sign a new statement"));
+        }
+        if let [alone] = signed.as_slice()
+            && record.only_stops()
+            && alone.assertion().is_some()
+        {
+            // The records would refuse it too, but without saying what is wrong with the assertion.
+            verify_statement(&*self.policies.in_force(now_ms)?, alone)?;
+        }
+        let after = self.policies.with(record, now_ms)?;
+        self.record_sign_counts(&signed).await?;
+        self.store_records(after, &[id]).await?;
+        let by = signed.first().map(SignedStatement::person);
+        tracing::warn!(order = event_name(kind), by, "governance action applied");
+        let resumes_ms = self.freeze_state().lifts_ms;
+        // Evaluate waiting requests again, because one of their approvals may no longer count.
+        self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
+        let told = self.links.all().into_iter().map(|link| {
+            let statements = statements.clone();
+            async move { send_action(&link, statements).await }
+        });
+        futures_util::future::join_all(told).await;
+        Ok(())
+    }
+
+    /// Sends the current freeze state to a node whose build has no governance records.
+    pub(super) async fn send_freeze_state(&self, link: &Arc<Link>) {
+        let theirs = link.status().and_then(|status| status.freeze.clone()).unwrap_or_default();
+        let records = self.policies.records();
+        let phase = records.phase(&Moment::of_wall(clock::now_ms()));
+        let latest = |kind: StatementKind| {
+            let orders = records.records().filter_map(|(_, record, at)| match record {
+                Record::Order(statements) if record.kind() == kind => Some((at, statements)),
+                _ => None,
+            });
+            let latest = orders.max_by_key(|(at, _)| at.wall_ms);
+            let statements = latest.map(|(_, statements)| statements.iter());
+            let statements = statements.into_iter().flatten();
+            statements.map(|one| one.encode().into()).collect::<Vec<Bytes>>()
+        };
+        if !theirs.frozen && phase != Phase::Running {
+            send_action(link, latest(StatementKind::Freeze)).await;
+        }
+        let lifted = !matches!(phase, Phase::Frozen { .. });
+        if lifted && theirs.lifts_ms == 0 && (theirs.frozen || phase != Phase::Running) {
+            send_action(link, latest(StatementKind::Unfreeze)).await;
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Decodes, verifies and drafts signed statements.
+
+use quorate_policy::{
+    governance::Installed,
+    passkey::AssertionError,
+    statement::{AuthenticationError, Common, MAX_SIGNED, SignedStatement},
+};
+use quorate_proto::v1::{Failure, FailureCode};
+
+use super::Governance;
+use crate::clock;
+
+/// Decodes a signed statement of bounded size.
+///
+/// # Errors
+/// `MALFORMED`.
+pub(in crate::engine) fn decode_statement(bytes: &[u8]) -> Result<SignedStatement, Failure> {
+    let malformed = |message: String| {
+        Failure::new(FailureCode::Malformed, message).hint("do not send it again")
+    };
+    if bytes.len() > MAX_SIGNED {
+        let message = format!("a signed statement has at most {MAX_SIGNED} bytes");
+        return Err(malformed(message));
+    }
+    SignedStatement::decode(bytes).map_err(|error| malformed(error.to_string()))
+}
+
+/// Verifies that a statement is signed by its named author, with a credential that the policy
+/// lists.
+pub(in crate::engine) fn verify_statement(
+    policy: &Installed,
+    statement: &SignedStatement,
+) -> Result<(), Failure> {
+    let stranger = || {
+        let message =
+            "the policy has no such person and credential, or the signature does not verify";
+        Failure::new(FailureCode::NotAuthorised, message).hint("sign with an enrolled credential")
+    };
+    let (_, key) = policy
+        .document()
+        .credential(statement.person(), statement.credential())
+        .ok_or_else(stranger)?;
+    match statement.authenticate(&key) {
+        Ok(_) => Ok(()),
+        // The enrolled key did sign, so the reason reveals nothing to an unknown party.
+        Err(error @ AuthenticationError::Passkey(why)) if why != AssertionError::Signature => {
+            Err(Failure::new(FailureCode::NotAuthorised, error.to_string())
+                .hint("sign again, on a page that the policy lists for this passkey"))
+        }
+        Err(_) => Err(stranger()),
+    }
+}
+
+/// Validity of a statement drafted by the coordinator, in milliseconds: one day.
+const LIFETIME_MS: u64 = 24 * 3_600_000;
+
+impl Governance {
+    /// Returns the common fields of a new statement.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` if the random number generator fails.
+    pub(crate) fn statement_header(
+        &self,
+        person: &str,
+        credential: &str,
+    ) -> Result<Common, Failure> {
+        let mut nonce = [0; 16];
+        getrandom::fill(&mut nonce).map_err(|_| {
+            Failure::new(FailureCode::Unavailable, "failed to generate a nonce").hint("try again")
+        })?;
+        let issued_ms = clock::now_ms();
+        Ok(Common {
+            cluster: self.cluster.cluster_id.to_string(),
+            person: person.to_owned(),
+            credential: credential.to_owned(),
+            nonce,
+            issued_ms,
+            expires_ms: issued_ms.saturating_add(LIFETIME_MS),
+        })
+    }
+}

@@ -1,0 +1,197 @@
+//! Key operations that end a key's use: retirement and export.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use prost::bytes::Bytes;
+use quorate_policy::statement::{Exportation, Retirement};
+use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use tokio_util::sync::CancellationToken;
+
+use super::{KeyIdBytes, OperationId, refuse};
+use crate::{
+    clock,
+    engine::key_lifecycle::KeyLifecycle,
+    keys::Key,
+    links::{CallError, Link},
+};
+
+/// Interval between export requests to nodes whose operators have not consented.
+const EXPORT_PAUSE: Duration = Duration::from_secs(2);
+/// Timeout for a node to verify and store a retirement or export.
+const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl KeyLifecycle {
+    /// Marks retired and exported keys as ended.
+    pub(in crate::engine::key_lifecycle) fn mark_ended_keys(&self) {
+        let mut names: BTreeSet<KeyIdBytes> = self.operations.retired_keys().into_keys().collect();
+        names.extend(self.operations.exported_keys());
+        for name in names {
+            if let Some(key) = self.keys.get(&name).filter(|key| !key.ended) {
+                let ended = Key { ended: true, ..Key::clone(&key) };
+                self.keys.insert(Arc::new(ended));
+            }
+        }
+    }
+
+    pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, matter: Retirement) {
+        self.mark_ended_keys();
+        let name = matter.key.key;
+        let told = self.holders(&name).into_iter().map(|link| {
+            let lifecycle = &self;
+            async move {
+                let acked = lifecycle.retire_at(&link, &name).await;
+                v1::OrderNode {
+                    node: u32::from(link.index()),
+                    member: true,
+                    connected: true,
+                    acked,
+                    ..Default::default()
+                }
+            }
+        });
+        let nodes = join_all(told).await;
+        self.update_key_status(&id, &name, |key| {
+            "done".clone_into(&mut key.stage);
+            key.nodes = nodes;
+            key.ended_ms = clock::now_ms();
+        });
+        self.end_operation(&id, "done", None).await;
+    }
+
+    /// Sends a key's retirement to a node. Returns true if the node acknowledged it.
+    pub(super) async fn retire_at(&self, link: &Link, name: &KeyIdBytes) -> bool {
+        let ended = self.operations.retired_keys();
+        let Some(statements) = ended.get(name).cloned() else {
+            return false;
+        };
+        let retire = coordinator_frame::Body::Retire(v1::Retire { statements });
+        match link.call(retire, NODE_TIMEOUT).await {
+            Ok(node_frame::Body::KeyState(_)) => true,
+            Ok(_) => false,
+            Err(error) => {
+                tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
+                false
+            }
+        }
+    }
+
+    /// Returns the connected members of a key.
+    fn holders(&self, name: &KeyIdBytes) -> Vec<Arc<Link>> {
+        let key = self.keys.get(name);
+        let nodes = key.map(|key| key.package.nodes().clone()).unwrap_or_default();
+        let links = nodes.values().filter_map(|node| self.links.by_node(node));
+        links.collect()
+    }
+
+    /// Collects the shares of the nodes whose operators consent. Waits for the others until the
+    /// operation expires or is cancelled.
+    pub(super) async fn run_export(
+        self: Arc<Self>,
+        id: OperationId,
+        matter: Exportation,
+        stop: CancellationToken,
+    ) {
+        let name = matter.key.key;
+        let needed = self.keys.get(&name).map_or(u16::MAX, |key| key.package.params().threshold());
+        loop {
+            let Some(status) = self.operations.status(&id) else {
+                return;
+            };
+            let mut exported = status.exported;
+            let reasons = self.collect_exports(&id, &name, &status.statements, &mut exported).await;
+            self.mark_ended_keys();
+            if exported.len() >= usize::from(needed) {
+                self.update_key_status(&id, &name, |key| {
+                    "done".clone_into(&mut key.stage);
+                    key.failure = None;
+                    key.ended_ms = clock::now_ms();
+                });
+                return self.end_operation(&id, "done", None).await;
+            }
+            let failure = refuse(
+                FailureCode::NotYet,
+                format!(
+                    "{} of {needed} nodes have given their share; {}",
+                    exported.len(),
+                    reasons.join("; ")
+                ),
+                "two operators of each node must consent, on that node's machine",
+            );
+            if status.expires_ms <= clock::now_ms() {
+                self.update_key_status(&id, &name, |key| {
+                    "failed".clone_into(&mut key.stage);
+                    key.failure = Some(failure.clone());
+                    key.ended_ms = clock::now_ms();
+                });
+                return self.end_operation(&id, "expired", Some(failure)).await;
+            }
+            self.update_key_status(&id, &name, |key| key.failure = Some(failure));
+            tokio::select! {
+                () = tokio::time::sleep(EXPORT_PAUSE) => {}
+                () = stop.cancelled() => return,
+                () = self.stopping.cancelled() => return,
+            }
+        }
+    }
+
+    /// Asks each member that has not exported yet, and stores new shares before acting on them.
+    /// Returns the reasons of the members that gave none.
+    async fn collect_exports(
+        &self,
+        id: &OperationId,
+        name: &KeyIdBytes,
+        statements: &[Bytes],
+        exported: &mut Vec<v1::Exported>,
+    ) -> Vec<String> {
+        let Some(key) = self.keys.get(name) else {
+            return vec!["key not found in the cluster".to_owned()];
+        };
+        let index = |link: &Link| {
+            let index = key.package.index_of(&link.node());
+            index.map_or(0, |index| u32::from(index.get()))
+        };
+        let links = self.holders(name).into_iter();
+        let asked = links.filter(|link| exported.iter().all(|one| one.index != index(link)));
+        let calls = asked.map(|link| {
+            let export = v1::Export { statements: statements.to_vec() };
+            async move {
+                let call = link.call(coordinator_frame::Body::Export(export), NODE_TIMEOUT);
+                let answer = call.await;
+                (link, answer)
+            }
+        });
+        let (mut reasons, mut gave) = (Vec::new(), false);
+        for (link, answer) in join_all(calls).await {
+            let number = link.index();
+            match answer {
+                Ok(node_frame::Body::Exported(part))
+                    if part.key_id.as_ref() == name && part.index == index(&link) =>
+                {
+                    tracing::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
+                    exported.push(part);
+                    gave = true;
+                }
+                Ok(_) => reasons.push(format!("node {number}: {}", CallError::WrongKind)),
+                Err(error) => reasons.push(format!("node {number}: {error}")),
+            }
+        }
+        if gave {
+            self.update_status(id, |status| status.exported.clone_from(exported));
+            if let Err(error) = self.store_operation(id).await {
+                tracing::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
+            }
+            let detail = serde_json::json!({
+                "what": "export",
+                "key": hex::encode(name),
+                "order": hex::encode(id),
+                "given": exported.len(),
+            });
+            let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
+            if let Err(error) = noted {
+                tracing::error!(%error, "failed to store an alert");
+            }
+        }
+        reasons
+    }
+}

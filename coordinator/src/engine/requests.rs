@@ -1,0 +1,317 @@
+//! Drives every live request from submission to its final state.
+//!
+//! Each transition is one durable store transaction. This module triggers them on an API call, a
+//! node's answer or a deadline. The table of live requests is never locked across an await, and at
+//! most one task signs a request.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
+};
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::v1::{self, Failure};
+use tokio::sync::{Notify, watch};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use super::{
+    deadlines::{Deadlines, Wake},
+    governance::Governance,
+    key_lifecycle::KeyLifecycle,
+    resources::Resources,
+};
+use crate::{
+    clock,
+    config::Config,
+    error::{RunError, from_store, unknown},
+    links::{Link, Links, SummaryStreams},
+    signing::Signing,
+    state::State,
+    store::{Record, RequestId, Store, StoreError},
+};
+
+mod announce;
+mod approve;
+mod decide;
+mod expiry;
+mod metrics;
+mod peers;
+mod quota_usage;
+mod refunds;
+mod release;
+mod risk_gate;
+mod sign;
+mod submit;
+mod summaries;
+
+/// A request that has not ended.
+struct LiveRequest {
+    record: Arc<Record>,
+    status: watch::Sender<v1::RequestStatus>,
+    /// Whether a task is signing it.
+    is_signing: bool,
+    /// The number of failed signing attempts.
+    tries: u32,
+    /// The arrival time of its submission; `None` after a restart.
+    arrived: Option<Instant>,
+    /// Time from arrival to the durable debit, in microseconds.
+    reserve_us: Option<u64>,
+}
+
+/// Owns the requests that have not ended.
+pub(crate) struct Requests {
+    cluster: Arc<ClusterFile>,
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    links: Arc<Links>,
+    signing: Arc<Signing>,
+    deadlines: Arc<Deadlines>,
+    tasks: TaskTracker,
+    stopping: CancellationToken,
+    governance: Arc<Governance>,
+    key_lifecycle: Arc<KeyLifecycle>,
+    summary_streams: SummaryStreams,
+    gate: risk_gate::RiskGateClient,
+    summary_cache: summaries::SummaryCache,
+    live: Mutex<BTreeMap<RequestId, LiveRequest>>,
+    metrics: metrics::RequestMetrics,
+    /// Serialises refund passes.
+    refunding: tokio::sync::Mutex<()>,
+    /// Set at shutdown, to refuse new requests.
+    draining: AtomicBool,
+    /// Signalled when a signing task ends.
+    attempt_ended: Notify,
+}
+
+impl Requests {
+    /// Loads the live requests from the store.
+    ///
+    /// # Errors
+    /// [`RunError::Store`], or [`RunError::Tls`] if the risk gate's CA certificate is unreadable.
+    pub(super) async fn load(
+        resources: &Resources,
+        governance: Arc<Governance>,
+        key_lifecycle: Arc<KeyLifecycle>,
+    ) -> Result<Self, RunError> {
+        let live = resources.store.live().await?;
+        let requests = Self {
+            cluster: Arc::clone(&resources.cluster),
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            links: Arc::clone(&resources.links),
+            signing: Arc::clone(&resources.signing),
+            deadlines: Arc::clone(&resources.deadlines),
+            tasks: resources.tasks.clone(),
+            stopping: resources.stopping.clone(),
+            governance,
+            key_lifecycle,
+            summary_streams: SummaryStreams::new(
+                resources.tasks.clone(),
+                resources.stopping.clone(),
+            ),
+            gate: risk_gate::RiskGateClient::new(&resources.config)?,
+            summary_cache: summaries::SummaryCache::default(),
+            live: Mutex::default(),
+            metrics: metrics::RequestMetrics::default(),
+            refunding: tokio::sync::Mutex::default(),
+            draining: AtomicBool::new(false),
+            attempt_ended: Notify::new(),
+        };
+        for record in live {
+            requests.admit(record, None);
+        }
+        Ok(requests)
+    }
+
+    /// Starts the deadline task and schedules every loaded request.
+    pub(super) fn start(self: &Arc<Self>) {
+        self.tasks.spawn(Arc::clone(self).watch_deadlines());
+        for id in self.live_ids() {
+            self.deadlines.add(clock::now_ms(), Wake::Request(id));
+        }
+        self.deadlines.add(clock::now_ms(), Wake::Quota);
+    }
+
+    /// Resumes the work that was waiting for a node.
+    pub(super) async fn on_node_connected(self: &Arc<Self>, link: &Arc<Link>) {
+        self.refresh_node_quota_usage(link, &self.limit_counters()).await;
+        for key in self.key_lifecycle.keys().all() {
+            self.signing.refill(&key, link);
+        }
+        for id in self.live_ids() {
+            let Some(record) = self.peek(id) else {
+                continue;
+            };
+            match record.state {
+                State::Announced => {
+                    self.announce_to(link, &record);
+                    let needs = record.status.needs.as_ref();
+                    // It needs no more approvals, so it may be waiting for this node's quota.
+                    if needs.is_some_and(|needs| needs.groups.is_empty()) {
+                        self.reevaluate(id).await;
+                    }
+                }
+                State::Reserved | State::Signing => self.start_signing(id, None),
+                _ => {}
+            }
+        }
+        self.refund_outstanding().await;
+    }
+
+    /// Returns the gRPC service through which nodes provide signed transaction summaries.
+    pub(crate) fn summary_streams(&self) -> SummaryStreams {
+        self.summary_streams.clone()
+    }
+
+    /// Returns whether the number of live requests has reached its limit.
+    pub(super) fn is_full(&self) -> bool {
+        self.live().len() >= self.config.limits.live_requests
+    }
+
+    /// Returns whether new requests are refused because the coordinator is shutting down.
+    pub(super) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Relaxed)
+    }
+
+    /// Refuses new requests and waits until no signature is in progress.
+    pub(super) async fn drain(&self) {
+        self.draining.store(true, Ordering::Relaxed);
+        loop {
+            let attempt_ended = self.attempt_ended.notified();
+            if !self.live().values().any(|live| live.is_signing) {
+                return;
+            }
+            attempt_ended.await;
+        }
+    }
+
+    fn live(&self) -> MutexGuard<'_, BTreeMap<RequestId, LiveRequest>> {
+        self.live.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn live_ids(&self) -> Vec<RequestId> {
+        self.live().keys().copied().collect()
+    }
+
+    /// Returns the current record of a live request.
+    fn peek(&self, id: RequestId) -> Option<Arc<Record>> {
+        self.live().get(&id).map(|live| Arc::clone(&live.record))
+    }
+
+    /// Adds a new request to the live table, unless it has already ended.
+    fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
+        let record = Arc::new(record);
+        if record.state.is_final() {
+            self.metrics.end(&record, arrived);
+        } else {
+            let live = LiveRequest {
+                record: Arc::clone(&record),
+                status: watch::Sender::new(record.status.clone()),
+                is_signing: false,
+                tries: 0,
+                arrived,
+                reserve_us: arrived.map(clock::micros_since),
+            };
+            self.live().entry(record.id).or_insert(live);
+        }
+        record
+    }
+
+    /// Updates a request and notifies its watchers. Removes it from the live table if it has ended.
+    ///
+    /// Two transactions on one request may return in either order; the later state is kept.
+    fn update(&self, record: Record) -> Arc<Record> {
+        let record = Arc::new(record);
+        let mut table = self.live();
+        if let Some(live) = table.get_mut(&record.id) {
+            let known = (live.record.state, live.record.approvals.len());
+            if (record.state, record.approvals.len()) < known {
+                return Arc::clone(&live.record);
+            }
+            live.record = Arc::clone(&record);
+            live.status.send_replace(record.status.clone());
+        }
+        if record.state.is_final()
+            && let Some(ended) = table.remove(&record.id)
+        {
+            self.metrics.end(&record, ended.arrived);
+        }
+        record
+    }
+
+    /// Updates a request, or adds it if another coordinator accepted it.
+    fn update_or_admit(&self, record: Record) -> Arc<Record> {
+        let is_known = self.live().contains_key(&record.id);
+        if is_known { self.update(record) } else { self.admit(record, None) }
+    }
+
+    /// Reloads a request whose stored state has changed.
+    async fn refresh(&self, id: RequestId) {
+        match self.store.request(id).await {
+            Ok(record) => {
+                let record = self.update(record);
+                self.schedule(&record);
+            }
+            Err(error) => {
+                tracing::error!(request = %id, %error, "failed to read a live request");
+            }
+        }
+    }
+
+    /// Subscribes to a request's status. The channel closes when the request has ended.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn watch(
+        &self,
+        id: RequestId,
+    ) -> Result<watch::Receiver<v1::RequestStatus>, Failure> {
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.subscribe());
+        }
+        let record = self.store.request(id).await.map_err(from_store)?;
+        let record = self.update_or_admit(record);
+        self.schedule(&record);
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.subscribe());
+        }
+        Ok(watch::Sender::new(record.status.clone()).subscribe())
+    }
+
+    /// Returns a request's status.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.borrow().clone());
+        }
+        Ok(self.store.request(id).await.map_err(from_store)?.status)
+    }
+
+    /// Returns a request, live or ended.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn record(&self, id: RequestId) -> Result<Arc<Record>, Failure> {
+        if let Some(record) = self.peek(id) {
+            return Ok(record);
+        }
+        match self.store.request(id).await {
+            Ok(record) => Ok(Arc::new(record)),
+            Err(StoreError::NotFound) => Err(unknown()),
+            Err(error) => Err(from_store(error)),
+        }
+    }
+
+    /// Returns the requests that wait for approvals or a delay.
+    pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
+        let table = self.live();
+        let records = table.values().map(|live| &live.record);
+        records.filter(|record| record.state == State::Announced).cloned().collect()
+    }
+}

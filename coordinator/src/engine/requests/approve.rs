@@ -1,0 +1,226 @@
+//! Votes, late blockhashes and cancellations: the statements that approvers and initiators sign
+//! about a request.
+
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    approval::{Approval, Decision},
+    evaluate::{Code, late_blockhash},
+    governance::Installed,
+    intent::SignedIntent,
+    statement::{SignedStatement, Statement},
+};
+use quorate_proto::v1::{self, Failure, FailureCode};
+
+use super::{Requests, summaries};
+use crate::{
+    clock,
+    engine::governance::{decode_statement, verify_statement},
+    error::from_store,
+    state::{Event, State},
+    store::{Move, NewApproval, Record, RequestId, StoreError},
+};
+
+/// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
+const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
+/// The `decision` under which a blockhash is stored among a request's statements.
+const BLOCKHASH: &str = "blockhash";
+
+fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
+    Failure::new(code, message).hint(hint)
+}
+
+impl Requests {
+    /// Adds a vote or a late blockhash to a request.
+    ///
+    /// # Errors
+    /// `UNKNOWN` for an unknown request; `MALFORMED` if the bytes are not a vote on it;
+    /// `NOT_AUTHORISED` for an unauthorised credential or an invalid signature; `STALE` for a
+    /// different policy or summary; `CONFLICT` if the request is no longer waiting;
+    /// `SECURITY_ABORT` for an approval if a node signed a different transaction summary.
+    pub(crate) async fn approve(
+        self: &Arc<Self>,
+        id: RequestId,
+        bytes: Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let statement = decode_statement(&bytes)?;
+        let record = self.record(id).await?;
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy_at(now_ms)?;
+        let decision = match statement.statement() {
+            Statement::Approval(vote) => {
+                self.check_vote(&policy, &record, &statement, vote, now_ms)?;
+                vote.decision.as_str()
+            }
+            Statement::LateBlockhash(_) => {
+                self.check_blockhash(&policy, &record, &statement, now_ms)?;
+                BLOCKHASH
+            }
+            _ => {
+                return Err(refuse(
+                    FailureCode::Malformed,
+                    "the statement is neither a vote nor a blockhash",
+                    "sign an approval",
+                ));
+            }
+        };
+        if record.approvals.contains(&bytes) {
+            return Ok(record.status.clone());
+        }
+        if record.state != State::Announced {
+            return Err(from_store(StoreError::WrongState { found: record.state }));
+        }
+        if decision == Decision::Approve.as_str() {
+            summaries::check_agreement(&self.summaries(id).await?)?;
+        }
+        let approval = NewApproval {
+            info: v1::ApprovalInfo {
+                person: statement.person().to_owned(),
+                decision: decision.to_owned(),
+                credential: statement.credential().to_owned(),
+                issued_ms: statement.statement().common().issued_ms,
+            },
+            statement: bytes,
+        };
+        self.governance.record_sign_counts(core::slice::from_ref(&statement)).await?;
+        let (intake, judge) = self.evaluator_for_waiting(&record)?;
+        let reach = self.reach(&intake.key);
+        let decided = self
+            .store
+            .decide(id, Some(approval), judge, reach, clock::now_ms())
+            .await
+            .map_err(from_store)?;
+        tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
+        Ok(self.apply_decision(decided, None).status.clone())
+    }
+
+    fn check_vote(
+        &self,
+        policy: &Installed,
+        record: &Record,
+        statement: &SignedStatement,
+        vote: &Approval,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
+        let intent = SignedIntent::decode(&record.status.signed_intent)
+            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
+        let details = &record.status.intent_lines;
+        let fits = if vote.lines.len() > details.len() {
+            let (intake, _) = self.parse_stored(record)?;
+            summaries::render(&intake, policy)?.check(vote, intent, hash)
+        } else {
+            vote.check(intent, hash, details)
+        };
+        fits.map_err(|mismatch| {
+            let message =
+                format!("the vote does not match this request: {} differs", mismatch.field);
+            refuse(FailureCode::Stale, message, "fetch the request again, review it and sign again")
+        })?;
+        verify_statement(policy, statement)?;
+        vote.common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))
+    }
+
+    /// Checks that a blockhash is signed by the initiator, is the request's first, and is not
+    /// early. A request accepts only one.
+    fn check_blockhash(
+        &self,
+        policy: &Installed,
+        record: &Record,
+        statement: &SignedStatement,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
+        let intent = SignedIntent::decode(&record.status.signed_intent)
+            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let Some(late) = late_blockhash(policy.document(), &intent, statement) else {
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                "the blockhash is for another request, or not signed by the initiator of this one",
+                "sign it as the request's initiator",
+            ));
+        };
+        late.common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        let mut known = record.status.approvals.iter();
+        if known.any(|info| info.decision == BLOCKHASH) {
+            let statement = Bytes::from(statement.encode());
+            return if record.approvals.contains(&statement) {
+                Ok(())
+            } else {
+                Err(refuse(
+                    FailureCode::Conflict,
+                    "the request already has a blockhash and accepts no other",
+                    "wait for this request; it may be signed with the first blockhash",
+                ))
+            };
+        }
+        let wanted = Code::BlockhashMissing.as_str();
+        if record.state == State::Announced
+            && !record.status.reasons.iter().any(|reason| reason.code == wanted)
+        {
+            return Err(refuse(
+                FailureCode::NotYet,
+                "the request is not waiting for a blockhash",
+                "watch the request until it reports blockhash_missing; a blockhash sent earlier would expire",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Cancels a request on behalf of its initiator.
+    ///
+    /// # Errors
+    /// `UNKNOWN`; `MALFORMED` if the bytes are not a cancellation of it; `NOT_AUTHORISED` for
+    /// anyone but its initiator; `CONFLICT` once a node may have released a signature share.
+    pub(crate) async fn cancel(
+        &self,
+        id: RequestId,
+        bytes: Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let statement = decode_statement(&bytes)?;
+        let record = self.record(id).await?;
+        let Statement::Cancel(cancel) = statement.statement() else {
+            return Err(refuse(
+                FailureCode::Malformed,
+                "the statement is not a cancellation",
+                "sign a cancellation",
+            ));
+        };
+        if cancel.request != *id.as_bytes()
+            || cancel.common.cluster != self.cluster.cluster_id.as_str()
+        {
+            return Err(refuse(
+                FailureCode::Malformed,
+                "the cancellation is for another request",
+                "check the id",
+            ));
+        }
+        if statement.person() != record.initiator {
+            let message = "only the initiator may cancel";
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                message,
+                "approvers can reject the request instead",
+            ));
+        }
+        let now_ms = clock::now_ms();
+        verify_statement(&*self.governance.policy_at(now_ms)?, &statement)?;
+        cancel
+            .common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        if record.state == State::Cancelled {
+            return Ok(record.status.clone());
+        }
+        let moved =
+            self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await.map_err(from_store)?;
+        let record = self.update(moved);
+        tracing::info!(request = %id, "request cancelled");
+        self.withdraw(&record, "cancelled");
+        Ok(record.status.clone())
+    }
+}

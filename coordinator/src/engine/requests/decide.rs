@@ -1,0 +1,128 @@
+//! Evaluates requests against the policy and acts on the stored decision.
+
+use std::{sync::Arc, time::Instant};
+
+use quorate_policy::{evaluate::Approved, governance::Installed};
+use quorate_proto::v1::Failure;
+
+use super::Requests;
+use crate::{
+    clock,
+    division::Nodes,
+    engine::deadlines::Wake,
+    intake::{self, Intake, Stage},
+    keys::Key,
+    state::State,
+    store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
+};
+
+/// The inputs for signing an approved request.
+pub(super) struct SigningPlan {
+    /// The verdict that allows it.
+    pub(super) approved: Box<Approved>,
+    /// The division of the request among the quota holders.
+    pub(super) plan: Plan,
+}
+
+impl Requests {
+    /// Returns how far an approved request may advance now: to signing only if a quorum is
+    /// connected.
+    pub(super) fn reach(&self, key: &Key) -> Reach {
+        if self.signing.has_quorum(key) { Reach::Sign } else { Reach::Reserve }
+    }
+
+    /// Applies a stored decision: updates the live table, then schedules, signs or withdraws the
+    /// request.
+    pub(super) fn apply_decision(
+        self: &Arc<Self>,
+        decided: Decided,
+        arrived: Option<Instant>,
+    ) -> Arc<Record> {
+        let Decided { record, changed, token, plan } = decided;
+        let signing_plan = token.zip(plan);
+        let signing_plan = signing_plan.map(|(approved, plan)| SigningPlan { approved, plan });
+        let record = match (changed, arrived) {
+            (true, Some(_)) => self.admit(record, arrived),
+            (true, None) => self.update_or_admit(record),
+            (false, _) => Arc::new(record),
+        };
+        if changed {
+            self.schedule(&record);
+            match record.state {
+                State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
+                State::Denied => self.withdraw(&record, "denied"),
+                _ => {}
+            }
+        }
+        self.consult_gate(&record);
+        record
+    }
+
+    /// Evaluates an announced request again under the current conditions.
+    pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
+        let Some(record) = self.peek(id) else { return };
+        let Ok((intake, judge)) = self.evaluator_for_waiting(&record) else {
+            // Its initiator or wallet is no longer in the policy, so it can only expire.
+            self.schedule(&record);
+            return;
+        };
+        let reach = self.reach(&intake.key);
+        match self.store.decide(id, None, judge, reach, clock::now_ms()).await {
+            Ok(decided) => {
+                if !decided.changed {
+                    self.schedule(&decided.record);
+                }
+                self.apply_decision(decided, None);
+            }
+            Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
+            Err(error) => {
+                tracing::error!(request = %id, %error, "failed to evaluate a request");
+                self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(id));
+            }
+        }
+    }
+
+    /// Returns the state of the nodes, as input for evaluating a request.
+    pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
+        let wallet = &intake.signed.intent().wallet;
+        let keepers = self.governance.quota_holders();
+        self.signing.nodes(&intake.key, wallet, keepers, self.cluster.threshold)
+    }
+
+    pub(super) fn evaluator(
+        &self,
+        policy: &Arc<Installed>,
+        intake: &Intake,
+        stage: Stage,
+        nodes: Nodes,
+    ) -> Judge {
+        let freeze = self.governance.freeze_description();
+        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes)
+    }
+
+    /// Parses a stored request again under the current policy.
+    pub(in crate::engine) fn parse_stored(
+        &self,
+        record: &Record,
+    ) -> Result<(Intake, Arc<Installed>), Failure> {
+        let policy = self.governance.policy_at(clock::now_ms())?;
+        let bytes = record.status.signed_intent.clone();
+        let intake = intake::read(
+            self.cluster.cluster_id.as_str(),
+            &policy,
+            self.key_lifecycle.keys(),
+            bytes,
+        )?;
+        Ok((intake, policy))
+    }
+
+    /// Builds the evaluator for a waiting request.
+    pub(super) fn evaluator_for_waiting(
+        &self,
+        record: &Record,
+    ) -> Result<(Intake, Judge), Failure> {
+        let (intake, policy) = self.parse_stored(record)?;
+        let judge = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+        Ok((intake, judge))
+    }
+}

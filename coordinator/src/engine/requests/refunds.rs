@@ -1,0 +1,177 @@
+//! Refunds the quota of requests that ended without a signature after nodes had been asked to sign.
+//!
+//! Any node may have released a signature share, so every member of the key must first give a
+//! non-signing commitment (`Waiver` on the wire). A quota holder that does not know the members
+//! requires one from every other node. A disconnected node is asked again when it reconnects.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use prost::bytes::Bytes;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    link::Waiver,
+    v1::{self, FailureCode, coordinator_frame, node_frame},
+};
+
+use super::Requests;
+use crate::{
+    clock,
+    keys::Key,
+    links::{CallError, Link},
+    store::{RequestId, StoreError},
+};
+
+/// Timeout for a node to store its commitment or a refund.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The result of asking the nodes for non-signing commitments.
+enum WaiverOutcome {
+    /// No member has signed the request, and none will.
+    Waived(Vec<Bytes>),
+    /// This node may have released a signature share.
+    MayBeSigned(u16),
+    /// Not every member has answered.
+    Unknown,
+}
+
+impl Requests {
+    /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.
+    pub(super) async fn reconcile_quota(self: Arc<Self>) {
+        if let Err(error) = self.store.forget(clock::now_ms()).await {
+            tracing::warn!(%error, "failed to remove expired quota reservations");
+        }
+        // A node that did not answer a signing request may or may not have reserved quota.
+        self.refresh_quota_usage(&self.limit_counters()).await;
+        self.refund_outstanding().await;
+    }
+
+    /// Makes every refund that is possible now.
+    pub(super) async fn refund_outstanding(&self) {
+        let _one_at_a_time = self.refunding.lock().await;
+        let owed = match self.store.owed(clock::now_ms()).await {
+            Ok(owed) => owed,
+            Err(error) => {
+                tracing::warn!(%error, "failed to read outstanding refunds");
+                return;
+            }
+        };
+        for id in owed {
+            if let Err(error) = self.refund(id).await {
+                tracing::warn!(request = %id, %error, "failed to refund a request's quota");
+            }
+        }
+    }
+
+    async fn refund(&self, id: RequestId) -> Result<(), StoreError> {
+        let record = self.store.request(id).await?;
+        let signed_intent = record.status.signed_intent;
+        let damaged = StoreError::Damaged("a stored intent does not decode");
+        let signed = SignedIntent::decode(&signed_intent).map_err(|_| damaged)?;
+        let Some(key) = self.key_lifecycle.keys().get(&signed.intent().key_id) else {
+            return Ok(());
+        };
+        match self.collect_waivers(id, &key, &signed_intent).await {
+            WaiverOutcome::Unknown => Ok(()),
+            WaiverOutcome::MayBeSigned(node) => {
+                tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
+                self.store.keep(id, clock::now_ms()).await
+            }
+            WaiverOutcome::Waived(waivers) => {
+                let kept = self.broadcast_refund(id, waivers).await;
+                let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
+                tracing::info!(request = %id, complete, "refunded the quota of a failed request");
+                Ok(())
+            }
+        }
+    }
+
+    /// Asks every node for a non-signing commitment. Asks none while a member of the key is
+    /// disconnected.
+    async fn collect_waivers(
+        &self,
+        id: RequestId,
+        key: &Key,
+        signed_intent: &Bytes,
+    ) -> WaiverOutcome {
+        let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
+        let mut members = key.package.nodes().values();
+        if !members.all(|node| self.links.by_node(node).is_some()) {
+            return WaiverOutcome::Unknown;
+        }
+        let links = self.links.all();
+        let waive = v1::Waive {
+            signed_intent: signed_intent.clone(),
+            sharing: Some(sharing_to_wire(sharing_of(&key.package))),
+        };
+        let asked = links.iter().map(|link| {
+            let body = coordinator_frame::Body::Waive(waive.clone());
+            async move { (link, link.call(body, NODE_TIMEOUT).await) }
+        });
+        let mut waivers = Vec::with_capacity(links.len());
+        let mut all = true;
+        for (link, answer) in join_all(asked).await {
+            match answer {
+                Ok(node_frame::Body::Waiver(answer)) if self.is_waiver(id, key, link, &answer) => {
+                    waivers.push(answer.waiver);
+                }
+                Ok(_) => {
+                    tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
+                    all &= !is_member(link);
+                }
+                Err(CallError::Refused(failure)) if failure.code() == FailureCode::Conflict => {
+                    return WaiverOutcome::MayBeSigned(link.index());
+                }
+                Err(error) => {
+                    tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
+                    all &= !is_member(link);
+                }
+            }
+        }
+        if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
+    }
+
+    /// Returns whether a commitment is signed by this node, for this request and the key's active
+    /// sharing.
+    fn is_waiver(&self, id: RequestId, key: &Key, link: &Link, answer: &v1::Waiver) -> bool {
+        let Some(waiver) = Waiver::decode(&answer.waiver) else {
+            return false;
+        };
+        let member = self.links.roster().get(&link.node());
+        let is_signed = member.is_some_and(|member| {
+            let digest = waiver.digest(self.links.cluster_id());
+            member.identity.verify(&digest, &waiver.signature)
+        });
+        waiver.intent == *id.as_bytes()
+            && waiver.node_id == *link.node().as_bytes()
+            && waiver.key_id == key.id()
+            && waiver.sharing == key.place()
+            && is_signed
+    }
+
+    /// Sends all commitments to every connected node. Returns until when each still holds a
+    /// reservation; zero for none.
+    async fn broadcast_refund(&self, id: RequestId, waivers: Vec<Bytes>) -> BTreeMap<u16, u64> {
+        let give_back =
+            v1::GiveBack { intent_digest: Bytes::copy_from_slice(id.as_bytes()), waivers };
+        let links = self.links.all();
+        let asked = links.iter().map(|link| {
+            let body = coordinator_frame::Body::GiveBack(give_back.clone());
+            async move { (link.index(), link.call(body, NODE_TIMEOUT).await) }
+        });
+        let mut kept = BTreeMap::new();
+        for (node, answer) in join_all(asked).await {
+            match answer {
+                Ok(node_frame::Body::Kept(answer)) => {
+                    kept.insert(node, answer.until_ms);
+                }
+                Ok(_) => tracing::warn!(request = %id, node, "unexpected response type"),
+                Err(error) => {
+                    tracing::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
+                }
+            }
+        }
+        kept
+    }
+}
