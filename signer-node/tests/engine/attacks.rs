@@ -470,10 +470,10 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
             intent.key_id = cluster.key_id("cold");
         },
         |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
-            intent.wallet = "cold".to_owned()
+            intent.wallet = "cold".to_owned();
         },
         |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
-            intent.cluster_id = "c-02".to_owned()
+            intent.cluster_id = "c-02".to_owned();
         },
         |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
             intent.chain = "solana:mainnet".to_owned();

@@ -252,13 +252,13 @@ impl Coordinator {
             },
             Body::ResharePart { digest, part } => self.on_reshare_part(from, digest, part, context),
             Body::Standing { key, place, holds, certificate } => {
-                self.on_standing(from, key, (place, holds), &certificate)
+                self.on_standing(from, key, (place, holds), &certificate);
             }
             Body::Commitments { key, digest, list } => {
                 self.on_commitments(from, key, digest, &list, context);
             }
             Body::Share { digest, attempt, envelope } => {
-                self.on_share(digest, attempt, &envelope, context)
+                self.on_share(digest, attempt, &envelope, context);
             }
             Body::Refused { digest, lacks_room: true, .. }
                 if !self.bookings.contains_key(&digest) && self.signings.contains_key(&digest) =>
@@ -266,7 +266,7 @@ impl Coordinator {
                 self.book(digest, context);
             }
             Body::Refused { digest, attempt, is_final, .. } => {
-                self.on_refusal(from, digest, attempt, is_final, context)
+                self.on_refusal(from, digest, attempt, is_final, context);
             }
             Body::Room { digest, room } => self.on_room(from, digest, room),
             Body::Voucher { digest, voucher } => self.on_voucher(from, digest, voucher),

@@ -327,7 +327,7 @@ impl Node {
             Body::Vouch(call) => self.on_vouch(&call, context),
             Body::Reshare(call) => self.on_reshare(&call, context),
             Body::ReshareParts { key, sharing, parts } => {
-                self.on_reshare_parts(key, &sharing, &parts, context)
+                self.on_reshare_parts(key, &sharing, &parts, context);
             }
             Body::Attest { key, challenge } => {
                 if let Address::Node(from) = from {

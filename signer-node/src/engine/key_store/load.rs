@@ -189,13 +189,13 @@ fn apply_record(
             history.stopped = history.stopped.max(Some(DisableReason::Exported));
         }
         SharingRecord::Conflict { key, .. } => {
-            history.get_mut(&key).ok_or_else(unknown)?.has_conflict = true
+            history.get_mut(&key).ok_or_else(unknown)?.has_conflict = true;
         }
         SharingRecord::Restored { key, place, .. } => {
             history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(place);
         }
         SharingRecord::Confirmed { key, .. } => {
-            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None
+            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None;
         }
     }
     Ok(())
