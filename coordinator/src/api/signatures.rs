@@ -3,7 +3,7 @@
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
 //! of a request and operators receive it.
 
-use quorate_policy::{chain::Family, document::Document, intent::SignedIntent};
+use quorate_policy::{document::Document, intent::SignedIntent, internal::implementation};
 use quorate_proto::v1;
 
 use crate::store::search::Payment;
@@ -68,10 +68,12 @@ impl SignatureAccess {
         });
     }
 
-    /// Removes Solana transaction hashes, which are signatures, unless the caller receives those.
+    /// Removes transaction hashes that are signatures, as on Solana, unless the caller receives those.
     pub(super) fn redact_payment(&self, payment: &mut Payment) {
-        let is_solana = payment.chain.is_some_and(|chain| chain.family() == Family::Solana);
-        if is_solana && !self.allows(Some(&payment.initiator)) {
+        let is_signature = payment
+            .chain
+            .is_some_and(|chain| implementation(chain.family()).info().hash_is_signature);
+        if is_signature && !self.allows(Some(&payment.initiator)) {
             for version in &mut payment.versions {
                 version.transaction_hash = None;
             }

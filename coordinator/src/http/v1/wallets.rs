@@ -4,6 +4,7 @@ use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
+use quorate_policy::internal::implementation;
 use quorate_policy::{address, chain::Chain, document::AddressEntry, id::WalletId};
 use quorate_proto::v1::{self as wire, Failure, FailureCode};
 use serde::Serialize;
@@ -191,9 +192,11 @@ async fn addresses(call: Call) -> Result<AddressPage, Problem> {
     let first = call.cursor(read_index)?.or(call.number(&FIRST)?).unwrap_or(0);
     let end = first.saturating_add(call.limit()?);
     let wallet = find(&call)?;
+    let has_children = Chain::parse(&wallet.chain)
+        .is_ok_and(|chain| implementation(chain.family()).info().owns_child_keys);
     let (paths, next): (Vec<Vec<u32>>, _) = match call.number(&BRANCH)? {
         None => (vec![wallet.path.clone()], None),
-        Some(branch) if matches!(Chain::parse(&wallet.chain), Ok(Chain::Bitcoin(_))) => {
+        Some(branch) if has_children => {
             let paths = (first..end).map(|index| [&wallet.path[..], &[branch, index]].concat());
             (paths.collect(), Some(end).filter(|end| *end <= LAST_INDEX))
         }

@@ -195,10 +195,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     let other = if word == "zoo" { "zone" } else { "zoo" };
     std::fs::write(dir.join("typo.txt"), format!("{}{other}\n", &page[..at])).expect("a new file");
     let (_, message) = fails(&hot, &["--part", "parts/part-1.txt", "--part", "typo.txt"]);
-    assert!(
-        message.contains(&format!("word 36 is wrong; it should be \"{word}\"")),
-        "{message}"
-    );
+    assert!(message.contains(&format!("word 36 is wrong; it should be \"{word}\"")), "{message}");
     let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
     assert!(message.contains("of node 2"), "{message}");
 

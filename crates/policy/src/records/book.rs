@@ -165,7 +165,7 @@ impl Book {
             }
             (Effect::Restriction { guardian }, _) => self.restrict(record, guardian, at)?,
             (Effect::Freeze { dated_ms }, _) => {
-                self.freezes.freeze(Freeze { record: id, by: by(), dated_ms, at })
+                self.freezes.freeze(Freeze { record: id, by: by(), dated_ms, at });
             }
             (Effect::Suspension { key }, Some(Statement::Suspend(suspend))) => {
                 self.suspended.push(Suspension {

@@ -297,10 +297,7 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
             set("/message/to/wallet", json!("0xbbBBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB")),
             "must be an address",
         ),
-        (
-            set("/primaryType", json!("Letter")),
-            "type Letter of the typed data is not defined",
-        ),
+        (set("/primaryType", json!("Letter")), "type Letter of the typed data is not defined"),
         (set("/primaryType", json!("EIP712Domain")), "primaryType must name one of the types"),
         (
             put("", "extra", json!(1)),

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::chain::{Chain, Family};
+use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::{
     Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict, evaluate,
 };
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::implementation;
 use quorate_policy::ledger::Earlier;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
@@ -369,12 +370,9 @@ impl State {
 }
 
 /// Whether a chain takes signatures of keys that were made for a purpose.
-const fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
-    match chain.family() {
-        Family::Bitcoin => matches!(purpose, Purpose::Bip340 | Purpose::Ecdsa),
-        Family::Ethereum => matches!(purpose, Purpose::Ecdsa),
-        Family::Solana => matches!(purpose, Purpose::Ed25519),
-    }
+fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
+    let schemes = implementation(chain.family()).info().schemes;
+    schemes.iter().any(|scheme| scheme.as_str() == purpose.as_str())
 }
 
 fn sentences(reasons: &[Reason]) -> Vec<String> {

@@ -4,9 +4,9 @@
 //! which one it was.
 
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::chain::{Chain, Family};
+use quorate_policy::chain::Chain;
 use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
-use quorate_policy::solana;
+use quorate_policy::internal::implementation;
 use quorate_proto::v1::FailureCode;
 
 use crate::engine::state::keyring::Keyring;
@@ -28,8 +28,9 @@ pub(super) fn check_late_blockhash(
     approved: &Approved,
 ) -> Result<(), Refusal> {
     let intent = approved.intent();
-    let on_solana = Chain::parse(&intent.chain).is_ok_and(|chain| chain.family() == Family::Solana);
-    if !on_solana || !solana::is_open(&intent.raw_tx) {
+    let chain = Chain::parse(&intent.chain).ok();
+    let binding = chain.and_then(|chain| implementation(chain.family()).late_binding());
+    if !binding.is_some_and(|binding| binding.is_open(&intent.raw_tx)) {
         return Ok(());
     }
     if ledger.has_other_bytes(approved.digest(), approved.raw_digest()) {

@@ -6,16 +6,11 @@ use bitcoin::NetworkKind;
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};
 use quorate_core::id::Purpose;
-use quorate_policy::address;
+use quorate_policy::{address, internal::families};
 use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};
 
-/// The chains on which the key's addresses are shown.
-const MAIN: [&str; 3] = ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"];
-/// The chains that an expected address may be from; other networks use one of these formats.
-const ALL: [&str; 5] =
-    ["bitcoin:mainnet", "bitcoin:testnet", "bitcoin:regtest", "ethereum:1", "solana:mainnet"];
 /// The gap limit: the number of unused addresses that a wallet shows in a row.
 const GAP: u32 = 20;
 
@@ -30,7 +25,7 @@ impl ImportedKey<'_> {
     /// The addresses of the key itself on the main networks.
     pub(super) fn addresses(&self) -> Vec<(&'static str, String)> {
         let of = |chain| Some((chain, self.address(chain, self.public_key)?));
-        MAIN.into_iter().filter_map(of).collect()
+        families().filter_map(|family| of(*family.info().address_networks.first()?)).collect()
     }
 
     pub(super) fn json(&self) -> Value {
@@ -51,7 +46,8 @@ impl ImportedKey<'_> {
     /// Returns whether an address belongs to the key or to one of its first child keys.
     pub(super) fn has(&self, expected: &str) -> bool {
         let same = |public_key: &[u8]| {
-            let mut addresses = ALL.iter().filter_map(|chain| self.address(chain, public_key));
+            let networks = families().flat_map(|family| family.info().address_networks);
+            let mut addresses = networks.filter_map(|chain| self.address(chain, public_key));
             // Case is significant only on Solana; elsewhere it is at most a checksum.
             addresses.any(|address| {
                 if self.purpose == Purpose::Ed25519 {
