@@ -190,7 +190,7 @@ async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
     fill(&place.log("old", 0), 1000..1400).await;
     place.fails(10, "verify --log old --against node", "the log was rewritten");
     fill(&place.log("anew", 0), 0..301).await;
-    place.fails(11, "verify --log anew --against node", "knows another log of coordinator");
+    place.fails(11, "verify --log anew --against node", "has a checkpoint of another log of coordinator");
     place.copy("log/cosigned", "anew/cosigned");
     place.fails(10, "verify --log anew", "the log was replaced");
 

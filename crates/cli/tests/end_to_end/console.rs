@@ -160,7 +160,7 @@ async fn the_console_offers_only_what_would_count() {
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all are there");
     let outvoted = page(&id);
-    assert!(outvoted.contains("Outvoted: Node 3 read something else"), "{outvoted}");
+    assert!(outvoted.contains("Outvoted: Node 3 decoded this request differently"), "{outvoted}");
     assert!(outvoted.contains("SOL to another") && outvoted.contains("id=\"approve\""));
     let approved = alice.press("approve", &id);
     assert!(approved["message"].as_str().is_some_and(|it| it.contains("approved")), "{approved}");
@@ -169,7 +169,7 @@ async fn the_console_offers_only_what_would_count() {
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, 8_000).await;
     let blocked = page(&id);
-    assert!(blocked.contains("because Node 3 read something else"), "{blocked}");
+    assert!(blocked.contains("because Node 3 decoded this request differently"), "{blocked}");
     assert!(!blocked.contains("id=\"approve\""));
     assert_eq!(alice.press("approve", &id)["culprits"], json!([3]));
     assert_eq!(alice.press("reject", &id)["message"], "You have rejected it.");

@@ -385,7 +385,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     }
 
     let past = prepare(&world, "past", PAYEE, 1).await;
-    nodes_refuse(&mut world, &past, "risk gate risk is to answer first").await;
+    nodes_refuse(&mut world, &past, "waiting for the answer of risk gate risk").await;
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(3).await.expect("all nodes");
     world.client = world.cluster.client("client").await.expect("a client");

@@ -126,7 +126,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     spoilt["gifts"][1] = format!("{}{last}", &gift[..gift.len() - 1]).into();
     fs::write(root.join("spoilt.export"), spoilt.to_string()).expect("written");
     let refused = said(&open("spoilt.export", "secret"));
-    assert!(refused.contains("gift 2, of member 2"), "{refused}");
+    assert!(refused.contains("share 2, from member 2"), "{refused}");
     assert!(!root.join("secret").exists());
 
     let opened = ok(&open("all.export", "secret"));

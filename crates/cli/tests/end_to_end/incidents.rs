@@ -64,7 +64,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let told = ok(&run(&[&bundle, &ALICE, &CONFIGS, &["--config", "node-1/store.key"]]));
     let missing = told["missing"].to_string();
     assert!(
-        missing.contains("the log of node-2") && missing.contains("store.key is no node.toml"),
+        missing.contains("the log of node-2") && missing.contains("store.key is not a node.toml"),
         "{missing}"
     );
     assert!(!missing.contains("node-1:") && !missing.contains("node-1,"), "{missing}");
@@ -123,7 +123,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     for (id, field, words) in [
         ("1.02.2.1", "seen", "takes 2 of 3 shares"),
         ("1.03.1.1", "concerns", "node-1 has the seal unlock of kind key-file"),
-        ("1.03.2.1", "concerns", "node 1 tells of no backup"),
+        ("1.03.2.1", "concerns", "node 1 records no backup"),
         ("1.05.1.1", "concerns", "of alice"),
         ("1.05.8.1", "seen", "2 of treasury"),
         ("2.02.1.1", "seen", "/node-2/"),
@@ -155,7 +155,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         let _absent = fs::remove_file(&pipe);
         left(&Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"), 0);
         for output in [verify("case/bundle-1", &[]), timeline()] {
-            assert!(left(&output, 10).contains("is no plain file"));
+            assert!(left(&output, 10).contains("is not a regular file"));
         }
     }
 

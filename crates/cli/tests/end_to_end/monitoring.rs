@@ -158,7 +158,7 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     let config = watched.world.cluster.layout().node_config(1);
     let checked = Command::new(QUORATE).arg("check-config").arg(config).output();
     let said = checked.expect("it runs").stdout;
-    assert!(String::from_utf8_lossy(&said).contains("a good node configuration"));
+    assert!(String::from_utf8_lossy(&said).contains("a valid node configuration"));
     let fresh = watched.when(is_settled).await;
     watched.pay("first", 1_000).await;
     let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);

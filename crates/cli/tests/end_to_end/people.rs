@@ -143,7 +143,7 @@ fn signers_are_warned(dir: &Path) {
     let record = &stopped["suspended"][0]["record"];
     let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
     fs::write(dir.join("back.toml"), format!("reinstate = [{record}]\n{draft}")).expect("written");
-    let (sign, named) = (SIGN.replace("policy-2", "back"), "counts again: carol/key");
+    let (sign, named) = (SIGN.replace("policy-2", "back"), "becomes valid again: carol/key");
     says(&run(dir, "policy edit back.toml --no-editor"), 0, named);
     says(&typed(dir, &sign, "no\n"), 130, named);
     says(&run(dir, &format!("{sign} --cluster nowhere.toml")), 0, "key of unknown owner");

@@ -322,7 +322,7 @@ fn the_quick_start_works_as_written() {
     let sign = sign.replace("custody/policy.toml", "next.toml");
     reader.run(&format!("{sign} --out alice.next"), 0);
     let alone = reader.run("quorate policy activate next.toml --statement alice.next", 5);
-    assert!(alone.contains("it waits") && alone.contains("1 more of treasury (bob, carol)"));
+    assert!(alone.contains("pending: ") && alone.contains("1 more of treasury (bob, carol)"));
     assert!(alone.contains("with all statements together"), "{alone}");
 
     reader.follow(5);

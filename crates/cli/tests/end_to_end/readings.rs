@@ -230,7 +230,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: us
         SignedReading::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(log.matches("alert: a node reads something else").count(), disputes);
+    assert_eq!(log.matches("alert: a node signed a different transaction summary").count(), disputes);
 }
 
 async fn waiting(world: &mut World, lamports: u64) -> Prepared {

@@ -119,7 +119,7 @@ fn a_secret_that_another_seal_needs_is_not_to_be_destroyed() {
     }
     remove("own", "destroy its secret");
     rig.replace("c/node-1/node.toml", &table("gone", "store.key"), "");
-    remove("gone", "does not tell whether seal twin or unlock uses");
+    remove("gone", "does not show whether seal twin or unlock uses");
     remove("unlock", "keep its secret: seal twin uses it");
 
     if has_softhsm() {
