@@ -89,8 +89,8 @@ const PAILLIER_CRATES: [&str; 14] = [
     "unknown_order",
 ];
 
-/// The lock file names every crate for every platform, feature and bench; cargo itself would want
-/// to see the crates, and a build downloads only those of its own platform.
+/// Reads the lock file, which lists the crates of every platform, feature and bench. Asking cargo
+/// would need all of them downloaded, and a build downloads only those of its own platform.
 #[test]
 fn a43_nothing_of_the_paillier_family_is_in_the_product() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");

@@ -1,4 +1,5 @@
-//! The list of attacks in docs/internals/attacks.md names exactly the tests that exist, each in its file; and what the audit guide names exists.
+//! Checks that docs/internals/attacks.md lists exactly the attack tests that exist, each with its
+//! file, and that the functions and tests named in the audit guide exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// The name of the function that a line begins, if it is named after an attack: `a`, a number, an underscore.
+/// Returns the name of the function declared on this line if it is an attack test (`aNN_...`).
 fn attack_test(line: &str) -> Option<&str> {
     let line = line.trim_start();
     let rest = line.strip_prefix("async ").unwrap_or(line);

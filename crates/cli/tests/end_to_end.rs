@@ -1,11 +1,11 @@
-//! The real binary, as processes: what an operator runs is what is tested.
+//! End-to-end tests that run the real binary as separate processes, as an operator does.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
     clippy::print_stderr,
     clippy::string_slice,
-    reason = "a test that cannot go on must fail where it stands"
+    reason = "a test should panic at the point of failure"
 )]
 
 #[path = "end_to_end/admission.rs"]

@@ -12,11 +12,11 @@ fn walk(command: &clap::Command, path: &str, seen: &mut Vec<String>) {
             after.contains(named) || after.contains("ssh-keygen"),
             "an example of `{named}` runs `{named}`: {after}"
         );
-        assert!(sub.get_about().is_some(), "`{path}` says what it does");
+        assert!(sub.get_about().is_some(), "`{path}` has no description");
         for argument in sub.get_arguments() {
             assert!(
                 argument.get_help().is_some(),
-                "`{path}`: argument {} is explained",
+                "`{path}`: argument {} has no help",
                 argument.get_id()
             );
         }
@@ -46,7 +46,7 @@ fn the_tree_has_every_released_subcommand_and_argument() {
             assert_eq!(ours.get_help(), argument.get_help(), "{id}");
         }
         for subcommand in public.get_subcommands() {
-            same(subcommand, whole.find_subcommand(subcommand.get_name()).expect("the verb"));
+            same(subcommand, whole.find_subcommand(subcommand.get_name()).expect("the subcommand"));
         }
     }
     same(&<cli::args::Cli as clap::CommandFactory>::command(), &command());

@@ -1,8 +1,9 @@
-//! Every command in the written pages is one that `quorate` takes: in blocks whole, in running text as far as it goes.
+//! Checks that `quorate` accepts every command in the documentation. Commands in code blocks must
+//! be complete; inline commands may be partial.
 #![expect(
     clippy::expect_used,
     clippy::arithmetic_side_effects,
-    reason = "a test that cannot go on must fail where it stands"
+    reason = "a test should panic at the point of failure"
 )]
 
 use std::{
@@ -17,7 +18,7 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The pages for people, with their text.
+/// Returns the path and text of the README and of every page under `docs/`.
 fn pages() -> Vec<(PathBuf, String)> {
     let root = repository();
     let mut paths = vec![root.join("README.md")];
@@ -36,14 +37,14 @@ fn pages() -> Vec<(PathBuf, String)> {
     paths.into_iter().map(read).collect()
 }
 
-/// The commands of `quorate` in one line of a shell.
+/// Extracts the `quorate` commands from one shell line.
 fn commands(line: &str) -> Vec<Vec<String>> {
     line.split([';', '|', '&', '(', ')', '>', '#'])
         .map(|part| part.replace(['"', '`'], ""))
         .map(|part| part.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
         .filter_map(|words: Vec<String>| {
             let at = words.iter().position(|word| word == "quorate")?;
-            // `for …; do quorate …`, `while quorate …`: what comes before is the shell's.
+            // Only shell keywords may precede the command, as in `for …; do quorate …`.
             let shell = ["do", "while", "until", "if", "then", "!"];
             let before = words.get(..at)?;
             let ours = before.iter().all(|word| shell.contains(&word.as_str()));
@@ -52,7 +53,7 @@ fn commands(line: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// The lines of the fenced blocks, with continued lines put together, and the `quoted` pieces of the rest.
+/// Returns the lines of fenced blocks, with continuation lines joined, and the inline code spans.
 fn pieces(page: &str) -> (Vec<String>, Vec<String>) {
     let (mut blocks, mut quoted) = (Vec::new(), Vec::new());
     let (mut inside, mut held) = (false, String::new());
@@ -71,7 +72,7 @@ fn pieces(page: &str) -> (Vec<String>, Vec<String>) {
     (blocks, quoted)
 }
 
-/// What is wrong with the commands of a page.
+/// Returns the number of commands on a page and an error for each invalid one.
 fn problems(page: &str) -> (usize, Vec<String>) {
     let (blocks, quoted) = pieces(page);
     let mut count = 0;

@@ -1,4 +1,4 @@
-//! Who is let in: wrong certificates against the live coordinator.
+//! Admission control: invalid certificates against a running coordinator.
 
 use std::{
     path::{Path, PathBuf},
@@ -40,8 +40,8 @@ fn issue(authority: &Authority, role: Role, dir: &Path) -> PathBuf {
     dir.to_owned()
 }
 
-/// Options that present this identity. What this side trusts are copies in `trust`, so that it is the coordinator's
-/// judgement that is tested: this side finds nothing wrong.
+/// Client options that present this identity. The client trusts the copies in `trust`, so that it
+/// raises no objection itself and the test exercises the coordinator's check.
 fn options(cluster: &Path, identity: &Path, trust: &Path) -> Options {
     let mut options = Options::beside(cluster, "client");
     options.tls.ca = trust.join("ca.pem");
@@ -75,7 +75,7 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
     let (cluster, dir) = bare().await;
     let layout = cluster.layout();
     let file = layout.cluster();
-    attempt(&Options::beside(&file, "client")).await.expect("the right one gets in");
+    attempt(&Options::beside(&file, "client")).await.expect("a valid client is admitted");
 
     let id = ClusterId::parse(cluster.id()).expect("an id");
     let other = pki::make_ca(&id, validity()).expect("another authority");
@@ -97,22 +97,22 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
         attempt(&options(&file, &foreign, &layout.ca())).await.expect_err("another cluster");
     assert!(
         matches!(refused, Error::Fix(Fix::Config { .. })),
-        "this side does not even dial: {refused:?}"
+        "the client must refuse before it connects: {refused:?}"
     );
 
     let client = cluster.client("client").await.expect("a client");
-    let refused = client.create_key("k", "ed25519", 2, |_| ()).await.expect_err("no operator");
+    let refused = client.create_key("k", "ed25519", 2, |_| ()).await.expect_err("not an operator");
     assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
-    let refused = client.keys().await.expect_err("no operator");
+    let refused = client.keys().await.expect_err("not an operator");
     assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
 
     for identity in ["client", "operator"] {
         let code = link(&cluster, &layout.identity(identity), hello(&cluster, 1)).await;
-        assert_eq!(code, Code::PermissionDenied, "{identity} is no node");
+        assert_eq!(code, Code::PermissionDenied, "{identity} is not a node");
     }
     no_certificate(&cluster).await;
     plain_text(&cluster).await;
-    attempt(&Options::beside(&file, "client")).await.expect("and still gets in");
+    attempt(&Options::beside(&file, "client")).await.expect("a valid client is still admitted");
 }
 
 fn read_authority(dir: &Path, id: &ClusterId) -> Authority {
@@ -120,7 +120,7 @@ fn read_authority(dir: &Path, id: &ClusterId) -> Authority {
     Authority::from_pem(id, &read("ca.pem"), &read("ca.key")).expect("the authority")
 }
 
-/// TLS as it should be, but nothing to show for oneself.
+/// Connects with valid TLS but without a client certificate.
 async fn no_certificate(cluster: &cli::local::LocalCluster) {
     let entry = &cluster.made().cluster.coordinator;
     let mut roots = RootCertStore::empty();
@@ -137,7 +137,8 @@ async fn no_certificate(cluster: &cli::local::LocalCluster) {
     let tcp = tokio::net::TcpStream::connect(&entry.addr).await.expect("a connection");
     let name = ServerName::try_from(entry.server_name.clone()).expect("a name");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-    // The client is done before the server has judged it, so the refusal shows at the first read.
+    // The client finishes its handshake before the server verifies it, so the refusal appears on
+    // the first read.
     if let Ok(mut tls) = connector.connect(name, tcp).await {
         let mut answer = Vec::new();
         let read = tls.read_to_end(&mut answer).await;
@@ -164,8 +165,8 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
     let ca = read_authority(&cluster.layout().ca(), &id);
     let stolen = issue(&ca, Role::Client, &dir.path().join("stolen"));
     let before = trust(&dir.path().join("before"), &[&ca]);
-    let client = Client::connect(&options(&file, &stolen, &before)).await.expect("still good");
-    client.cluster_info().await.expect("still good");
+    let client = Client::connect(&options(&file, &stolen, &before)).await.expect("not revoked yet");
+    client.cluster_info().await.expect("not revoked yet");
 
     let pem = std::fs::read(stolen.join("tls.pem")).expect("the certificate");
     let der = CertificateDer::from_pem_slice(&pem).expect("a certificate");
@@ -186,9 +187,9 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
     let error = cut.expect("cut off within five seconds");
     assert!(is_turned_away(&error), "{error:?}");
     let refused =
-        attempt(&options(&file, &stolen, &before)).await.expect_err("and not let in again");
+        attempt(&options(&file, &stolen, &before)).await.expect_err("a revoked client cannot reconnect");
     assert!(is_turned_away(&refused), "{refused:?}");
-    attempt(&Options::beside(&file, "client")).await.expect("others go on");
+    attempt(&Options::beside(&file, "client")).await.expect("other clients are unaffected");
 }
 
 fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
@@ -205,7 +206,8 @@ fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
     }
 }
 
-/// Opens a node's link with this identity, says this hello and a false proof; gives the code it ends with.
+/// Opens a node link with this identity and sends `hello` and an invalid proof. Returns the status
+/// code that ends the link.
 async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello) -> Code {
     let entry = &cluster.made().cluster.coordinator;
     let ca = cluster.layout().ca();
@@ -251,11 +253,11 @@ async fn a71_node_3_cannot_speak_as_node_1() {
     let mut world = World::new(1_000_000, 1_000_000).await;
     let node_3 = world.cluster.layout().node(3);
     let code = link(&world.cluster, &node_3, hello(&world.cluster, 1)).await;
-    assert_eq!(code, Code::PermissionDenied, "its certificate says 3");
+    assert_eq!(code, Code::PermissionDenied, "the certificate is that of node 3");
     let code = link(&world.cluster, &node_3, hello(&world.cluster, 3)).await;
-    assert_eq!(code, Code::PermissionDenied, "its proof is false");
+    assert_eq!(code, Code::PermissionDenied, "the proof is invalid");
 
-    // Whoever was there is still there, and signs.
+    // The real nodes are still connected and can sign.
     let info = world.client.cluster_info().await.expect("the cluster");
     assert!(info.nodes.iter().filter(|n| n.connected).count() >= 2, "{info:?}");
     let prepared = world.order("after", 1000).await;

@@ -1,4 +1,4 @@
-//! `quorate audit`, on logs whose every entry the test has chosen.
+//! `quorate audit` on logs that the tests write themselves.
 
 use std::{
     fs,
@@ -21,7 +21,7 @@ fn identity(node: u8) -> SigningKey {
     SigningKey::from_bytes(&[node; 32])
 }
 
-/// A folder with a cluster file whose nodes' keys the test has.
+/// A directory with a cluster file whose node identity keys are known to the test.
 struct Place {
     dir: TempDir,
     trust: Trust,
@@ -88,7 +88,7 @@ impl Place {
     }
 }
 
-/// An entry for each hour.
+/// Appends one entry per hour.
 async fn fill(log: &Log, hours: std::ops::Range<u16>) {
     for hour in hours {
         let kind = if hour % 2 == 0 { Kind::REQUEST } else { Kind::SHARE };

@@ -1,4 +1,4 @@
-//! Backups as an operator, a peer and an auditor use them, and every file that must not pass as one.
+//! Creating, verifying and restoring backups, and rejecting invalid backup files.
 
 use std::{
     collections::BTreeSet,
@@ -15,14 +15,14 @@ use crate::{
     world::{PATIENCE, WALLET, World, bare},
 };
 
-/// Runs a verb and returns its JSON.
+/// Runs a subcommand and returns its JSON.
 fn run(dir: &Path, args: &[&str]) -> Value {
     let mut args = args.to_vec();
     args.push("--json");
     ok(&quorate(dir, &args))
 }
 
-/// Runs a verb that must fail; returns the word of its exit code and its message.
+/// Runs a subcommand that must fail. Returns its error code and message.
 fn refused(dir: &Path, args: &[&str]) -> (String, String) {
     let mut args = args.to_vec();
     args.push("--json");
@@ -31,7 +31,7 @@ fn refused(dir: &Path, args: &[&str]) -> (String, String) {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let told: Value = serde_json::from_str(&text).expect("one JSON object");
     let field = |name: &str| told["error"][name].as_str().expect("text").to_owned();
-    assert!(!field("hint").is_empty(), "it says what to do next: {text}");
+    assert!(!field("hint").is_empty(), "the error has no hint: {text}");
     (field("code"), field("message"))
 }
 
@@ -66,7 +66,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
         std::fs::set_permissions(dir.join(file), private).expect("chmod");
     }
 
-    // An operator, an auditor with another recovery key, and somebody else.
+    // Recovery keys of an operator, an auditor and an unrelated party.
     let keygen = |name: &str, rest: &[&str]| {
         let mut args = vec!["backup", "keygen", "--out", name];
         args.extend(rest);
@@ -92,7 +92,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
         ],
     );
 
-    // Made while the nodes run.
+    // Backups are created while the nodes run.
     let made: Vec<Vec<PathBuf>> = (1..=2)
         .map(|node| {
             let config = format!("node-{node}/node.toml");
@@ -119,11 +119,12 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     let hot = made[0].iter().find(|p| path(p).contains("/hot-")).expect("a backup of hot").clone();
     let tap = made[0].iter().find(|p| path(p).contains("/tap-")).expect("a backup of tap").clone();
 
-    // A peer or an auditor: everything verifies, against the cluster and against a package kept elsewhere.
+    // A peer or auditor can verify all of them, against the cluster or a saved public key package.
     let mut all = vec!["backup", "verify"];
     all.extend(made.iter().flatten().map(|p| path(p)));
     assert_eq!(run(&dir, &all)["backups"].as_array().map(Vec::len), Some(4));
-    // The next night, into the same folder. A folder stands for the newest of each key, and a file that was changed is none of them.
+    // A later backup into the same directory. A directory argument selects the newest backup of
+    // each key and skips tampered files.
     let names = |told: &Value| -> BTreeSet<String> {
         let rows = told["backups"].as_array().expect("a list").iter();
         let files = rows.filter_map(|row| row["file"].as_str());
@@ -149,7 +150,8 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     run(&dir, &["backup", "verify", path(&hot), "--package", "hot.package"]);
     assert_eq!(verify(&tap, "hot.package").0, "invalid", "another key");
 
-    // Any change is seen, in words and in what is encrypted, and so is a file of another node or cluster.
+    // Any change to the plaintext or the ciphertext is detected, as is a file of another node or
+    // cluster.
     let epoch = changed(&hot, "epoch.backup", "epoch = 0", "epoch = 7");
     assert_eq!(verify(&epoch, "hot.package").0, "security");
     let share = text(&hot).split_once("share = \"\"\"\n").expect("a share").1[..40].to_owned();
@@ -171,7 +173,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
         refused(&dir, &["backup", "verify", path(&hot), "--offline", "--cluster", "other.toml"]);
     assert!(message.contains("belongs to cluster"), "{message}");
 
-    // Opening: wrong keys, wrong passphrase, parts that are too few or mistyped.
+    // Decryption fails with a wrong key, a wrong passphrase, too few parts or a mistyped part.
     let restore = |file: &Path, rest: &[&str]| -> Vec<String> {
         let base = ["backup", "restore", path(file), "--config", "node-1/node.toml"];
         base.iter().chain(rest).map(ToString::to_string).collect()
@@ -202,7 +204,8 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
     assert!(message.contains("of node 2"), "{message}");
 
-    // The old store is never written over; on the empty place the node comes back, same identity and same share.
+    // An existing store is never overwritten. Once it is deleted, the node is restored with the
+    // same identity and share.
     let parts = ["--part", "parts/part-3.txt", "--part", "parts/part-1.txt"];
     let (_, message) = fails(&hot, &parts);
     assert!(message.contains("exists"), "{message}");
@@ -237,7 +240,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     assert_eq!(again["backups"][0]["node"], 1);
 }
 
-/// Two recovery keys, one of them in two of three parts, and a backup of each of nodes 1 and 2 for the first.
+/// Two recovery keys, each split 2-of-3, and backups of nodes 1 and 2 for the first key.
 struct Backups {
     dir: PathBuf,
     hot: [PathBuf; 2],
@@ -273,7 +276,7 @@ impl Backups {
     }
 }
 
-/// What stands between two lines of a file.
+/// Returns the text between two markers.
 fn between(text: &str, from: &str, to: &str) -> String {
     let (_, rest) = text.split_once(from).expect("the beginning");
     rest.split_once(to).expect("the end").0.to_owned()
@@ -289,7 +292,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     let parts = |a: &'static str, b: &'static str| ["--part", a, "--part", b];
     let right = parts("mine/part-1.txt", "mine/part-3.txt");
 
-    // Node 2's share in the file of node 1: whoever swapped it cannot sign for node 1.
+    // Node 2's share in node 1's file: the attacker cannot forge node 1's signature.
     let share = |file: &Path| between(&text(file), "share = \"\"\"\n", "\"\"\"");
     let swapped = changed(one, "swapped.backup", &share(one), &share(two));
     let (code, message) = backups.restore(&swapped, &right);
@@ -308,7 +311,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     let (code, message) = backups.restore(one, &parts("mine/part-1.txt", "mine/part-1.txt"));
     assert_eq!(code, "invalid", "{message}");
 
-    // After a refresh the backup is of an epoch that was replaced.
+    // After a refresh, the backup belongs to a superseded epoch.
     let change = Change::default();
     let ended = world.cluster.reshare(&[WALLET], &change, &["alice"]);
     let ended = ended.await.expect("an order");
@@ -327,7 +330,8 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
         );
     }
 
-    // With nobody to ask the outdated share does come back, and its node never signs with it: the others say what is newer.
+    // An offline restore accepts the outdated share, but the node never signs with it: it learns of
+    // the newer epoch from its peers.
     world.cluster.crash_node(1).expect("it ran");
     world.cluster.lose_store(1).expect("its disk is gone");
     let mut args =
@@ -358,5 +362,5 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     let shown = run(&dir, &["key", "show", "hot"]);
     assert_eq!((&shown["public_key"], &shown["epoch"]), (&public_key, &Value::from(1)));
     let active = shown["nodes"].as_array().expect("a list");
-    assert!(!active.contains(&Value::from(1)), "an outdated share is no share: {shown}");
+    assert!(!active.contains(&Value::from(1)), "an outdated share must not be active: {shown}");
 }

@@ -1,4 +1,4 @@
-//! Every certificate is replaced while payments go on, and the replaced ones are refused.
+//! Rotates every certificate while payments continue, and checks that revoked ones are refused.
 
 use std::{
     path::Path,
@@ -24,9 +24,9 @@ fn run(dir: &Path, args: &[&str]) -> Value {
     ok(&quorate(dir, &args))
 }
 
-/// Before the same bytes are sent again.
+/// Delay before a payment is resubmitted.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often a reader of the files looks, with a margin.
+/// The interval at which services reload their TLS files, plus a margin.
 const TAKEN_UP: Duration = Duration::from_millis(2500);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,7 +39,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
     let old_client = std::fs::read(dir.join("client/tls.pem")).expect("a certificate");
     let old_client_key = std::fs::read(dir.join("client/tls.key")).expect("a key");
 
-    // A backend that pays all the time over one connection, and counts.
+    // A backend that pays continuously over one connection and counts its payments.
     let from = world.key.solana().expect("a solana key");
     let (paid, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let payer = {
@@ -55,7 +55,8 @@ async fn certificates_rotate_while_the_cluster_signs() {
                 let raw = transfer(from, PAYEE, 1, blockhash).expect("a transfer");
                 let order = Order::new(WALLET, raw, format!("pay-{number}"), sample::INITIATOR);
                 let prepared = client.prepare(&order, &initiator).await?;
-                // A connection that is replaced under a call: the same bytes are the same payment.
+                // The connection may be replaced during a call. Resubmitting the same bytes is
+                // idempotent.
                 loop {
                     let end = match client.submit(&prepared).await {
                         Ok(_) => client.wait(prepared.id(), PATIENCE).await.map(|_| ()),
@@ -84,7 +85,8 @@ async fn certificates_rotate_while_the_cluster_signs() {
     };
     goes_on("the start").await;
 
-    // Node after node, each with the old one revoked: its connection goes and comes back with the new one.
+    // Rotate each node and revoke its old certificate, which forces it to reconnect with the new
+    // one.
     for node in ["node-1", "node-2", "node-3"] {
         let told = run(&dir, &["cert", "rotate", node, "--revoke-old"]);
         assert_ne!(told["issued"][0]["serial"], told["issued"][0]["replaces"]);
@@ -94,7 +96,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
     run(&dir, &["cert", "rotate", "client", "operator", "--revoke-old"]);
     tokio::time::sleep(TAKEN_UP).await;
     goes_on("client and operator").await;
-    // The same key with a longer life, then another key.
+    // Renew the coordinator's certificate with the same key, then rotate the key.
     run(&dir, &["cert", "rotate", "coordinator", "--days", "60"]);
     tokio::time::sleep(TAKEN_UP).await;
     goes_on("the coordinator's certificate").await;
@@ -104,7 +106,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
         tokio::time::sleep(TAKEN_UP).await;
         goes_on(step).await;
     }
-    // A node that comes back finds the coordinator by its new key, without having been restarted in between or not.
+    // A restarted node accepts the coordinator's new key, like the nodes that kept running.
     world.cluster.crash_node(1).expect("it ran");
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(3).await.expect("it knows the new key");
@@ -121,11 +123,11 @@ async fn certificates_rotate_while_the_cluster_signs() {
     }
 
     stop.store(true, Ordering::Relaxed);
-    payer.await.expect("it ran").expect("not one payment failed");
+    payer.await.expect("it ran").expect("no payment failed");
     assert_eq!(run(&dir, &["cert", "status", "--warn-days", "50"])["good"], true);
     run(&dir, &["cert", "crl", "--days", "120"]);
 
-    // What was replaced and revoked is refused.
+    // A replaced and revoked certificate is refused.
     let old = dir.join("old");
     std::fs::create_dir(&old).expect("a directory");
     std::fs::write(old.join("tls.pem"), old_client).expect("a file");
@@ -136,5 +138,5 @@ async fn certificates_rotate_while_the_cluster_signs() {
         Ok(client) => client.cluster_info().await.map(|_| ()),
         Err(error) => Err(error),
     };
-    assert!(refused.is_err(), "a revoked certificate is of no use");
+    assert!(refused.is_err(), "a revoked certificate must be refused");
 }

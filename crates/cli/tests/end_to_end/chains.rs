@@ -1,4 +1,4 @@
-//! Ethereum and Bitcoin through the whole system, and what the chains say of it.
+//! Ethereum and Bitcoin payments through the whole system, validated by each chain's own software.
 
 use std::time::Instant;
 
@@ -28,7 +28,7 @@ const PAYEE: [u8; 20] = [0xee; 20];
 const TOKEN: [u8; 20] = [0x70; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
 
-/// A cluster with one ECDSA key, a child of which is an Ethereum wallet and another one a Bitcoin wallet.
+/// A cluster with one ECDSA key, from which an Ethereum and a Bitcoin wallet are derived.
 struct Chains {
     cluster: LocalCluster,
     client: Client,
@@ -142,7 +142,7 @@ async fn an_ethereum_node_mines_the_higher_fee_and_not_the_first() {
         let chains = &chains;
         async move { chains.pay("eth", name, &raw).await.expect("released") }
     };
-    // Both are alive: neither has been mined, and neither has expired.
+    // Both versions are valid: neither has been mined or has expired.
     let (first, bumped) = (sign("first", 20).await, sign("bumped", 40).await);
 
     let Some(anvil) = Anvil::start() else {
@@ -179,7 +179,7 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
         };
         (child, address.script().to_script())
     };
-    // The transactions that paid the wallet, whole, as a wallet's index has them.
+    // The complete funding transactions, as a wallet's indexer would supply them.
     let paid = |script: &ScriptBuf, satoshi: u64| Transaction {
         version: Version::TWO,
         lock_time: absolute::LockTime::ZERO,

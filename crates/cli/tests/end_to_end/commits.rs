@@ -1,5 +1,5 @@
-//! Two coordinators share a database, and either is killed at each of its commits: just before the database hears of it, and just before the
-//! coordinator hears that it is stored.
+//! Two coordinators share a database, and one is killed at each of its commits: just before the
+//! database receives the commit, and just before the coordinator receives the acknowledgement.
 
 use std::{
     io::{Read, Write},
@@ -22,7 +22,7 @@ use crate::world::{PATIENCE, QUORATE, World};
 const MOST_STEPS: usize = 40;
 /// Longer than the test takes on a slow machine.
 const MOST_TIME: Duration = Duration::from_secs(600);
-/// A query as text, the only kind of message that commits come in.
+/// PostgreSQL's simple query message, the only type in which commits are sent.
 const QUERY: u8 = b'Q';
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -31,7 +31,7 @@ enum Moment {
     BeforeItIsAnswered,
 }
 
-/// Which process dies at which of its next commits.
+/// The process to kill, and at which of its next commits.
 struct Plan {
     process: u32,
     commits: usize,
@@ -48,7 +48,7 @@ impl Plan {
 
 type Planned = Arc<Mutex<Option<Plan>>>;
 
-/// What a coordinator takes for its database.
+/// A TCP proxy between a coordinator and its database.
 struct Gate {
     port: u16,
     planned: Planned,
@@ -78,7 +78,7 @@ impl Gate {
     }
 }
 
-/// Passes everything on in both directions, until a coordinator is to die.
+/// Forwards traffic in both directions until the planned kill.
 fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
     for stream in [coordinator, database] {
         stream.set_nodelay(true).expect("a socket");
@@ -88,7 +88,7 @@ fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
         (again, stream.try_clone().expect("a socket"))
     };
     let ((mut asks, mut hears), (mut takes, mut answers)) = (twice(coordinator), twice(database));
-    // What is to happen when the database answers next.
+    // A kill that is deferred until the database's next response.
     let at_answer = Planned::default();
     let (later, planned) = (Arc::clone(&at_answer), Arc::clone(planned));
     std::thread::spawn(move || {
@@ -110,7 +110,8 @@ fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
     });
 }
 
-/// Message by message: the first has a length alone, every other one a letter before it.
+/// Forwards the coordinator's messages one at a time. The startup message has only a length prefix;
+/// all later ones have a type byte before it.
 fn questions(
     asks: &mut TcpStream,
     takes: &mut TcpStream,
@@ -134,7 +135,8 @@ fn questions(
     }
 }
 
-/// Carries out what is planned for this commit, or leaves it for the answer.
+/// Kills now if that is planned for this commit, or defers the kill to the response. Returns
+/// whether it killed.
 fn is_the_end(planned: &Planned, at_answer: &Planned) -> bool {
     match due(planned) {
         Some(plan) if plan.moment == Moment::BeforeItIsStored => {
@@ -148,7 +150,7 @@ fn is_the_end(planned: &Planned, at_answer: &Planned) -> bool {
     }
 }
 
-/// Counts a commit; the plan if this is the one.
+/// Counts a commit, and returns the plan if it is due.
 fn due(planned: &Planned) -> Option<Plan> {
     let mut planned = planned.lock().expect("no panic");
     let plan = planned.as_mut()?;
@@ -170,7 +172,7 @@ async fn either_coordinator_killed_at_any_commit_loses_nothing_and_pays_nothing_
     end.await.expect("it ends");
 }
 
-/// A cluster whose coordinators each have a gate before the database.
+/// Starts a cluster in which each coordinator reaches the database through its own proxy.
 async fn shared(server: &Server) -> (World, [Gate; 2]) {
     let (before, after) = server.url().split_once('@').expect("a URL");
     let (address, name) = after.split_once('/').expect("a URL");
@@ -205,7 +207,7 @@ async fn payments(server: &Server) {
     let (mut kills, mut payments) = (0_usize, 0_usize);
     for moment in [Moment::BeforeItIsStored, Moment::BeforeItIsAnswered] {
         for step in 1..=MOST_STEPS {
-            // The one that the request was given to dies.
+            // The coordinator that receives the request is killed.
             let (victim, other) = if step % 2 == 0 { (1, 2) } else { (2, 1) };
             let what = format!("coordinator {victim}, {moment:?}, commit {step}");
             let prepared = world.order(&what, 1000).await;
@@ -221,7 +223,7 @@ async fn payments(server: &Server) {
             let _end = client.wait(prepared.id(), Duration::from_secs(2)).await;
             let killed = !gate.plan(None);
 
-            // The other one knows the request or takes it, and ends it.
+            // The other coordinator already has the request or accepts it, and completes it.
             let client = world.cluster.client_at(other, "client").await;
             let client = client.expect("the other one is there");
             let welcome = client.submit(&prepared).await;
@@ -249,7 +251,7 @@ async fn payments(server: &Server) {
             }
         }
     }
-    // A payment without approvals is stored when it is taken and when it is signed, at least.
+    // A payment without approvals is committed at least twice: when accepted and when signed.
     assert!(kills >= 4, "only {kills} kills");
     assert_eq!(seen.len(), payments, "a nonce for every payment");
     eprintln!("{kills} kills in {payments} payments");

@@ -1,4 +1,5 @@
-//! What the released build has written: today's build opens it whole, keeps its promises and goes on.
+//! Backward compatibility: this build opens a cluster written by the released build, keeps its
+//! guarantees and continues to sign.
 
 use std::{
     collections::BTreeMap,
@@ -33,15 +34,15 @@ use crate::{
 
 /// See the README.md beside it.
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/released-cluster.tar.gz");
-/// Where its coordinator listened.
+/// The coordinator address in the archived files.
 const OLD_ADDRESS: &str = "127.0.0.1:19443";
 
-/// The account that its policy lets the Solana wallet pay.
+/// The account that the archived policy allows the Solana wallet to pay.
 const EXCHANGE: [u8; 32] = [0x66; 32];
 
 /// The cluster from the archive, run by this build.
 struct Old {
-    /// What `cluster init` had made.
+    /// The directory created by `cluster init`.
     root: PathBuf,
     client: Client,
     initiator: SigningKey,
@@ -63,7 +64,8 @@ fn start(root: &Path, service: &str) -> Process {
 }
 
 impl Old {
-    /// Unpacks it and starts it at another address. Its certificates end some day, so its authority issues new ones.
+    /// Unpacks the cluster and starts it on a free address. The archived certificates will expire,
+    /// so they are reissued first.
     async fn start() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut tar = Command::new("tar");
@@ -102,7 +104,7 @@ impl Old {
         old
     }
 
-    /// Waits until the cluster says this of itself.
+    /// Waits until the cluster info satisfies `holds`.
     async fn until(&self, holds: impl Fn(&ClusterInfo) -> bool) {
         let begun = Instant::now();
         loop {
@@ -122,7 +124,7 @@ impl Old {
         self.client.wait(prepared.id(), PATIENCE).await
     }
 
-    /// A payment of the Solana wallet that its policy lets through without anybody.
+    /// Makes a Solana payment that needs no approvals.
     async fn payout(&self, name: &str, salt: u8) -> Result<Released, Error> {
         let wallet = self.client.wallet("hot").await?;
         let from = bs58::decode(wallet.address).into_vec().expect("base58");
@@ -131,7 +133,7 @@ impl Old {
         self.pay("hot", name, raw).await
     }
 
-    /// Has a key signed for by two shares out of the backups.
+    /// Signs `message` with two shares decrypted from the backups of the named key.
     fn sign_from_backups(&self, name: &str, message: &[u8]) -> ([u8; 32], [u8; 64]) {
         let beside = self.root.parent().expect("it lies in a folder");
         let cluster = std::fs::read(self.root.join("cluster.toml")).expect("a file");
@@ -166,7 +168,7 @@ impl Old {
     }
 }
 
-/// How many nodes are there and have caught up.
+/// Counts the nodes that are connected and have caught up.
 fn ready(info: &ClusterInfo) -> usize {
     let nodes = info.nodes.iter().filter(|node| node.connected);
     let statuses = nodes.filter_map(|node| node.status.as_ref());
@@ -189,7 +191,8 @@ async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
     assert_eq!(keys, BTreeMap::from(expected));
     assert_eq!(run(&root, &["policy", "show"])["version"], 1);
 
-    // What was paid is still there to be asked for, and no name pays a second time: not that of a payment, nor of a request that expired.
+    // Released payments can still be queried, and no idempotency key can be reused, whether its
+    // request was released or expired.
     let released = old.client.list("released", "hot", 10).await;
     assert_eq!(released.expect("the list").len(), 2);
     for (salt, name) in [(1, "p1"), (2, "p2"), (3, "big")] {
@@ -198,7 +201,7 @@ async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
         assert!(taken, "{name}: {refused:?}");
     }
 
-    // Every key signs: two for their wallets, and the one that the policy has no wallet for out of its backups.
+    // Every key signs: two through their wallets, and the one without a wallet from its backups.
     old.payout("today", 4).await.expect("released");
     let raw = ethereum(1, 0, TRANSFER_GAS, [0xee; 20], 1_000, Vec::new());
     let end = old.pay("eth-hot", "today-eth", raw).await;
@@ -208,7 +211,7 @@ async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
     let (key, signature) = old.sign_from_backups("tap", b"today");
     assert!(bip340_verify(&key, b"today", &signature));
 
-    // Backups verify, and bring a node back that has lost its disk.
+    // The backups verify, and restore a node that has lost its disk.
     let verified = run(&root, &["backup", "verify", "../backups"]);
     assert_eq!(verified["backups"].as_array().map(Vec::len), Some(9));
     old.services.remove("node-3").expect("it ran").stop();

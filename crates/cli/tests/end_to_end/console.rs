@@ -1,4 +1,5 @@
-//! What the tests in a browser cannot set up: the console behind a proxy, and a node that reads something else.
+//! Console cases that the browser tests cannot set up: a reverse proxy, and a node that signs a
+//! different transaction summary.
 
 use std::{
     io::{Read as _, Write as _},
@@ -24,7 +25,7 @@ use crate::{
     world::{PAYEE, WALLET, World, bare_with},
 };
 
-/// Somebody with a passkey who makes the calls of the console's pages.
+/// An approver with a passkey who makes the same calls as the console's pages.
 pub(crate) struct Browser {
     address: SocketAddr,
     origin: String,
@@ -45,7 +46,7 @@ impl Browser {
         self.device.passkey().into()
     }
 
-    /// The whole answer, with its head.
+    /// Sends a request and returns the raw response, including its headers.
     pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> String {
         let (Self { origin, session, .. }, host, length) =
             (self, self.device.passkey().rp_id(), body.len());
@@ -89,7 +90,7 @@ impl Browser {
         );
     }
 
-    /// What the page is told when a button is pressed.
+    /// Makes the calls behind a button and returns the response that the page would get.
     pub(crate) fn press(&self, action: &str, subject: &str) -> Value {
         let (_, worded) = self.post("statements", &json!({"action": action, "subject": subject}));
         let Some(text) = worded["text"].as_str() else {
@@ -135,7 +136,7 @@ async fn office(more: &str) -> (World, Browser) {
     (World::around(cluster, dir, key).await, alice)
 }
 
-/// The id of a new request that waits for approvals.
+/// Submits a request that needs approvals and returns its id.
 async fn waiting(world: &mut World, lamports: u64) -> String {
     let request = world.order(&format!("pay {lamports}"), lamports).await;
     let status = world.client.submit(&request).await.expect("it waits");
@@ -153,7 +154,7 @@ async fn the_console_offers_only_what_would_count() {
     let page = |id: &str| alice.send("GET", &format!("requests/{id}"), "");
     assert!(page(&id).contains("2 of 3 nodes read") && page(&id).contains("id=\"approve\""));
     assert!(alice.send("GET", "nodes", "").contains("Not connected"));
-    // The page's script signs nothing less than it shows, also while a node is away.
+    // The statement to sign includes everything that the page shows, even while a node is offline.
     let (_, worded) = alice.post("statements", &json!({"action": "approve", "subject": id}));
     assert!(worded.to_string().contains("SOL to payee"), "{worded}");
 

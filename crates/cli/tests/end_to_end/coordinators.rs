@@ -1,4 +1,4 @@
-//! A cluster of several coordinators, as it is written and as its certificates are kept.
+//! Initialising a cluster with several coordinators, and rotating their certificates.
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt as _, path::Path};
 
@@ -58,7 +58,7 @@ fn several_coordinators_have_one_name_and_a_key_a_port_and_a_folder_each() {
         let mode = fs::metadata(&path).expect("a file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "it holds a password");
     }
-    // What everybody must have reaches every folder.
+    // Shared files are copied to every service directory.
     ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
     let list = fs::read(dir.join("ca/crl.pem")).expect("a list");
     assert_eq!(fs::read(dir.join("coordinator-3/crl.pem")).ok(), Some(list));
@@ -74,7 +74,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
         let args = ["cert", "rotate", "coordinator-2", "--new-key", step, "--json"];
         ok(&quorate(&dir, &args))
     };
-    // A key that was prepared and not taken into use is given up.
+    // A key that was prepared but never activated is discarded.
     step("prepare");
     let given_up = pins(&dir);
     step("prepare");
@@ -87,7 +87,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
         step("finish");
         assert_eq!(pins(&dir), BTreeSet::from([first, new]));
     }
-    // The usual renewal keeps the key.
+    // An ordinary renewal keeps the key.
     ok(&quorate(&dir, &["cert", "rotate", "all", "--json"]));
     assert_eq!(presented(&dir, "coordinator-2"), new);
     let status = ok(&quorate(&dir, &["cert", "status", "--json"]));
@@ -113,7 +113,7 @@ fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written
         assert!(!format!("{error}{answer}").contains("secret"), "{error}");
         assert!(!home.path().join("c").exists());
     }
-    // One coordinator may have a database too.
+    // A single coordinator may use PostgreSQL too.
     ok(&init(home.path(), &["--postgres", URL]));
     assert_eq!(read(&home.path().join("c")).coordinator.pins.len(), 1);
 }

@@ -1,4 +1,4 @@
-//! SIGKILL at awkward moments: no key half made, no nonce used twice, no answer that changes.
+//! SIGKILL during key generation and signing: no partial key, no reused nonce, no changed result.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use crate::world::{PATIENCE, World, bare_with};
 
-/// Who dies.
+/// The process to kill.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Victim {
     Coordinator,
@@ -34,7 +34,7 @@ impl Victim {
         .expect("it ran");
     }
 
-    /// Forgets a process that was killed by somebody else.
+    /// Reaps a process that was killed externally.
     pub(crate) fn bury(self, cluster: &mut LocalCluster) {
         self.crash(cluster);
     }
@@ -57,7 +57,7 @@ impl Victim {
     }
 }
 
-/// What each node says about a key, by name: the state on the nodes that have it active.
+/// Returns the nodes that report the named key as active.
 pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
     let info = client.cluster_info().await.expect("the cluster");
     info.nodes
@@ -108,14 +108,15 @@ async fn a_key_is_active_everywhere_or_nowhere() {
             victim.start(&mut cluster);
             cluster.connected(3).await.expect("all are back");
 
-            // What was agreed on is completed by itself; what was not is dropped.
+            // A key generation that was agreed completes automatically; any other is discarded.
             let client = cluster.client("operator").await.expect("an operator");
             let until = Instant::now() + PATIENCE;
             let active = loop {
                 let active = active_on(&client, &name).await;
-                // What a node says of itself is as old as its last heartbeat, so a key that was reported is waited for.
+                // A node's status is only as recent as its last heartbeat, so wait for a key that
+                // was reported as created.
                 if active.len() == 3 || (active.is_empty() && !told_active) {
-                    // Still so a moment later, so that this is no snapshot of a change under way.
+                    // Check again after a pause, to rule out a transient state.
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     if active_on(&client, &name).await == active {
                         break active;
@@ -129,21 +130,21 @@ async fn a_key_is_active_everywhere_or_nowhere() {
             };
             assert!(
                 !told_active || active.len() == 3,
-                "{victim:?} at {stage}: what was reported active is active"
+                "{victim:?} at {stage}: a key reported as active must be active on all nodes"
             );
             outcomes.insert(name, active.len());
         }
     }
     let count = |nodes| outcomes.values().filter(|n| **n == nodes).count();
     assert!(count(0) > 0 && count(3) > 0, "both ends were seen: {outcomes:?}");
-    // The cluster makes keys as before.
+    // Key generation still works.
     cluster.create_key("after").await.expect("a key");
 }
 
-/// The nonce point of a signature, and what it signed.
+/// Signed transactions by the nonce point of their signature.
 pub(crate) type Seen = BTreeMap<[u8; 32], Vec<u8>>;
 
-/// No two different signatures may share their nonce point: whoever sees both has the key.
+/// Records a signature and asserts that its nonce is not reused, which would reveal the key.
 pub(crate) fn record(seen: &mut Seen, end: &Released) {
     let mut nonce = [0; 32];
     nonce.copy_from_slice(&end.signature()[..32]);
@@ -168,10 +169,10 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         victim.crash(&mut world.cluster);
         victim.start(&mut world.cluster);
-        // Whether or not this attempt was answered, the same bytes are the same request.
+        // Resubmitting the same bytes is idempotent, whether or not this attempt was answered.
         let _answered_or_not = sent.await.expect("no panic");
         world.cluster.connected(3).await.expect("all are back");
-        world.client.submit(&prepared).await.expect("the same bytes are welcome again");
+        world.client.submit(&prepared).await.expect("resubmission is accepted");
         let end = world.client.wait(prepared.id(), PATIENCE).await;
         let end = end.unwrap_or_else(|e| panic!("{victim:?} after {delay_ms} ms: {e}"));
         world.assert_signed(&end);
@@ -180,7 +181,7 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         assert_eq!(again.signed_tx(), end.signed_tx(), "the same answer for ever");
     }
 
-    // Everything dies at once; nothing that was answered changes.
+    // Kill all services at once. Released results must not change.
     let before = world.client.list("released", "", 100).await.expect("the list");
     assert_eq!(before.len(), 8);
     for victim in EVERYBODY {
@@ -211,7 +212,8 @@ async fn a88_what_was_spent_is_not_forgotten() {
     let status = world.client.submit(&more).await.expect("an answer");
     assert_eq!(status.state, State::Denied, "the coordinator remembers: {}", status.why());
 
-    // A coordinator that lost its memory, or never had one: the nodes that signed have theirs.
+    // Even a coordinator without any state cannot exceed the limit: the signers keep their own
+    // counters.
     let little = world.order("little", DAILY / 100).await;
     for victim in EVERYBODY {
         victim.crash(&mut world.cluster);

@@ -1,4 +1,4 @@
-//! Guardians, block lists and the risk gate, with real processes and a gate that speaks HTTP on this machine.
+//! Guardians, block lists and the risk gate, with real processes and a local HTTP risk gate.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _, Write as _},
@@ -35,7 +35,7 @@ fn file(world: &World, name: &str) -> PathBuf {
     world.cluster.layout().root().join(name)
 }
 
-/// Runs the command in the cluster's folder.
+/// Runs the CLI in the cluster's directory.
 fn run(world: &World, line: &str) -> Output {
     let layout = world.cluster.layout();
     std::process::Command::new(QUORATE)
@@ -47,7 +47,7 @@ fn run(world: &World, line: &str) -> Output {
         .expect("the command runs")
 }
 
-/// All that it prints, if it ends with this code.
+/// Runs the CLI, asserts its exit code, and returns standard output and standard error.
 fn ends(world: &World, line: &str, code: i32) -> String {
     let output = run(world, line);
     let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -64,7 +64,7 @@ fn person(world: &World, name: &str) -> String {
     format!("--person {name} --credential key --key {}", key.display())
 }
 
-/// Has two people sign a file, and hands it in.
+/// Has two approvers sign a document, and activates it.
 fn activate(world: &World, name: &str) {
     for signer in ["alice", "bob"] {
         let sign = format!("policy sign {name}.toml {}", person(world, signer));
@@ -74,7 +74,7 @@ fn activate(world: &World, name: &str) {
     ends(world, &format!("policy activate {name}.toml {statements}"), 0);
 }
 
-/// A wallet that may pay anybody, under a policy with these tables too.
+/// Starts a cluster whose wallet may pay any address, with `tables` appended to the policy.
 async fn world_with(configuration: &str, tables: &str) -> World {
     let (cluster, dir) = bare_with(configuration).await;
     let mut sample = cluster.made().sample.clone();
@@ -127,7 +127,8 @@ async fn is_refused(world: &World, prepared: &Prepared, why: &str) {
     assert!(status.why().contains(why), "{}", status.why());
 }
 
-/// Asks nodes for their shares in the place of the coordinator, which has stopped afterwards.
+/// Impersonates the coordinator and asserts that the nodes refuse to sign. Leaves the coordinator
+/// stopped.
 async fn nodes_refuse(world: &mut World, prepared: &Prepared, why: &str) {
     let rogue = take_over(world).await;
     let asked = rogue.sign(&[2, 3], (&world.key.id, 0), prepared.as_bytes(), &[], &[]);
@@ -154,7 +155,7 @@ async fn all_know_the_same(world: &World) {
     }
 }
 
-/// A hash under a tag, as the manual has it.
+/// Computes a tagged hash as the manual specifies.
 fn tagged(tag: &str, bytes: &[u8]) -> Vec<u8> {
     let tag = Sha256::digest(format!("quorate/policy/v1/{tag}"));
     Sha256::digest([&tag[..], &tag[..], &field(bytes)].concat()).to_vec()
@@ -165,7 +166,8 @@ fn field(bytes: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], bytes].concat()
 }
 
-/// Hands in a restriction as the manual tells another program to. The answer with its head.
+/// Submits a restriction as the manual specifies for third-party programs. Returns the raw HTTP
+/// response.
 fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: &str) -> String {
     let cluster = world.cluster.id();
     let now_ms = cli::verbs::now_ms().expect("a clock");
@@ -232,7 +234,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert_eq!(again["new"], 0);
     assert_eq!(part["record"], first["restrictions"][0]["record"]);
     assert_eq!(part["nodes"].as_array().map(Vec::len), Some(2));
-    // What a guardian has listed is no part of the people's list of that name.
+    // A guardian's entries are separate from the approvers' list of the same name.
     assert_eq!(json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"], 21);
     let limit =
         format!("tighten limit --wallet hot --window 1h --max 60000 --reason alert-7 {SIEM}");
@@ -250,11 +252,12 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     let parts =
         "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
     assert!(ends(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
-    // People may too, also where several sign.
+    // Approvers can add restrictions too, also with several signatures.
     ends(&world, "tighten deny --kind stake --out stake.toml", 0);
     activate(&world, "stake");
 
-    // A coordinator without its store needs two nodes to testify, and one of them is the one that was away.
+    // A coordinator that lost its store needs governance attestations from two nodes. One of them
+    // is the node that was offline.
     world.cluster.start_node(3).expect("it starts");
     all_know_the_same(&world).await;
     let past = prepare(&world, "past", listed, 1).await;
@@ -265,7 +268,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     world.cluster.connected(2).await.expect("two nodes");
     let begun = Instant::now();
     loop {
-        // A client keeps a wallet as it first saw it.
+        // A client caches wallets, so create a new one.
         world.client = world.cluster.client("client").await.expect("a client");
         let wallet = world.client.wallet(WALLET).await;
         let restrictions = world.client.restrictions().await.expect("a list");
@@ -283,7 +286,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     is_refused(&world, &submit(&world, "c", PAYEE, 70_000).await, "restriction:").await;
     is_signed(&world, &submit(&world, "d", PAYEE, 1).await).await;
 
-    // The key is stolen.
+    // The guardian's key is stolen.
     let thief = "--person siem --credential key --key siem.key";
     ends(&world, &format!("suspend alice key {thief}"), 7);
     ends(&world, &format!("suspend siem key {}", person(&world, "alice")), 0);
@@ -305,14 +308,14 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
-    assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by people"));
+    assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by approvers"));
     is_signed(&world, &submit(&world, "f", listed, 70_000).await).await;
 }
 
 /// The idempotency keys that a gate was asked about.
 type Asked = Arc<Mutex<Vec<String>>>;
 
-/// Answers one question as its idempotency key says.
+/// Answers one risk gate query; the idempotency key selects the response.
 fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     for line in (&mut reader).lines() {
@@ -336,7 +339,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
         json!({"answer": said, "reason": "score 87", "signature": signature}).to_string()
     };
     let (status, body) = match name {
-        // Until the coordinator gives up.
+        // Blocks until the coordinator times out.
         "hangs" => return drop(reader.read_to_end(&mut Vec::new())),
         "garbage" => ("200 OK", "<html>".to_owned()),
         "redirect" => ("307 Moved\r\nLocation: /elsewhere", signed("go", "go")),
@@ -393,7 +396,8 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let explained = ends(&world, "request explain --intent held.intent", 5);
     assert!(explained.contains("said ask: \"score 87\""), "{explained}");
     let review = world.client.review(held.id()).await.expect("a review");
-    // An answer that does not verify would hold a request back, so no client may hand one in.
+    // An answer that does not verify would block a request, so clients must not be able to submit
+    // one.
     let policy = std::fs::read(file(&world, "two.toml")).expect("the policy");
     let policy = Document::parse(&policy).expect("a policy");
     let intent = SignedIntent::decode(held.as_bytes()).expect("an intent");

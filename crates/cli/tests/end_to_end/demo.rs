@@ -1,4 +1,4 @@
-//! `quorate demo` does what it says, and leaves nothing behind.
+//! `quorate demo` passes its checks and leaves no files or processes behind.
 
 use std::{
     fs,
@@ -15,7 +15,7 @@ use crate::{
     world::QUORATE,
 };
 
-/// Every check that the demonstration promises, in its order.
+/// The checks that the demo must report, in order.
 const CHECKS: &[&str] = &[
     "cluster-init",
     "cluster-up",
@@ -133,7 +133,7 @@ fn the_demo_shows_what_it_says() {
                 chain => assert_eq!(chain, wallet["chain"]),
             }
             let signature: [u8; 64] = bytes(&request["signature"]).try_into().expect("64 bytes");
-            // After three counts and the number of accounts comes the one that pays.
+            // The fee payer follows the three header bytes and the account count.
             let payer: [u8; 32] = unsigned[4..36].try_into().expect("32 bytes");
             let mut wallets = children.iter().chain([&public]);
             assert!(wallets.any(|wallet| wallet[..] == payer));
@@ -188,7 +188,8 @@ fn the_demo_shows_what_it_says() {
     }
 }
 
-/// Shares are replaced, moved, lost and restored 30 days after the keys were made and the policy was signed.
+/// Refreshes, reshares, loses and restores shares 30 days after the keys were created and the
+/// policy was signed.
 #[test]
 fn the_life_of_a_key_goes_on_after_a_month() {
     let home = tempfile::tempdir().expect("a temporary directory");
@@ -240,7 +241,7 @@ fn an_interrupted_or_killed_demo_leaves_no_process_behind() {
         assert!(sent.success());
         let status = demo.wait().expect("it ends");
         if signal == "KILL" {
-            // Nothing can tidy up for it, but its services read the end of their lifeline.
+            // The demo cannot clean up, but its services stop when their standard input closes.
             let until = Instant::now() + Duration::from_secs(20);
             while !processes_of(home.path()).is_empty() {
                 assert!(Instant::now() < until, "{:?}", processes_of(home.path()));

@@ -1,5 +1,5 @@
-//! SIGKILL at every durable step: a tracer kills the process when it enters its n-th write to a file or its n-th sync, for every n
-//! until the run gets through.
+//! SIGKILL at every durable step: a tracer kills the process on entry to its n-th file write or
+//! sync, for each n until the operation completes.
 
 use std::{
     collections::BTreeMap,
@@ -16,14 +16,14 @@ use crate::world::{PATIENCE, World, bare_with};
 
 /// More steps than any process has in one run.
 const MOST_STEPS: usize = 80;
-/// A payment is at least so many steps for everybody who has a part in it.
+/// The minimum number of durable steps that a payment takes at each participant.
 const LEAST_KILLS: usize = 3;
-/// A transaction of the coordinator is several writes: every third of them is enough to meet each transaction.
+/// A coordinator transaction takes several writes, so every third write still hits each one.
 const COORDINATORS_STEPS: usize = 3;
-/// Longer than either test takes on a slow machine: none may hang.
+/// Guards against hangs; longer than any of these tests takes on a slow machine.
 const MOST_TIME: Duration = Duration::from_secs(600);
 
-/// Whether processes can be traced here; says why not.
+/// Returns whether processes can be traced here, and reports a skip if not.
 pub(crate) fn can_trace() -> bool {
     let works = Command::new("strace")
         .args(["-qq", "-e", "trace=none", "true"])
@@ -49,8 +49,8 @@ impl Tracer {
             .stderr(Stdio::piped())
             .spawn()
             .expect("strace runs");
-        // It says `attached` when it watches; waiting for the first byte of that is enough. What it says afterwards is read away,
-        // so that it never waits for a reader.
+        // strace prints `attached` once it is tracing, so wait for the first byte. Later output is
+        // drained so that strace never blocks on the pipe.
         let mut said = child.stderr.take().expect("a pipe");
         let (attached, wait) = mpsc::channel();
         std::thread::spawn(move || {
@@ -67,8 +67,8 @@ impl Tracer {
 
 impl Drop for Tracer {
     fn drop(&mut self) {
-        // On SIGTERM it detaches and ends; it has ended already if it has killed. It may also be waiting for a thread of a process that
-        // is dead already: then SIGKILL, with which the kernel detaches.
+        // strace detaches and exits on SIGTERM, or has already exited if it killed its target. It
+        // can hang waiting for a thread of a dead process; SIGKILL then makes the kernel detach it.
         let _asked = Command::new("kill")
             .args(["-TERM", &self.0.id().to_string()])
             .stderr(Stdio::null())
@@ -79,7 +79,7 @@ impl Drop for Tracer {
         }
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
-        // What it was about to kill is dead by then, or on its way out.
+        // Give a process that strace was about to kill time to start exiting.
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -88,12 +88,12 @@ impl Drop for Tracer {
 async fn settled(client: &Client, name: &str, what: &str, told_active: bool) -> usize {
     let until = Instant::now() + Duration::from_secs(60);
     loop {
-        // A coordinator that has just come back does not know yet what the nodes have.
+        // A coordinator that has just restarted does not know the nodes' keys yet.
         let info = client.cluster_info().await.expect("the cluster");
         let known = info.nodes.iter().all(|node| node.status.is_some());
         let active = active_on(client, name).await;
         if known && (active.len() == 3 || (active.is_empty() && !told_active)) {
-            // Longer than a heartbeat: what a node says of itself is as old as that.
+            // Wait longer than a heartbeat, which is how stale a node's status can be.
             tokio::time::sleep(Duration::from_millis(600)).await;
             if active_on(client, name).await == active {
                 return active.len();
@@ -104,7 +104,7 @@ async fn settled(client: &Client, name: &str, what: &str, told_active: bool) -> 
     }
 }
 
-/// Starts the victim again if it is dead; says whether it was.
+/// Restarts the victim if it has exited, and returns whether it had.
 fn revive(victim: Victim, cluster: &mut LocalCluster) -> bool {
     let dead = cluster.check().is_err();
     if dead {
@@ -114,7 +114,8 @@ fn revive(victim: Victim, cluster: &mut LocalCluster) -> bool {
     dead
 }
 
-/// Whether a process was killed, even if it cannot be waited for yet: that takes until the last of its threads has had a turn.
+/// Returns whether a process was killed, even if it cannot be reaped yet: that has to wait until
+/// all its threads have been scheduled.
 fn is_dying(process: u32) -> bool {
     /// `PF_EXITING` and `PF_SIGNALED`.
     const ENDING: u64 = 0x404;
@@ -122,14 +123,14 @@ fn is_dying(process: u32) -> bool {
     let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else {
         return true;
     };
-    // By the numbers of proc(5): the name is field 2, the flags are 9, pending signals 31.
+    // Field numbers from proc(5): the name is 2, the flags are 9, pending signals are 31.
     let (_, fields) = stat.rsplit_once(") ").expect("a name");
     let fields: Vec<&str> = fields.split(' ').collect();
     let field = |number: usize| fields[number - 3].parse::<u64>().expect("a number");
     (field(9) & ENDING) != 0 || (field(31) & SIGKILL) != 0
 }
 
-/// Ends the tracing; then as [`revive`], also for a victim that was killed at the last moment.
+/// Stops tracing, then acts like [`revive`], also for a victim killed at the last moment.
 fn revive_after(tracer: Tracer, victim: Victim, cluster: &mut LocalCluster) -> bool {
     drop(tracer);
     if !is_dying(victim.process(cluster)) {
@@ -164,7 +165,7 @@ async fn key_generations() {
                 let name = name.clone();
                 async move { client.create_key(&name, "ed25519", 2, |_| ()).await.is_ok() }
             });
-            // It comes back at once, while the others still wait for it.
+            // Restart the victim at once, while the others are still waiting for it.
             let mut killed = false;
             let until = Instant::now() + PATIENCE;
             while !creation.is_finished() {
@@ -177,7 +178,7 @@ async fn key_generations() {
             cluster.connected(3).await.expect("all are back");
             let client = cluster.client("operator").await.expect("an operator");
             let active = settled(&client, &name, &what, told_active).await;
-            assert!(!told_active || active == 3, "{what}: what was reported active is active");
+            assert!(!told_active || active == 3, "{what}: a key reported as active must be active on all nodes");
             outcomes.insert(name, (what, killed, active));
             if !killed {
                 break;
@@ -231,7 +232,7 @@ async fn killed_at_every_write(victim: Victim) {
         let prepared = world.order(&format!("{victim:?}-{payments}"), 1000).await;
         let client = world.client.clone();
         let tracer = Tracer::attach(victim.process(&world.cluster), step);
-        // Whether or not this is answered, the same bytes are the same request.
+        // Resubmitting the same bytes is idempotent, whether or not this attempt is answered.
         let _answer = client.submit(&prepared).await;
         let _end = client.wait(prepared.id(), Duration::from_secs(2)).await;
         let killed = revive_after(tracer, victim, &mut world.cluster);
@@ -248,7 +249,8 @@ async fn killed_at_every_write(victim: Victim) {
         payments += 1;
         let again = world.client.fetch(prepared.id()).await.expect("still there");
         assert_eq!(again.signed_tx(), end.signed_tx(), "{what}: the same answer for ever");
-        // A node that was slow to answer a heartbeat is left out for a while; that says nothing of how many writes it has.
+        // A node that answered a heartbeat late is not chosen as a signer for a while. Surviving
+        // such a round does not show that it has no more writes.
         let signers = &end.status().signers;
         let left_out = matches!(victim, Victim::Node(node) if !signers.contains(&u32::from(node)));
         if killed {

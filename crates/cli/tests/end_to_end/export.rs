@@ -1,4 +1,5 @@
-//! A key goes out: by people's order, with two operators at each node, to one recovery key; and not otherwise.
+//! Key export requires an approved key operation and two operators at each node, and is encrypted
+//! to one recovery key.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +17,7 @@ fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Gives a node two operators, and their keys to the test.
+/// Configures two export operators for a node and writes their keys to `root`.
 fn name_operators(root: &Path, node: u16) {
     let mut names = Vec::new();
     for number in 1..=2 {
@@ -84,12 +85,12 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
         args.extend(more);
         quorate(&root, &args)
     };
-    // The operators of node 1 agree before the people have; nothing follows from it.
+    // Node 1's operators consent before the approvers do, which releases nothing.
     let nothing = ok(&consent(1, 1, &["--dry-run"]));
     assert_eq!(nothing["dry_run"], true);
     ok(&consent(1, 1, &[]));
     ok(&consent(1, 2, &[]));
-    assert!(!consent(1, 2, &[]).status.success(), "once is enough");
+    assert!(!consent(1, 2, &[]).status.success(), "an operator can consent only once");
     let fetch =
         |file: &str| quorate(&root, &["key", "export-fetch", &order, "--out", file, "--json"]);
     assert!(said(&fetch("none")).contains("no node has released"));
@@ -106,7 +107,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
         quorate(&root, &[&verb[..], &["--out", out, "--json"]].concat())
     };
     assert!(said(&open("one.export", "secret")).contains("1 shares, 2 are needed"));
-    // One operator of node 2 is not enough, and an operator of node 1 is none of node 2.
+    // One operator of node 2 is not enough, and node 1's operators do not count at node 2.
     ok(&consent(2, 1, &[]));
     fs::copy(root.join("operator-1-2.key"), root.join("operator-2-9.key")).expect("copied");
     assert!(said(&consent(2, 9, &[])).contains("is not one of the operators"));
@@ -118,7 +119,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     assert_eq!(end["state"], "done");
     ok(&fetch("all.export"));
 
-    // A gift that was touched on the way is named, and there is no key.
+    // A tampered encrypted share is identified, and no key is written.
     let text = fs::read_to_string(root.join("all.export")).expect("a file");
     let mut spoilt: Value = serde_json::from_str(&text).expect("JSON");
     let gift = spoilt["gifts"][1].as_str().expect("hex").to_owned();

@@ -26,7 +26,7 @@ use crate::{
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
 
-/// Everything through which an operator or a load balancer sees a cluster's health.
+/// The interfaces through which an operator or a load balancer sees a cluster's health.
 struct Checks {
     root: PathBuf,
     http: SocketAddr,
@@ -214,7 +214,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
     let mut world = World::of(cluster, dir, LIMITS).await;
     checks.until_blocked_by(None).await;
 
-    // Both show, and end, without any payment being tried.
+    // Both failures are reported, and clear again, without any payment attempt.
     logs.fill();
     checks.until_blocked_by(Some("no_quorum")).await;
     let warnings = checks.run("cluster status")["nodes"][1]["warnings"].to_string();

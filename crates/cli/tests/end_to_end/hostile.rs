@@ -1,4 +1,4 @@
-//! Nodes driven by somebody who has everything the coordinator has: its port, certificate, key and traffic.
+//! Nodes driven by an attacker who has the coordinator's port, certificate, key and traffic.
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +32,7 @@ pub(crate) async fn take_over(world: &mut World) -> Rogue {
     rogue
 }
 
-/// Approvals of two people for a request that the real coordinator knows.
+/// Signs two approvers' decisions on a request that the real coordinator knows.
 async fn approvals(world: &World, prepared: &Prepared, decision: Decision) -> Vec<SignedStatement> {
     let review = world.client.review(prepared.id()).await.expect("a review");
     ["alice", "bob"]
@@ -55,7 +55,7 @@ fn assert_refused(what: &str, reactions: &BTreeMap<u32, Reaction>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
-    // Everything over 1000 lamports needs two approvals and a second.
+    // Anything above 1000 lamports needs two approvals and a one-second time lock.
     let mut world = World::new(1_000_000, 1000).await;
     let approved = world.order("approved", 5000).await;
     let other = world.order("other", 5001).await;
@@ -100,12 +100,12 @@ async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
         assert_refused(what, &reactions);
     }
 
-    // a90: the lock counts from what the nodes saw themselves, not from what they are told.
+    // a90: the time lock runs from when the nodes first saw the request, whatever they are told.
     let at_once =
         rogue.sign(&two, key, late.as_bytes(), &good, &of(&approved)).await.expect("answers");
     assert_refused("never announced, with another request's receipts", &at_once);
 
-    // a91: every byte of the intent that approvals are for.
+    // a91: approvals cover every byte of the intent.
     for at in (0..approved.as_bytes().len()).step_by(7) {
         let mut bytes = approved.as_bytes().to_vec();
         bytes[at] ^= 0x20;
@@ -116,7 +116,7 @@ async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
     governance(&world, &rogue).await;
 }
 
-/// What a coordinator may carry, but not decide.
+/// A coordinator relays governance actions but cannot authorise them.
 async fn governance(world: &World, rogue: &Rogue) {
     let text = std::fs::read(world.cluster.layout().policy()).expect("the policy");
     let mut loosened = String::from_utf8(text.clone()).expect("text");
@@ -133,10 +133,11 @@ async fn governance(world: &World, rogue: &Rogue) {
     for signatures in [vec![], vec![one.clone().into()], vec![one.clone().into(), one.into()]] {
         let install = InstallPolicy { document: loosened.clone().into_bytes().into(), signatures };
         let answer = rogue.ask(1, Ask::InstallPolicy(install)).await.expect("an answer");
-        assert!(matches!(answer, Answer::Failure(_)), "fewer signatures than it takes: {answer:?}");
+        assert!(matches!(answer, Answer::Failure(_)), "too few signatures: {answer:?}");
     }
 
-    // One person may freeze; the coordinator can neither invent that nor lift it with one signature.
+    // One approver may freeze. The coordinator can neither forge a freeze nor lift one with a
+    // single signature.
     let common =
         |person| people::common(world.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
     let freeze = Statement::Freeze(Freeze { common: common("bob") });
@@ -216,13 +217,13 @@ async fn a44_the_same_commitments_never_sign_twice() {
             "{failure:?}"
         );
     }
-    // After a restart the nonces are gone for good.
+    // A restart erases the nonces.
     drop(world.cluster.crash_node(1));
     world.cluster.start_node(1).expect("started");
     rogue.connected(&[2], Duration::from_secs(20)).await.expect("node 2");
     let until = Instant::now() + PATIENCE;
     let answer = loop {
-        // Until it is back, its old link may still seem to be there.
+        // The node's old link may still appear to be up until it reconnects.
         match rogue.ask(1, sign(&first, 3)).await {
             Ok(answer) => break answer,
             Err(fail) => assert!(Instant::now() < until, "{fail:?}"),

@@ -1,4 +1,4 @@
-//! A known key comes in: only where every node's operator has allowed exactly this key, and with the children it always had.
+//! Key import: every node's operator must allow the exact key, and its derived keys stay the same.
 
 use std::{fs, path::Path};
 
@@ -64,10 +64,10 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let done = ok(&import("old-1", &[]));
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
-    assert_eq!(done["refreshed"], true, "what the dealer dealt is replaced");
+    assert_eq!(done["refreshed"], true, "the dealer's shares are refreshed");
     assert!(done["warning"].as_str().is_some_and(|text| text.contains("sign alone")));
 
-    // Its children are what they were: the public key and the chain code are those of the wallet it came from.
+    // Derived keys are unchanged: the public key and chain code are those of the original wallet.
     let client = cluster.client("operator").await.expect("an operator");
     let info = client.key("old-1").await.expect("the key");
     assert!(info.imported && info.epoch == 1);
@@ -77,12 +77,12 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         account.derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)]).expect("a child");
     assert_eq!(hex::encode(child.public_key()), seventh.public_key.to_string());
 
-    // The consent is for one key of one name, once.
+    // The consent covers one key under one name, once.
     for name in ["old-1", "hot"] {
         assert!(!import(name, &[]).status.success());
     }
 
-    // As a Taproot key it has the addresses that BIP 86 gives it.
+    // Imported as a Taproot key, it has its BIP 86 addresses.
     for index in cluster.indexes() {
         cluster.crash_node(index).expect("it stops");
     }
@@ -106,7 +106,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(done["public_key"], public_key.as_str());
     let shown = ok(&quorate(&root, &["key", "address", "tap", "--json"]));
     assert_eq!(shown["addresses"][0]["address"], address.as_str());
-    // Other software watches it: the extended key of the old wallet, now the root of its paths.
+    // Watch-only descriptors use the original wallet's extended key as their root.
     let top = bitcoin::bip32::Xpub {
         depth: 0,
         parent_fingerprint: bitcoin::bip32::Fingerprint::default(),
@@ -120,7 +120,8 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         assert!(watched.is_some_and(|text| text.starts_with(&receive)), "{told}");
     }
 
-    // Wrong words, a wrong path and a seed where a scalar is wanted are refused before anything is dealt.
+    // A wrong mnemonic, a wrong path and a seed given in place of a scalar are refused before any
+    // share is dealt.
     fs::write(root.join("wrong.txt"), WORDS.replace("about", "above")).expect("a file");
     fs::write(root.join("scalar.txt"), "ff".repeat(32)).expect("a file");
     let wrong = root.join("wrong.txt");

@@ -1,4 +1,4 @@
-//! Evidence of a real cluster: bundles while it runs and when it is down, and the report for auditors.
+//! Incident bundles from a real cluster, running or stopped, and the report for auditors.
 
 use std::{fs, path::Path, process::Command};
 
@@ -14,7 +14,7 @@ const CONFIGS: [&str; 4] =
     ["--config", "coordinator/coordinator.toml", "--config", "node-1/node.toml"];
 const ALICE: [&str; 6] = ["--person", "alice", "--credential", "key", "--key", "people/alice.key"];
 
-/// The text of all files below a folder, or of those with this ending.
+/// Reads all files below a directory, optionally only those with this extension.
 fn texts(dir: &Path, ending: Option<&str>) -> Vec<String> {
     let mut found = Vec::new();
     for entry in dir.read_dir().expect("a folder") {
@@ -96,7 +96,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let unproven = told["unproven"].as_u64().expect("a number");
     left(&verify("case/bundle-1", &["--cluster", "case/bundle-1/cluster.toml"]), 3);
 
-    // What two sources have stands once.
+    // An entry found in two sources appears once.
     let timeline =
         ["incident", "timeline", "case/bundle-1", "node-1/audit", "--json", "--request", &id];
     let told = ok(&run(&[&timeline]));
@@ -133,7 +133,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     }
     assert!(report["not_seen"].to_string().contains("the configuration of node-3"));
 
-    // Changes, also by somebody who writes the manifest anew.
+    // Tampering is detected, even if the manifest is regenerated.
     let logs = first.join("logs").read_dir().expect("the logs");
     let mut logs = logs.map(|entry| entry.expect("a file").path());
     let log =

@@ -101,7 +101,7 @@ impl Supervised {
     }
 
     fn code(mut self) -> Option<i32> {
-        // `wait` would close it, and so ask the service to stop.
+        // `wait` would close standard input, which tells the service to stop.
         let _open = self.child.stdin.take();
         self.child.wait().expect("it ends").code()
     }

@@ -1,4 +1,4 @@
-//! A backend that does not have its initiator's key.
+//! A backend whose initiator key is held by an external key service.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use quorate_client::{Error, Fix, Signer};
 
 use crate::world::{WALLET, World};
 
-/// Answers from another task: with a signature by the key that it has, or with why it has none.
+/// Answers from another task, with a signature or with the configured error.
 struct Service {
     public: [u8; 32],
     key: Result<SigningKey, KeyError>,

@@ -1,4 +1,4 @@
-//! Solana payments that people approve before they have a blockhash.
+//! Solana payments that are approved before they have a blockhash.
 
 use std::{os::unix::fs::PermissionsExt as _, path::PathBuf, process::Output};
 
@@ -8,7 +8,7 @@ use quorate_policy::{approval::Decision, solana};
 
 use crate::world::{PATIENCE, PAYEE, QUORATE, WALLET, World};
 
-/// A payment so large that two people and a second have to pass.
+/// An amount that needs two approvals and a one-second time lock.
 const LARGE: u64 = 5_000;
 
 async fn ask(world: &World, name: &str) -> Prepared {
@@ -39,7 +39,7 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
     let prepared = ask(&world, "late").await;
     let (id, key) = (prepared.id(), &world.initiator);
 
-    // Before people have approved, it would be wasted.
+    // A blockhash supplied before approval would be wasted.
     let early = world.client.put_blockhash(id, [5; 32], sample::INITIATOR, key).await;
     assert!(matches!(early, Err(Error::Ask(_))), "{early:?}");
 
@@ -102,7 +102,7 @@ async fn the_command_asks_a_program_for_the_blockhash() {
     let end = world.client.fetch(prepared.id()).await.expect("released");
     assert_eq!(solana::blockhash_of(end.signed_tx()), Some([8; 32]));
 
-    // By hand, and what the request says until then.
+    // Supplying the blockhash manually, and the request's status until then.
     let prepared = ask(&world, "by hand").await;
     approve(&world, &prepared).await;
     let id = prepared.id().to_string();
@@ -118,7 +118,7 @@ async fn the_command_asks_a_program_for_the_blockhash() {
     let mut args = vec!["request", "blockhash", &id, &hash];
     args.extend(who);
     let output = quorate(&world, &args);
-    // The same bytes as the first payment: the chain would take only one of the two.
+    // The bytes equal those of the first payment, so the chain would accept only one of them.
     let told = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(4), "{told}");
     assert!(told.contains("the same transaction"), "{told}");

@@ -1,4 +1,4 @@
-//! What is said of a payment before it is made agrees with what then happens to it.
+//! The explanation of a payment agrees with its actual outcome.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +6,13 @@ use quorate_client::{State, Status};
 
 use crate::world::{PATIENCE, World};
 
-/// What may leave in 24 hours, fees included.
+/// The 24-hour limit, fees included.
 const DAILY: u64 = 3_000_000_000;
 /// The fee of a transfer.
 const FEE: u64 = 5_000;
 const PAYMENTS: u32 = 60;
 
-/// Numbers that are the same in every run (SplitMix64).
+/// A deterministic random number generator (SplitMix64).
 struct Dice(u64);
 
 impl Dice {
@@ -24,7 +24,8 @@ impl Dice {
     }
 }
 
-/// The figure after `ask for at most` in what is said of a payment that is too large; nothing passes where there is none.
+/// Returns the amount after `ask for at most` in the remedies for a denied payment, or 0 if there
+/// is none.
 fn passes(told: &Status) -> u64 {
     let remedies = told.reasons.iter().map(|reason| reason.remedy.as_str());
     let figures = remedies.filter_map(|remedy| {
@@ -36,7 +37,7 @@ fn passes(told: &Status) -> u64 {
 }
 
 impl World {
-    /// What is said of a payment of so much, fee included.
+    /// Explains a payment of `lamports`, fee included.
     async fn explained(&mut self, name: &str, lamports: u64) -> Status {
         let prepared = self.order(name, lamports - FEE).await;
         self.client.explain(&prepared).await.expect("explained")
@@ -64,7 +65,7 @@ async fn what_explain_says_of_a_payment_is_what_happens() {
                 }
             };
         }
-        // Now and then of the size of the whole limit, otherwise of what is left.
+        // Amounts usually scale with the remaining quota, and occasionally with the whole limit.
         let most = if dice.below(8) == 0 { DAILY } else { left };
         let lamports = FEE + 1 + dice.below(most / 4 * 5 + 1);
         let what = format!("payment {number}: {lamports} of {left}, without {away:?}");
@@ -84,7 +85,7 @@ async fn what_explain_says_of_a_payment_is_what_happens() {
             left -= lamports;
             continue;
         }
-        // The figure is the largest amount that passes.
+        // The suggested amount is the largest that passes.
         let most = passes(&told);
         assert!(most < lamports && most <= left, "{what}: {}", told.why());
         if most > FEE {

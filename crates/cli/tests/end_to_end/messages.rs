@@ -1,4 +1,4 @@
-//! Messages from the command line, through the whole system, and what other libraries say of the signatures.
+//! Message signing from the command line, with signatures verified by independent libraries.
 
 use std::{fs, path::Path};
 
@@ -34,7 +34,7 @@ fn wallet(id: &str, key_id: [u8; 32], path: &str, chain: &str, payee: &str) -> S
     }
 }
 
-/// Whose signature it is, by a library that the signing side does not use.
+/// Recovers the signer's address with a library that the signing side does not use.
 fn signer(digest: [u8; 32], printed: &str) -> String {
     let bytes = <[u8; 65]>::from_hex(printed).expect("65 bytes");
     let id = RecoveryId::from_i32(i32::from(bytes[64]) - 27).expect("27 or 28");
@@ -90,7 +90,7 @@ async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
     let own = client.wallet("eth").await.expect("the wallet").address;
     let dir = cluster.layout().root();
 
-    // A confirmation of a Safe's transfer to a listed address, which ethers has hashed.
+    // A Safe confirmation of a transfer to a listed address; the digest comes from ethers.
     let vectors = include_str!("../../../policy/tests/data/messages.json");
     let vectors: Value = serde_json::from_str(vectors).expect("JSON");
     let safe = &vectors["typed"]["safe"];

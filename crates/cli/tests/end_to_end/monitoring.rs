@@ -1,4 +1,4 @@
-//! One cluster of real processes goes through what should wake somebody, and the shipped rules judge what it says of itself.
+//! Causes failures in a real cluster and evaluates the shipped alert rules against its metrics.
 
 #[path = "monitoring/names.rs"]
 mod names;
@@ -25,10 +25,10 @@ use crate::{
     world::{PATIENCE, QUORATE, World},
 };
 
-/// Lamports in a day.
+/// The daily limit in lamports.
 const LIMIT: u64 = 10_000_000;
 
-/// Lamports that need no approvals.
+/// The largest amount in lamports that needs no approvals.
 const LARGE: u64 = LIMIT / 2;
 
 const SPENT: &str = "QuorateLimitNearlySpent";
@@ -37,7 +37,7 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// A cluster with a key, and where it is watched.
+/// A cluster with a key, and its metrics ports.
 struct Watched {
     world: World,
     ports: MetricsPorts,
@@ -49,7 +49,8 @@ impl Watched {
         let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
         let mut cluster = cluster.expect("a cluster");
         let ports = cluster.serve_metrics().expect("ports");
-        // The last table is `[metrics]`. The port is this test's, and nobody listens there.
+        // The last table is `[metrics]`. The port is reserved for this test, and nothing listens on
+        // it.
         let receiver = free_address().expect("a port");
         let push = format!("otlp_url = \"http://{receiver}/v1/metrics\"\notlp_interval = \"1h\"\n");
         cluster.configure_coordinator(&push).expect("written");
@@ -60,7 +61,7 @@ impl Watched {
         Self { world, ports }
     }
 
-    /// The first moment at which something holds.
+    /// Returns the first snapshot that satisfies `holds`.
     async fn when(&self, holds: impl Fn(&Moment) -> bool) -> Moment {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -109,7 +110,7 @@ impl Watched {
     }
 }
 
-/// For each witness of a service's log, how many entries it has not cosigned.
+/// Returns, for each witness of a service's log, the number of entries that it has not cosigned.
 fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
     let own = format!("instance=\"{instance}\"");
     let entries = now.sum("quorate_audit_entries", &[&own]);
@@ -118,7 +119,7 @@ fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
     witnesses.map(|node| entries - by(node)).collect()
 }
 
-/// Whether the three witnesses of each log say that they hold all of it.
+/// Returns whether all three witnesses of each log report holding all of its entries.
 fn is_held(now: &Moment) -> bool {
     let series = now.series.keys();
     let mut logs = series.filter(|series| replay::name_of(series) == "quorate_audit_own_log");
@@ -130,7 +131,7 @@ fn is_held(now: &Moment) -> bool {
     })
 }
 
-/// Whether all entries are cosigned, and have gone to the sink that works.
+/// Returns whether all entries are cosigned and delivered to the working sink.
 fn is_passed_on(now: &Moment) -> bool {
     let services = ["coordinator", "1", "2", "3"].into_iter();
     let mut all = services.flat_map(|instance| uncosigned(now, instance));
@@ -139,7 +140,7 @@ fn is_passed_on(now: &Moment) -> bool {
         && now.sum("quorate_audit_sink_lag_entries", &["copy"]) == 0.0
 }
 
-/// Whether all nodes are there and know what the coordinator knows.
+/// Returns whether all nodes are connected and up to date with the coordinator.
 fn is_settled(now: &Moment) -> bool {
     now.sum("quorate_spare_nodes", &[]) == 1.0
         && now.sum("quorate_policy_version", &[]) == 4.0
@@ -176,7 +177,7 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
         .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_passed_on(now))
         .await;
     assert_all_alerts(&saved, &saved.hours_later(2), &[]);
-    // Its certificates are for a week.
+    // The certificates are valid for a week.
     assert_alerts(&saved, &saved.hours_later(5 * 24), &["QuorateCertificateEndsSoon"]);
     names::check(&[&paid, &saved]);
 
@@ -208,7 +209,7 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     };
     let after = watched.when(refused).await;
     rogue.stop().await;
-    // It carries no cosignatures either.
+    // The rogue coordinator does not relay cosignatures either.
     let alerts = [&["QuorateHostDown", "QuorateNodeRefused"][..], &COSIGNING].concat();
     assert_all_alerts(before, &after, &alerts);
     watched.world.cluster.start_coordinator().expect("it starts");
@@ -235,7 +236,8 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
         ["QuorateFrozen", "QuorateHostDown", "QuorateNoNodeToSpare", "QuorateNodeAway", SPENT];
     assert_alerts(&frozen, &short, &alerts);
 
-    // It comes back without its log, with a sink and a seal at which nobody answers, and asks for more room than any disk has.
+    // The node restarts without its audit log, with an unreachable sink and seal, and with a
+    // free-space minimum larger than any disk.
     let cluster = &mut watched.world.cluster;
     std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
     cluster.configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n").expect("written");

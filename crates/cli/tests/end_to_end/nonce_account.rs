@@ -1,4 +1,5 @@
-//! A Solana payment that waits for people, from its nonce account on. What Solana's own runtime says of it, `.ci/solana_runtime.py` asks.
+//! The lifecycle of a Solana durable nonce account, and a payment that uses it.
+//! `.ci/solana_runtime.py` checks such transactions against Solana's own runtime.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use cli::sample::SampleWallet;
@@ -13,7 +14,7 @@ use crate::{
     world::{PAYEE, WALLET, bare},
 };
 
-/// What the wallet has signed, behind one signature of 64 bytes.
+/// Decodes the signed message, which follows one 64-byte signature.
 fn signed(told: &Value, wallet: &[u8; 32]) -> Transaction {
     assert_eq!(told["state"], "released", "{told}");
     let tx = hex::decode(told["signed_tx"].as_str().expect("a transaction")).expect("hex");
@@ -64,7 +65,7 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     assert_eq!((created.kind, created.to), (Kind::OwnAccount, account));
     assert_eq!(created.asset, Asset::Native);
 
-    // What it says without the chain, and of what the chain has there.
+    // `nonce-account show`, without and with the on-chain account data.
     let account = account.to_string();
     let told = ok(&run(&["nonce-account", "show", "--wallet", WALLET]));
     assert_eq!(told["account"], account.as_str());
@@ -106,11 +107,11 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     assert_eq!(nonce, Some(account.clone()));
     let movements = paid.transfers.iter().map(|it| (it.to, it.amount.to_u64())).collect::<Vec<_>>();
     assert_eq!(movements, [(Address::from_bytes(PAYEE), Some(4_000_000))]);
-    // One value serves one payment.
+    // A nonce value serves only one payment.
     let second = pay("3000000", "greedy");
     assert_eq!(second.status.code(), Some(4), "{second:?}");
 
-    // Written to a file, a message is the one that is submitted at once.
+    // A message written to a file can be submitted like one that is sent directly.
     let words = ["nonce-account", "close", "--wallet", WALLET];
     let out = ["--blockhash", &blockhash, "--out", "close.bin"];
     ok(&run(&[&words[..], &out].concat()));

@@ -47,7 +47,8 @@ fn every_subcommand_that_signs_has_out() {
     let mut lacking = Vec::new();
     walk(&cli::args::command(), "", &mut lacking);
     lacking.sort();
-    // `incident bundle` writes a folder and needs no coordinator. The others are of use only with one.
+    // `incident bundle` writes a directory and needs no coordinator. The others are useless without
+    // one.
     assert_eq!(
         lacking,
         ["bench", "incident bundle", "request blockhash", "request explain", "request status"]
@@ -108,7 +109,7 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
     ] {
         run(root, &line, 0);
     }
-    // These get as far as the saved facts, which rule the order out.
+    // These load the saved state, which rules the key operation out.
     run(root, &format!("pair renew 1 2 {} --state state --out x", order("alice")), 3);
     run(root, &format!("node replace 3 --with 2 {} --state state --out x", order("alice")), 2);
 
@@ -188,7 +189,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
 async fn an_export_larger_than_one_message_restores_a_cluster() {
     let mut world = World::new(1_000_000_000, 1_000_000).await;
     let root = &world.cluster.layout().root().to_owned();
-    // Comments make versions large and cost next to nothing to verify.
+    // Comments make versions large but cheap to verify.
     let padding = format!("# {}\n", "x".repeat(97)).repeat(4_800);
     for name in ["2", "3"] {
         run(root, &format!("policy edit {name}.toml --no-editor"), 0);

@@ -1,4 +1,5 @@
-//! Orders about keys at the command line: what their signers are shown, what they are kept from signing, and what comes of it.
+//! Key operations from the command line: the text that approvers see, the checks before they sign,
+//! and the results.
 
 use std::{
     fs,
@@ -10,23 +11,23 @@ use serde_json::Value;
 
 use crate::{verbs::quorate, world::bare};
 
-/// More keys than the words of an order name.
+/// More keys than the summary of a key operation lists by name.
 const KEYS: usize = 10;
 
-/// Runs a verb with `--json`; its exit code, its reply, what it wrote to standard error.
+/// Runs a subcommand with `--json`. Returns its exit code, reply and standard error.
 pub(crate) fn run(dir: &Path, args: &[&str]) -> (i32, Value, String) {
     let mut args = args.to_vec();
     args.push("--json");
     let Output { status, stdout, stderr } = quorate(dir, &args);
     let text = String::from_utf8(stdout).expect("text");
     let said = String::from_utf8(stderr).expect("text");
-    assert!(!text.is_empty(), "{args:?} says something: {said}");
+    assert!(!text.is_empty(), "{args:?} printed nothing: {said}");
     let reply = serde_json::from_str(&text).expect("one JSON object");
     documented(&reply);
     (status.code().expect("an exit code"), reply, said)
 }
 
-/// Every field of a reply is in the written description of replies.
+/// Asserts that every field of a reply is documented in the JSON reference.
 fn documented(reply: &Value) {
     const PAGE: &str = include_str!("../../../../docs/reference/json.md");
     match reply {
@@ -35,7 +36,7 @@ fn documented(reply: &Value) {
                 let written = [format!("`{name}`"), format!("`error.{name}`")];
                 let listed = name == "error" || written.iter().any(|it| PAGE.contains(it));
                 assert!(listed, "docs/reference/json.md does not explain {name}");
-                // The names in there are those of chains.
+                // The keys of `addresses` are chain names.
                 if name != "addresses" {
                     documented(value);
                 }
@@ -46,7 +47,7 @@ fn documented(reply: &Value) {
     }
 }
 
-/// The options with which a sample person signs.
+/// The signing options of a sample approver.
 fn person(name: &str) -> [String; 7] {
     [
         "--person",
@@ -127,7 +128,7 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     assert_eq!(object["keys"][9]["first_attempt"], 1);
     assert_eq!(object["holders"], object["members"]);
 
-    // The first of two people; the order waits.
+    // After the first of two approvers has signed, the operation waits.
     let alice = person("alice");
     let (code, waiting, said) = run(&dir, &with(&refresh, &alice));
     assert_eq!(code, 5, "{waiting}");
@@ -146,7 +147,7 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     let list = String::from_utf8_lossy(&list.stdout).into_owned();
     assert!(list.contains("waiting   0 of 10 keys, missing: "), "{list}");
 
-    // The second: whose cluster file calls other nodes by these numbers, signs nothing.
+    // The second approver cannot sign with a cluster file that maps these indexes to other nodes.
     let bob = person("bob");
     let sign = ["order", "sign", order.as_str()];
     let other = confused(&dir);
@@ -158,7 +159,8 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     let message = reply["error"]["message"].as_str().expect("text");
     assert!(message.contains("the local cluster file does not"), "{message}");
 
-    // A body for ssh-keygen with one more attempt than was shown is another order, though its words are the same.
+    // An ssh-keygen body with one more attempt than was shown is a different operation, although
+    // its summary is the same.
     let bodied = |extra: &[&str]| {
         let mut args = sign.to_vec();
         args.extend(["--person", "bob", "--credential", "key", "--ssh-body", "body.txt"]);
@@ -176,11 +178,11 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     assert_eq!(code, 3, "{reply}");
     assert!(!said.contains("This is the order"), "another order is not shown as this one: {said}");
 
-    // Read and signed: done, and the keys say so.
+    // With the second signature the operation completes, and the keys have a new epoch.
     let (code, reply, said) = run(&dir, &with(&sign, &bob));
     assert_eq!((code, &reply["state"]), (0, &Value::from("done")), "{reply}");
     assert!(whole(&said), "{said}");
-    assert!(said.contains("attempt 1"), "each stage is told: {said}");
+    assert!(said.contains("attempt 1"), "each stage is reported: {said}");
     let (_, listed, _) = run(&dir, &["key", "list"]);
     assert!(
         listed["keys"].as_array().expect("a list").iter().all(|key| key["epoch"] == 1),
@@ -209,7 +211,7 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
     assert_eq!(status["nodes"][0]["drained"], false, "nothing was changed");
     assert_eq!(run(&dir, &["node", "resume", "1"]).1["drained"], false);
 
-    // Of three shares one is away: the key is still one of three.
+    // With one of three nodes offline, the key is still listed with three shares.
     cluster.crash_node(3).expect("it ran");
     cluster.connected(2).await.expect("it is missed");
     let list = quorate(&dir, &["key", "list"]);
@@ -222,7 +224,7 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
     assert!(shown.contains("held by     nodes 1, 2, 3 (away)"), "{shown}");
     assert!(shown.contains("refresh     manual only"), "{shown}");
 
-    // Nothing that takes a person begins without one, and --dry-run asks for nobody.
+    // These subcommands need an approver, except with --dry-run.
     for verb in [
         &["key", "refresh", "hot"][..],
         &["key", "reshare", "hot", "--nodes", "1,2", "--dealers", "1,2"],

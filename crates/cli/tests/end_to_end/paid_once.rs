@@ -97,7 +97,7 @@ async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one()
         warns(&quorate(&world.cluster, &line), 3);
     }
 
-    // The nodes remember the key, and say which request has it.
+    // The nodes remember the idempotency key and name the request that used it.
     let refused = submit(&world, "payout-7", 1_000, "--wait 60");
     let failed = world.client.list("failed", WALLET, 1).await.expect("a list");
     let failed = failed.first().expect(&refused.1);
@@ -130,7 +130,7 @@ async fn a_payment_is_found_behind_a_thousand_newer_requests() {
     let (signer, raw) = (signer.expect("a wallet"), world.raw(1_000));
     let first = signer.sign(raw.clone()).await.expect("released");
 
-    // Above the limit, so that no node has work with them.
+    // These exceed the limit, so they cause no work for the nodes.
     for batch in 0..50 {
         let mut calls = JoinSet::new();
         for number in 0..20 {

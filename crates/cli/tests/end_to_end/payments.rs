@@ -160,7 +160,8 @@ impl Treasury {
         keys.map(|key| key.expect("a key").to_owned()).collect()
     }
 
-    /// Returns the other version that the coordinator's audit log, and so a webhook, names for a request.
+    /// Returns the other version of a request as recorded in the coordinator's audit log, and
+    /// therefore in webhooks.
     async fn logged_other_version(&self, id: RequestId) -> Option<String> {
         // Asking for a proof brings the log up to date.
         self.client.prove_request(id).await.expect("a proof");

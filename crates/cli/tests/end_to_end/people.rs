@@ -1,4 +1,4 @@
-//! Somebody joins, works from a folder of her own, and leaves: certificate, key and policy.
+//! An approver joins, works from her own directory and leaves: certificate, key and policy.
 
 use std::{
     fs,
@@ -41,7 +41,8 @@ fn edit(dir: &Path, editor: &str, file: &str) -> Output {
     command.env("VISUAL", editor).output().expect("it runs")
 }
 
-/// On a terminal, where this is typed. The editor makes a mistake, and takes it back when it is opened again.
+/// Runs the CLI on a terminal and types `keys`. The editor introduces a typo, and reverts it when
+/// it is opened again.
 fn typed(dir: &Path, line: &str, keys: &str) -> Output {
     let mut child = Command::new("script")
         .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
@@ -101,7 +102,7 @@ async fn somebody_joins_and_leaves() {
         assert!(began.elapsed() < PATIENCE, "she is still admitted");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(!run(&laptop, "policy show").status.success(), "nor with the earlier one");
+    assert!(!run(&laptop, "policy show").status.success(), "the earlier one is refused too");
     let payroll = dir.join("clients/payroll");
     done(&payroll, "policy show");
     let list = |dir: &Path| fs::read(dir.join("ca/crl.pem")).expect("a list");
@@ -192,7 +193,7 @@ fn signing_shows_and_asks(dir: &Path) {
         .expect("written");
     says(&run(dir, &format!("{offline} --previous first.toml")), 0, shown);
     says(&run(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
-    // What the coordinator has is not what this one follows.
+    // The coordinator's document is not this draft's predecessor.
     fs::write(
         dir.join("other.toml"),
         format!("{}\n", active["document"].as_str().expect("a text")),

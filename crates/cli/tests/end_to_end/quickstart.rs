@@ -1,4 +1,5 @@
-//! The quick start, typed by somebody: the commands of the page itself, from an empty directory on, with the binary only.
+//! Runs the commands of docs/getting-started.md, starting from an empty directory with only the
+//! binary.
 
 use std::{
     collections::BTreeMap,
@@ -18,12 +19,12 @@ use crate::{
     world::{PATIENCE, QUORATE},
 };
 
-/// The commands of the page by the number of their section, with continued lines put together.
+/// Returns the page's commands by section number, with continuation lines joined.
 fn commands() -> BTreeMap<u32, Vec<String>> {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/getting-started.md");
     let page = std::fs::read_to_string(page).expect("the quick start");
     let mut sections: BTreeMap<u32, Vec<String>> = BTreeMap::new();
-    // Within a block: whether it is one of commands, which names no language.
+    // Inside a fenced block: whether it holds commands, which are the blocks without a language.
     let mut block: Option<bool> = None;
     let (mut section, mut held) = (0, String::new());
     for line in page.lines() {
@@ -46,17 +47,17 @@ fn commands() -> BTreeMap<u32, Vec<String>> {
     sections
 }
 
-/// Somebody with a terminal for each service.
+/// A user who follows the page, with a terminal for each service.
 struct Reader {
     home: tempfile::TempDir,
     listen: String,
     console: SocketAddr,
     services: BTreeMap<String, Child>,
-    /// What the words in capitals stand for.
+    /// Values for the upper-case placeholders.
     blanks: BTreeMap<&'static str, String>,
     /// The cluster file has changed since the services were started.
     changed: bool,
-    /// Services have been started and may not have found each other yet.
+    /// Services have been started and may not be connected yet.
     starting: bool,
 }
 
@@ -118,7 +119,7 @@ impl Reader {
             .expect("bash")
     }
 
-    /// Runs one command and wants this exit code; gives what it printed.
+    /// Runs one command, asserts its exit code, and returns its output.
     #[track_caller]
     fn run(&self, command: &str, code: i32) -> String {
         let output = self.shell(command);
@@ -162,7 +163,7 @@ impl Reader {
                 }
                 let command = self.filled(command, &words);
                 let code = match words.get(1..3) {
-                    // It waits for a second person.
+                    // The reshare waits for a second approver.
                     Some(["key", "reshare"]) => 5,
                     _ => 0,
                 };
@@ -173,7 +174,7 @@ impl Reader {
         }
     }
 
-    /// The command with its blanks filled in, and with the answer that somebody at a terminal would type.
+    /// Fills in a command's placeholders, and adds `--yes` where it would prompt.
     fn filled(&mut self, command: &str, words: &[&str]) -> String {
         if words.contains(&"ORDER") {
             let order = &self.json(&["order", "list"])["orders"][0]["order"];
@@ -198,7 +199,7 @@ impl Reader {
         }
     }
 
-    /// Starts a service, and first all others again if the list of nodes has changed.
+    /// Starts a service, after restarting all others if the list of nodes has changed.
     fn serve(&mut self, config: &str) {
         if std::mem::take(&mut self.changed) {
             let configs: Vec<String> = self.services.keys().cloned().collect();
@@ -239,7 +240,8 @@ impl Reader {
         }
     }
 
-    /// The template at the end of a new policy, with its blanks filled in, and beside the usual keys an SSH key of bob's and these passkeys.
+    /// Fills in the template at the end of a new policy, and adds an SSH key for bob and these
+    /// passkeys.
     fn write_policy(&self, passkeys: [(&str, &Browser); 2]) {
         let made = self.shell("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519");
         assert!(made.status.success(), "ssh-keygen is there");
@@ -292,12 +294,12 @@ fn the_quick_start_works_as_written() {
 
     let mut alice = reader.browser();
     reader.write_policy([("alice", &alice), ("carol", &reader.browser())]);
-    // Two passkeys fill the quorum for loosening, and nothing else is warned of.
+    // Two passkeys satisfy the quorum for loosening; there are no other warnings.
     let lint = reader.run("quorate policy lint --strict custody/policy.toml", 11);
     let warnings = lint.lines().filter(|line| line.starts_with("warning"));
     let of_passkeys = warnings.map(|line| line.contains("passkeys alone can"));
     assert_eq!(of_passkeys.collect::<Vec<_>>(), [true, true], "{lint}");
-    // Signed too early: the statement about a document that is changed afterwards is replaced by the next one.
+    // The document changes after it is signed, so the statement must be replaced.
     let sign = "quorate policy sign custody/policy.toml --person alice --credential key --key custody/people/alice.key";
     reader.run(&format!("{sign} --out alice.statement"), 0);
     reader.run("echo >> custody/policy.toml", 0);
@@ -312,7 +314,7 @@ fn the_quick_start_works_as_written() {
     let again = reader.run(&activate.replace("activate", "propose"), 0);
     assert!(again.contains("active   yes"), "{again}");
 
-    // A wider limit takes two of the people whom the policy names.
+    // Raising a limit needs two of the policy's approvers.
     let hash = reader.json(&["policy", "show"])["hash"].clone();
     let hash = hash.as_str().expect("a hash");
     let next = format!(

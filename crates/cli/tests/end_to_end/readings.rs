@@ -1,4 +1,5 @@
-//! Every node says what it reads in a request: when all agree, when one is away or faulty, and when the coordinator lies.
+//! Signed transaction summaries: when all nodes agree, when one is offline or faulty, and when the
+//! coordinator lies.
 
 #[path = "readings/faulty.rs"]
 pub(crate) mod faulty;
@@ -49,7 +50,7 @@ async fn a104_people_approve_what_the_nodes_read() {
 }
 
 async fn all_agree(world: &mut World) {
-    // A node's certificate alone neither takes the node's stream nor is told anything.
+    // A node's certificate alone can neither take over the node's stream nor query summaries.
     let channel = faulty::dial(&world.cluster, 1).await;
     let mut reader = NodeReaderClient::new(channel.clone());
     let _unproved = reader.offer(tokio_stream::pending()).await.expect("open");
@@ -66,7 +67,7 @@ async fn all_agree(world: &mut World) {
     assert!(code == 0 && shown.contains(&summary), "{shown}");
     assert_eq!(json["readings"]["summary"], summary);
     assert_eq!(json["readings"]["nodes"][2]["verdict"], "agrees");
-    // The second one signs the details alone, as released clients do.
+    // The second approver signs only the details, as released clients do.
     let review = world.client.review(request.id()).await.expect("a review");
     assert!(review.lines()[0].starts_with("initiator "));
     let vote = approval(world, &review, "bob", review.lines());
@@ -78,10 +79,10 @@ async fn one_is_away(world: &mut World) {
     world.cluster.crash_node(3).expect("it ran");
     let request = waiting(world, 6_000).await;
     let review = reviewed(world, &request, Silent).await;
-    assert!(review.lines()[0].starts_with("initiator "), "it may be of an older build");
+    assert!(review.lines()[0].starts_with("initiator "), "the offline node may run an older build");
     let (code, _, shown) = decide(world, "approve", &request, "alice");
     assert!(code == 0 && shown.contains("2 of 3 nodes read: "), "{shown}");
-    assert!(shown.contains("node 3 gave no reading"), "{shown}");
+    assert!(shown.contains("node 3 sent no summary"), "{shown}");
 }
 
 /// Returns the disputed request, and how many further payments were made.
@@ -100,8 +101,8 @@ async fn one_differs(world: &mut World) -> (Prepared, usize) {
         );
     }
     released(world, &request).await;
-    // Its engine is honest and would sign; over three payments each node would have its turn. It still stands in
-    // for a node that is late, which happens on a busy machine.
+    // The faulty node's engine is honest and would sign, and over three payments each node would
+    // normally be chosen. It can still replace a late node, which happens on a busy machine.
     let (mut payments, mut without_it) = (0, 0);
     for lamports in 10..40 {
         payments += 1;
@@ -136,7 +137,7 @@ async fn too_few_agree(world: &mut World) {
     world.cluster.crash_node(2).expect("it ran");
     world.cluster.connected(2).await.expect("it is gone");
     let request = waiting(world, 9_500).await;
-    // The coordinator asks by itself where the client does not.
+    // The coordinator collects the summaries itself if the client does not ask for them.
     let review = world.client.review(request.id()).await.expect("a review");
     let vote = approval(world, &review, "alice", review.lines());
     let refusal = world.client.decide(request.id(), &vote).await;
@@ -149,7 +150,7 @@ async fn too_few_agree(world: &mut World) {
     assert!(shown.contains("fewer than 2 nodes agree"), "{shown}");
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(3).await.expect("all are there");
-    // A node offers its readings on a stream of their own, which may open after its link.
+    // A node sends summaries on a separate stream, which may open after its link.
     let outvoted = async {
         while world.client.decide(request.id(), &vote).await.is_err() {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -180,7 +181,8 @@ async fn nothing_is_proved_against_one(world: &mut World) {
     }
 }
 
-/// The hostile coordinator has no service for readings, like one of an older build: the nodes link to it all the same.
+/// The hostile coordinator, like an older build, has no summary service. The nodes still connect to
+/// it.
 async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review: &Review) {
     let both = |from: &str, to: &str| {
         let lines = review.lines().iter().map(|line| line.replace(from, to));
@@ -200,7 +202,7 @@ async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review
             let reactions = reactions.expect("answers");
             for node in nodes {
                 let why = reactions[&node].why();
-                assert!(why.contains("another display"), "node {node}: {why}");
+                assert!(why.contains("for a different display"), "node {node}: {why}");
             }
         }
     }
@@ -215,12 +217,12 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: us
     let config =
         quorate_coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
     let store = Sqlite::open(&config.store).expect("the store");
-    let mut alerts = store.events(0, 1000).await.expect("the trail");
+    let mut alerts = store.events(0, 1000).await.expect("the event table");
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(
         alerts.len(),
         disputes,
-        "one for each request, however often it was looked at, and none for the rejected one"
+        "one alert per request, however often it was reviewed, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
     let field = |name: &str| detail[name].as_str().expect("a text");
@@ -271,7 +273,7 @@ fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, 
     )
 }
 
-/// The exit code, the JSON, and what a person sees.
+/// Runs the CLI. Returns its exit code, JSON and standard error.
 fn run(world: &World, args: &[&str]) -> (i32, Value, String) {
     let mut command = Command::new(QUORATE);
     command.env("QUORATE_CLUSTER", world.cluster.layout().cluster());

@@ -1,4 +1,5 @@
-//! Receipts from a real cluster. With `QUORATE_KEEP_RECEIPTS=DIR` they are kept there, as those in `vectors/receipts` were.
+//! Signing receipts from a real cluster. `QUORATE_KEEP_RECEIPTS=DIR` saves them to `DIR`, which is
+//! how those in `vectors/receipts` are generated.
 
 #[path = "receipts/approvers.rs"]
 pub(crate) mod approvers;
@@ -38,10 +39,10 @@ use crate::{
 const ETHER: u64 = 1_000_000_000_000_000_000;
 const ACCOUNT: [u8; 20] = [0xee; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
-/// Whom the Safe of the vectors pays.
+/// The recipient of the Safe transaction in the test vectors.
 const SAFE_PAYEE: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 
-/// What a command has said, which must have left with this code.
+/// Asserts a command's exit code and returns its standard output and standard error.
 #[track_caller]
 pub(crate) fn left(output: &Output, code: i32) -> String {
     let said = [&output.stdout[..], &output.stderr].concat();
@@ -50,14 +51,14 @@ pub(crate) fn left(output: &Output, code: i32) -> String {
     said
 }
 
-/// Runs the command on a machine that has nothing of the cluster.
+/// Runs the CLI as on a machine without any cluster files.
 fn elsewhere(dir: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(QUORATE);
     command.args(args).current_dir(dir).env_remove("QUORATE_CLUSTER");
     command.output().expect("it runs")
 }
 
-/// Above `large`, two people approve.
+/// A wallet whose payments above `large` need two approvals.
 fn wallet(
     id: &str,
     key: &Key,
@@ -81,7 +82,7 @@ fn wallet(
     }
 }
 
-/// Spends one coin of the wallet and one of a key below it, both P2WPKH.
+/// Builds a PSBT that spends one P2WPKH output of the wallet and one of a derived key.
 fn segwit(key: &Key) -> Vec<u8> {
     let child = |path| key.public.child(&keys::path(path).expect("a path")).expect("a child");
     let transaction = |input, (satoshi, script_pubkey)| Transaction {
@@ -118,7 +119,7 @@ struct Desk {
 }
 
 impl Desk {
-    /// Has it approved and signed, and gives what the command says of its receipt.
+    /// Gets a payment approved and signed, and returns the result of `receipt verify` for it.
     async fn pay(&self, name: &str, wallet: &str, raw: Vec<u8>, approvers: &[&str]) -> Value {
         let initiator = people::read_key(&self.cluster.layout().initiator_key()).expect("a key");
         let is_open = wallet == "sol" && solana::is_open(&raw);
@@ -216,7 +217,7 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         |nonce, more| ethereum(31_337, nonce, TRANSFER_GAS + more, ACCOUNT, 2 * ETHER, Vec::new());
     desk.pay("ethereum-approved", "eth", wei(0, 0), &two).await;
     let first = desk.pay("ethereum-stuck", "eth", wei(1, 0), &two).await;
-    // Also the second replacement rests on the approvals of the first request.
+    // The second replacement also inherits the approvals of the first request.
     for (name, more) in [("ethereum-raised", 1_000), ("ethereum-replacement", 2_000)] {
         let told = desk.pay(name, "eth", wei(1, more), &[]).await;
         assert_eq!(told["replaces"], first["request_id"], "{name}");
@@ -309,7 +310,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     let said = left(&verify(&["--fingerprint", &fingerprint]), 10);
     assert!(said.contains("lines") && !said.contains("cold"), "{said}");
 
-    // As the archive has it, in the place of the store.
+    // The request as an archive record, used in place of the store.
     let line = json!({
         "request_id": id, "state": "released", "signed_intent": hex::encode(prepared.as_bytes()), "approvals": [],
         "signatures": [hex::encode(released.signature())], "signed_tx": hex::encode(released.signed_tx()),
@@ -317,7 +318,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     fs::write(dir.join("requests.jsonl"), format!("{{}}\n{line}\n")).expect("written");
     left(&get("archived.json", &["--archive", "requests.jsonl"]), 0);
 
-    // With one signer left, the other's word can only come from its log.
+    // With one signer offline, its attestation can only come from its audit log.
     let signer = u16::try_from(released.status().signers[0]).expect("a node");
     let log = format!("node-{signer}/audit");
     let others = released.status().signers[1];

@@ -1,4 +1,5 @@
-//! The logs of a running cluster: a payment at all parties, cosigned; crashes; a store and a log that were put back.
+//! Audit logs of a running cluster: a payment recorded and cosigned by all parties, crashes, and
+//! rollback of a store or a log.
 
 use std::{
     collections::BTreeMap,
@@ -38,7 +39,8 @@ async fn every_party_records_a_payment_and_the_others_cosign_it() {
     no_log_has_a_secret(&world);
 }
 
-/// A payment that two people approve: the request, their votes, the policy's hash and the signature.
+/// Makes a payment with two approvals. Returns the request, the votes, the policy hash and the
+/// signature.
 async fn pay(world: &mut World, name: &str) -> (Prepared, Vec<Vec<u8>>, String, String) {
     let request = world.order(name, 5_000).await;
     world.client.submit(&request).await.expect("accepted");
@@ -130,7 +132,7 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
 
     world.cluster.crash_coordinator().expect("it ran");
     world.cluster.lose_coordinator_store().expect("removed");
-    fs::rename(&earlier, &store).expect("put back");
+    fs::rename(&earlier, &store).expect("restored");
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(3).await.expect("all are back");
     proved(world, paid).await;
@@ -144,7 +146,7 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
     let next = all[told..].iter().find(|it| it.details.contains_key("trail"));
     let next = next.expect("a row");
     assert_eq!(next.details["trail"], common + 1);
-    assert_eq!(next.text("event"), Some("start"), "the first that is new");
+    assert_eq!(next.text("event"), Some("start"), "the first new event");
 }
 
 async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
@@ -160,7 +162,7 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
     let copied = Command::new("cp").arg("-a").arg(&folder).arg(&earlier).status();
     assert!(copied.expect("it runs").success());
     world.cluster.start_node(3).expect("it starts");
-    // Witnesses must cosign more than the copy has, or putting it back loses nothing.
+    // Witnesses must cosign more than the copy holds, or restoring it would lose nothing.
     let end = Instant::now() + PATIENCE;
     while size(world).await <= before {
         assert!(Instant::now() < end, "the log of node 3 does not grow");
@@ -169,9 +171,9 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
     proved(world, paid).await;
     world.cluster.crash_node(3).expect("it ran");
     fs::remove_dir_all(&folder).expect("removed");
-    fs::rename(&earlier, &folder).expect("put back");
+    fs::rename(&earlier, &folder).expect("restored");
     world.cluster.start_node(3).expect("it starts");
-    // Nobody asks for these rounds.
+    // These cosigning rounds run without being requested.
     let end = Instant::now() + PATIENCE;
     loop {
         let list = caller(world).list_logs(v1::LogsQuery {}).await;
@@ -234,7 +236,8 @@ fn entries(folder: &Path) -> Vec<Entry> {
     records.map(|it| it.expect("an entry").entry).collect()
 }
 
-/// Asks until all four logs answer and every entry is cosigned by all other nodes: a busy machine may miss a round.
+/// Polls until all four logs answer and every entry is cosigned by all other nodes, because a busy
+/// machine may miss a round.
 async fn proved(
     world: &World,
     request: &Prepared,

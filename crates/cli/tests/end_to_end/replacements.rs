@@ -1,4 +1,5 @@
-//! A payment that people approved and that got stuck: the same with a higher fee is signed without asking them again.
+//! Fee bumps: an approved payment that is stuck is signed again with a higher fee, without new
+//! approvals.
 
 use cli::{
     local::{Key, LocalCluster},
@@ -29,7 +30,7 @@ struct Stuck {
     _dir: tempfile::TempDir,
 }
 
-/// A wallet where every payment waits for two people and a second.
+/// A wallet whose payments all need two approvals and a one-second time lock.
 fn wallet(id: &str, key: &Key, chain: &str, to: Address, max_fee: u64) -> SampleWallet {
     SampleWallet {
         id: id.to_owned(),
@@ -128,7 +129,7 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
         }
     }
 
-    // Another turn of the account is another payment, whatever it is said to replace.
+    // A different account nonce is a different payment, whatever it claims to replace.
     let other = stuck.ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000)).await;
     let first = stuck.client.list("released", "eth", 1).await.expect("a list");
     let refused = stuck.client.replace(first[0].id, &other, PATIENCE).await;
@@ -153,7 +154,7 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
         assert!(said.contains(&signed) && said.contains(NOT_PROOF), "{said}");
     }
 
-    // And more money is for people to decide.
+    // A larger amount needs new approvals.
     let more = stuck.ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001)).await;
     let status = stuck.client.submit(&more).await.expect("taken in");
     assert_eq!(status.state, State::Announced, "{}", status.why());

@@ -1,4 +1,4 @@
-//! Exactly once, and never over the limit, through the live service.
+//! Idempotency and limits under concurrency, through a running cluster.
 
 use cli::sample;
 use quorate_client::{Error, Fix, Order, Prepared, State};

@@ -1,4 +1,4 @@
-//! Every runbook is followed to the letter: the commands of its `sh` blocks, in order, in one shell.
+//! Runs the `sh` blocks of every runbook, in order, in one shell.
 
 use std::{
     os::unix::process::CommandExt as _,
@@ -30,7 +30,7 @@ fn commands(page: &str) -> String {
     script
 }
 
-/// How long a page may take, in seconds: a loop in one that never ends must fail it.
+/// Timeout for one page in seconds, so that an endless loop fails the test.
 const PATIENCE: &str = "240";
 
 fn page(name: &str) -> String {
@@ -38,10 +38,10 @@ fn page(name: &str) -> String {
     std::fs::read_to_string(&page).expect("the runbook")
 }
 
-/// The line with which every page begins, and which signs a policy.
+/// The first line of every runbook script. It sets up a cluster and signs a policy.
 const PRACTICE: &str = "source docs/runbooks/practice.sh\n";
 
-/// All services stop and come back as if 30 days had passed since; nobody is warned of anything then.
+/// Restarts all services with the clock 30 days ahead, and checks that there are no warnings.
 const A_MONTH: &str = r#"
 finish
 wait
@@ -52,7 +52,7 @@ quorate cluster status | tee status
 [ "$(grep -ci warning status)" = 0 ]
 "#;
 
-/// The script that makes the cluster, with a port that no other test has in place of the one that it draws by lot.
+/// Returns the setup script with its random port replaced by one reserved for this test.
 fn practice() -> String {
     let script = page("practice.sh");
     let (before, rest) = script.split_once("--listen \"").expect("an address");
@@ -66,7 +66,7 @@ fn run(page: &str, passes: &str) -> Output {
     let script = commands(page);
     assert!(
         script.starts_with(PRACTICE) && script.contains("pay "),
-        "it begins with a cluster to practise on, and signs: {script}"
+        "the script must start with the practice cluster and make a payment: {script}"
     );
     let begin = format!("source \"$TMPDIR/practice.sh\"\n{passes}");
     let script = script.replacen(PRACTICE, &begin, 1);
@@ -90,12 +90,12 @@ fn run(page: &str, passes: &str) -> Output {
         .expect("bash");
     let group = format!("-{}", child.id());
     let output = child.wait_with_output().expect("it ends");
-    // Whatever a failed page left running.
+    // Kill any processes that a failed page left running.
     let _gone = Command::new("kill").args(["-9", "--", &group]).stderr(Stdio::null()).status();
     output
 }
 
-/// Runs a page, which must hold; what it said.
+/// Runs a page, asserts that it succeeds, and returns its standard output.
 fn follow(name: &str, passes: &str) -> String {
     let output = run(&page(name), passes);
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -153,7 +153,7 @@ fn suspected_compromise() {
     follow("suspected-compromise.md", "");
 }
 
-/// The pages for what goes wrong, by their file names.
+/// Returns the file names of the runbooks.
 fn pages() -> Vec<String> {
     let folder = repository().join("docs/runbooks");
     let entries = std::fs::read_dir(folder).expect("the folder of the runbooks");
@@ -165,7 +165,7 @@ fn pages() -> Vec<String> {
     names
 }
 
-/// They mostly wait, so they do it side by side.
+/// The runbooks mostly wait, so they run in parallel.
 #[test]
 fn every_page_holds_a_month_after_the_policy_was_signed() {
     let pages = pages();
@@ -174,7 +174,7 @@ fn every_page_holds_a_month_after_the_policy_was_signed() {
         for name in &pages {
             scope.spawn(move || {
                 let told = follow(name, A_MONTH);
-                // Also a coordinator without its store knows how old the shares are.
+                // Even a coordinator that lost its store knows the age of the shares.
                 if name == "coordinator-lost.md" {
                     assert!(told.contains("(30 d old)"), "{told}");
                 }
@@ -186,7 +186,7 @@ fn every_page_holds_a_month_after_the_policy_was_signed() {
 #[test]
 fn a_page_with_a_wrong_step_fails() {
     let page = page("rotate-certificates.md");
-    let end = page.find("## 2.").expect("the page goes on after its first look");
+    let end = page.find("## 2.").expect("the page has a second section");
     let begun = page.get(..end).expect("text");
     let wrong = format!("{begun}```sh\nquorate cert rotate node-9 --dir custody\nfinish\n```\n");
     let wrong = format!("{wrong}\nSomebody pays: `pay 2`\n```sh\npay 2\n```\n");

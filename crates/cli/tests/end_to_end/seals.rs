@@ -1,4 +1,5 @@
-//! Seals in files, on paper, under systemd and in a transit engine; tokens are in the modules below.
+//! Seals in files, in printed parts, under systemd and in a transit engine. The submodules cover
+//! PKCS #11 tokens.
 
 #[path = "seals/guards.rs"]
 mod guards;
@@ -24,7 +25,7 @@ use crate::durable::can_trace;
 const NODE: &str = "--config node-1/node.toml";
 const SPARE: &str = "[seal.spare]\nkind = \"key-file\"\npath = \"spare.key\"\n";
 
-/// The first 100 bytes of every wrap that lies anywhere in the files of node 1's store.
+/// Returns the first 100 bytes of every key wrap found anywhere in node 1's store files.
 fn wraps(rig: &Rig) -> Vec<Vec<u8>> {
     let read = |name| fs::read(rig.path(name)).unwrap_or_default();
     let bytes = [read("c/node-1/node.db"), read("c/node-1/node.db-wal")].concat();
@@ -50,7 +51,7 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     let paper =
         |name: &str| format!("node seal add {name} {NODE} --parts 3 --needed 2 --out paper");
     rig.fails(&paper("unlock"), 3, "cannot be the name");
-    // No page of the refused set is left in the folder.
+    // This succeeds only if the refused attempt left no part files in the directory.
     rig.ok(&paper("paper"));
     rig.fails(&remove("unlock"), 4, "would not start");
 
@@ -67,7 +68,7 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     rig.do_without_key_file(1);
     let left = wraps(&rig);
     assert_eq!((first.len(), left.len()), (2, 2));
-    assert_eq!(first.iter().filter(|wrap| left.contains(wrap)).count(), 1, "the parts' alone");
+    assert_eq!(first.iter().filter(|wrap| left.contains(wrap)).count(), 1, "only the wrap of the printed parts is unchanged");
 
     fs::remove_file(rig.path("c/node-1/spare.key")).expect("it was made");
     rig.fails("check-config node-1/node.toml", 11, "seal spare");
@@ -151,7 +152,7 @@ fn a_change_that_is_killed_at_any_write_is_made_or_not() {
     }
 }
 
-/// What `systemd-creds` makes of a credential, as systemd does before it starts a service.
+/// Decrypts a credential with `systemd-creds`, as systemd does before it starts a service.
 fn decrypted(rig: &Rig, file: &str) -> Vec<u8> {
     let mut command = Command::new("systemd-creds");
     command.args(["decrypt", "--name=quorate-seal"]).arg(rig.path(file));
@@ -183,7 +184,7 @@ fn a_service_gets_its_seal_from_systemd() {
     fs::create_dir(rig.path("handed")).expect("a folder");
     fs::write(rig.path("handed/quorate-seal"), decrypted(&rig, "c/node-1/store.cred"))
         .expect("a file");
-    // As out of reach as it is for a service.
+    // A service cannot read the host key either.
     fs::remove_file(rig.path("host.secret")).expect("the host's key");
     assert_eq!(rig.cause("host"), "failed");
     let mut service = rig.command(&format!("node run --stop-on-eof {NODE}"));
@@ -250,7 +251,7 @@ fn a_transit_engine_keeps_a_seal_and_a_key() {
         "server -dev -dev-no-store-token -dev-root-token-id=root -dev-listen-address={address}"
     )));
     until("the server", || ask("secrets enable transit").status.success());
-    // The rights that docs/guides/seals.md names, and no more.
+    // Exactly the permissions listed in docs/guides/seals.md.
     let mut policy = vault("policy write seal -");
     let mut policy = policy.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("it runs");
     let rules = ["datakey/plaintext", "decrypt"]

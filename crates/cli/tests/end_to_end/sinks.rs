@@ -1,4 +1,4 @@
-//! Sinks of real services.
+//! Audit sinks of running services.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use crate::{
 async fn until(what: &str, holds: impl Fn() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !holds() {
-        assert!(Instant::now() < end, "never: {what}");
+        assert!(Instant::now() < end, "timed out: {what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -27,7 +27,7 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
     };
     let made = json(&["sink", "keygen", "--out", "hook.key"]);
     assert!(made["public_key"].as_str().is_some_and(|key| key.starts_with("whpk_")));
-    // Connections are made, and nobody ever reads them.
+    // Connections succeed but are never read.
     let deaf = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let (address, at) = (deaf.local_addr().expect("an address"), own.path().display());
     let tables = format!(

@@ -1,4 +1,4 @@
-//! What the command does by itself: the load generator, and the judge of evidence.
+//! Standalone subcommands: the load generator and evidence verification.
 
 use quorate_core::{
     envelope::{Envelope, Header, Kind, Recipient},
@@ -78,7 +78,7 @@ fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
     ok(&verify(hex::encode(&evidence).as_bytes()));
 
     let twice = Evidence::equivocation(&said(b"one"), &said(b"one")).encode();
-    assert_eq!(verify(&twice).status.code(), Some(11), "saying one thing twice is no fault");
+    assert_eq!(verify(&twice).status.code(), Some(11), "two equal messages are not equivocation");
     for at in (0..evidence.len()).step_by(11) {
         let mut changed = evidence.clone();
         changed[at] ^= 1;

@@ -1,4 +1,4 @@
-//! The command line itself: the tour of the quick start, exit codes, wrong configurations.
+//! The CLI itself: a payment as in the quick start, exit codes and invalid configurations.
 
 use std::{
     path::Path,
@@ -41,7 +41,7 @@ pub(crate) fn ok(output: &Output) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_from_the_command_line() {
-    // What passes without anybody is counted with its fee of 5,000.
+    // The threshold for approvals includes the fee of 5,000.
     let world = World::new(1_000_000_000, 6_000).await;
     let dir = world.cluster.layout().root().to_owned();
     let to = bs58::encode(crate::world::PAYEE).into_string();
@@ -75,10 +75,10 @@ async fn a_payment_from_the_command_line() {
             ],
         )
     };
-    // No two nodes have anything with each other before there is an ECDSA key, so nothing can be renewed.
+    // Pair setups exist only once there is an ECDSA key, so there is nothing to renew.
     let pairs = ok(&quorate(&dir, &["pair", "list", "--json"]));
     assert_eq!(pairs["pairs"].as_array().map(Vec::len), Some(0));
-    // A running node takes the word of its host's operator that the clock is right.
+    // A running node accepts its operator's confirmation that the clock is right.
     let clock = ["node", "clock", "--config", "node-1/node.toml", "--json"];
     assert_eq!(ok(&quorate(&dir, &clock))["fault"], Value::Null);
     let settled = quorate(&dir, &[&clock[..], &["--settle", "--yes"]].concat());
@@ -91,7 +91,7 @@ async fn a_payment_from_the_command_line() {
     assert_eq!(told["state"], "announced");
     let id = told["request_id"].as_str().expect("an id").to_owned();
 
-    // Nobody is there to confirm.
+    // Without a terminal, the approval cannot be confirmed.
     let approve = |person: &str, rest: &[&str]| {
         let key = format!("people/{person}.key");
         let mut args = vec![
@@ -114,13 +114,13 @@ async fn a_payment_from_the_command_line() {
     let shown = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
         shown.contains(&to) && shown.contains("5000") && shown.contains("Miete für März"),
-        "what is signed was shown: {shown}"
+        "the signed details must be shown: {shown}"
     );
     ok(&approve("bob", &["--yes"]));
 
     let done = ok(&quorate(&dir, &["request", "status", &id, "--wait", "30", "--json"]));
     assert_eq!(done["state"], "released");
-    // The kept bytes, sent again, are the same payment.
+    // Resubmitting the saved bytes returns the same payment.
     let again = ok(&quorate(
         &dir,
         &["request", "submit", "--intent", "payout-7.intent", "--json", "--wait", "30"],
@@ -137,7 +137,7 @@ async fn a_payment_from_the_command_line() {
     let linted = ok(&quorate(&dir, &["policy", "lint", "policy.toml", "--json"]));
     assert_eq!(policy["hash"], linted["hash"]);
 
-    // Its initiator takes a request back; nobody else can.
+    // Only the initiator can cancel a request.
     let waiting = json(&submit("6000", "payout-8"));
     let id = waiting["request_id"].as_str().expect("an id").to_owned();
     let cancel = |person: &str, key: &str| {
@@ -160,7 +160,7 @@ async fn a_payment_from_the_command_line() {
     assert_eq!(cancel("alice", "people/alice.key").status.code(), Some(7));
     assert_eq!(ok(&cancel("backend", "client/initiator.key"))["state"], "cancelled");
 
-    // What is signed while nobody may sign, later: one payment that waits for people, one that needs nobody.
+    // Two payments around a freeze: one that waits for approvals, and one that needs none.
     let waiting = json(&submit("7000", "payout-9"))["request_id"].clone();
     let waiting = waiting.as_str().expect("an id");
     let frozen = quorate(
@@ -228,7 +228,7 @@ async fn a_payment_from_the_command_line() {
     let said = heard(&alone, 5);
     assert!(said.contains("1 more of treasury (bob, carol)"), "{said}");
     assert!(said.contains("send all files together"), "{said}");
-    // Signed once more, the statement takes the place of the earlier one.
+    // Signing again overwrites the earlier statement.
     let alice = [
         "unfreeze",
         "--json",
@@ -259,7 +259,7 @@ async fn a_payment_from_the_command_line() {
     remedies_are_the_same(&dir, denied.as_str().expect("an id"), 4);
 }
 
-/// A payment of 9 lamports to somebody.
+/// Submits a payment of 9 lamports to `to`.
 fn submit_to(dir: &Path, to: &str, blockhash: &str) -> Output {
     let order = [
         "request",
@@ -283,7 +283,7 @@ fn submit_to(dir: &Path, to: &str, blockhash: &str) -> Output {
     quorate(dir, &order)
 }
 
-/// Everything that a command said, which left with this code.
+/// Asserts a command's exit code and returns its standard output and standard error.
 #[track_caller]
 fn heard(output: &Output, code: i32) -> String {
     let said = format!(
@@ -295,7 +295,7 @@ fn heard(output: &Output, code: i32) -> String {
     said
 }
 
-/// Whoever waits for a request is told what helps, as whoever looks at it is.
+/// Asserts that `request status` shows the same remedies with and without `--wait`.
 #[track_caller]
 fn remedies_are_the_same(dir: &Path, id: &str, code: i32) {
     let status = quorate(dir, &["request", "status", id, "--json"]);
@@ -309,7 +309,7 @@ fn remedies_are_the_same(dir: &Path, id: &str, code: i32) {
     assert!(!remedies.is_empty(), "{status}");
     let wait = |seconds: &str| quorate(dir, &["request", "status", id, "--wait", seconds]);
     let mut waited = wait("1");
-    // On a busy machine the second can pass before the coordinator has said anything.
+    // On a busy machine the one-second wait can end before the coordinator answers.
     if String::from_utf8_lossy(&waited.stderr).contains("no status arrived in time") {
         waited = wait("15");
     }
@@ -323,7 +323,7 @@ fn remedies_are_the_same(dir: &Path, id: &str, code: i32) {
 async fn the_folder_of_a_node_is_complete_wherever_it_lies() {
     let (mut cluster, home) = bare().await;
     let dir = cluster.layout().root().to_owned();
-    // Together they read the common files; a changed list reaches the copies through the command.
+    // Services on one host read the shared files; the command also updates each service's copies.
     ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
     for folder in ["node-1", "node-2", "coordinator"] {
         for (copy, common) in
@@ -401,7 +401,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
         std::fs::write(&path, good).expect("written");
     }
 
-    // What reads well and would stop the node, or its log, all the same.
+    // Values that parse but would prevent the node or its logging from starting.
     let path = dir.join("node-1/node.toml");
     let good = std::fs::read_to_string(&path).expect("the file");
     let wrong =
@@ -412,7 +412,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
     assert!(said.contains("no such node, only [1, 2, 3]"), "{said}");
     std::fs::write(&path, good).expect("written");
 
-    // Root may read what the service cannot.
+    // Root can read files that the service cannot.
     let checked = ["check-config", "node-1/node.toml"];
     let said = heard(&quorate(&dir, &checked), 0);
     assert!(said.contains("checked as user "), "{said}");

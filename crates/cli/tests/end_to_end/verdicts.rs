@@ -1,4 +1,5 @@
-//! What the chains themselves say of a released transaction: Bitcoin's consensus code, and a real Ethereum node on loopback.
+//! Validates released transactions with Bitcoin's consensus code and a real Ethereum node on
+//! loopback.
 
 use std::{
     env,
@@ -13,14 +14,15 @@ use bitcoin::{Psbt, Transaction, TxOut, consensus};
 use bitcoinconsensus::{Utxo, VERIFY_ALL_PRE_TAPROOT, VERIFY_TAPROOT, verify_with_flags};
 use serde_json::{Value, json};
 
-/// Has Bitcoin's consensus code run every input of the signed transaction against what the PSBT says it spends.
+/// Verifies every input of the signed transaction with Bitcoin's consensus code, against the
+/// outputs that the PSBT spends.
 pub(crate) fn bitcoin_accepts(psbt: &[u8], signed: &[u8]) {
     let psbt = Psbt::deserialize(psbt).expect("a psbt");
     let tx: Transaction = consensus::deserialize(signed).expect("a transaction");
     assert_eq!(
         tx.compute_txid(),
         psbt.unsigned_tx.compute_txid(),
-        "what was signed is what was asked for"
+        "the signed transaction must be the requested one"
     );
     let spent: Vec<TxOut> = psbt
         .iter_funding_utxos()
@@ -44,7 +46,7 @@ pub(crate) fn bitcoin_accepts(psbt: &[u8], signed: &[u8]) {
     assert!(verdict(signed), "bitcoin's consensus code accepts it");
     let mut other = tx;
     other.output[0].value = bitcoin::Amount::from_sat(other.output[0].value.to_sat() - 1);
-    assert!(!verdict(&consensus::serialize(&other)), "and would not accept another amount");
+    assert!(!verdict(&consensus::serialize(&other)), "a changed amount must be rejected");
 }
 
 /// A real Ethereum node on loopback.
@@ -61,7 +63,7 @@ impl Drop for Anvil {
 }
 
 impl Anvil {
-    /// Starts one, or says why there is none.
+    /// Starts a node, or reports a skip.
     pub(crate) fn start() -> Option<Self> {
         let Some(program) = program() else {
             crate::skip::report(
@@ -112,12 +114,12 @@ impl Anvil {
         serde_json::from_str(&body[start..=end]).ok()
     }
 
-    /// Gives an account coins, out of nothing.
+    /// Sets an account's balance.
     pub(crate) fn fund(&self, address: &str) {
         self.call("anvil_setBalance", &json!([address, "0x8ac7230489e80000"]));
     }
 
-    /// Puts a contract that says yes to everything at an address.
+    /// Deploys a contract that returns true for every call.
     pub(crate) fn token(&self, address: &str) {
         self.call("anvil_setCode", &json!([address, "0x600160005260206000f3"]));
     }

@@ -47,7 +47,7 @@ impl World {
         Self::of(cluster, dir, (daily, large)).await
     }
 
-    /// A running cluster without keys gets a wallet with these limits: see [`Self::new`].
+    /// Adds a wallet with these limits to a running cluster without keys; see [`Self::new`].
     pub(crate) async fn of(
         cluster: LocalCluster,
         dir: tempfile::TempDir,
@@ -60,14 +60,14 @@ impl World {
         Self::around(cluster, dir, key).await
     }
 
-    /// A running cluster whose policy has the wallet with this key.
+    /// Wraps a running cluster whose policy already has the wallet for this key.
     pub(crate) async fn around(cluster: LocalCluster, dir: tempfile::TempDir, key: Key) -> Self {
         let client = cluster.client("client").await.expect("a client");
         let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
         Self { cluster, key, client, initiator, payments: 0, _dir: dir }
     }
 
-    /// A transaction that no other payment of this world has.
+    /// Builds a transfer that differs from all earlier ones of this cluster.
     pub(crate) fn raw(&mut self, lamports: u64) -> Vec<u8> {
         self.payments += 1;
         let mut blockhash = [9; 32];
@@ -82,7 +82,7 @@ impl World {
         self.client.prepare(&order, &self.initiator).await.expect("a good order")
     }
 
-    /// Asserts with an independent call of the verifier that this is a signature of the wallet.
+    /// Verifies independently that the transaction is signed by the wallet.
     pub(crate) fn assert_signed(&self, end: &Released) {
         let tx = end.signed_tx();
         assert_eq!((tx[0], &tx[1..65]), (1, end.signature()), "one signature comes first");

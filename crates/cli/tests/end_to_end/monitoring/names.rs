@@ -1,4 +1,5 @@
-//! What the rules, the dashboard and the pages name, held against what services really say.
+//! Checks the metrics and labels named in the rules, dashboard and documentation against real
+//! scrapes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +22,13 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| !word.is_empty())
 }
 
-/// What stands between each such beginning and the next such end.
+/// Returns each piece of text between `begin` and the next `end`.
 fn between<'t>(text: &'t str, begin: &'t str, end: char) -> impl Iterator<Item = &'t str> {
     let rests = text.split(begin).skip(1);
     rests.map(move |rest| rest.split(end).next().expect("a first piece"))
 }
 
-/// The matchers between braces: label, operator and value.
+/// Parses the matchers between braces into labels and values.
 fn matchers(inner: &str) -> impl Iterator<Item = (&str, &str)> {
     inner.split("\",").filter_map(|matcher| {
         let (label, value) = matcher.split_once('"')?;
@@ -50,11 +51,11 @@ fn said(moments: &[&Moment]) -> Said {
     said
 }
 
-/// A rule, or a query of a panel, with the texts that are made of its labels.
+/// Checks the metrics and labels used by a rule or panel query, including those in its templates.
 fn check_query(said: &Said, query: &str) {
     let mut labels: BTreeSet<&str> = ADDED.into();
     for name in words(query).filter(|word| word.starts_with("quorate_")) {
-        assert!(said.contains_key(name), "no service says {name}: {query}");
+        assert!(said.contains_key(name), "no service exports {name}: {query}");
         labels.extend(said[name].keys().map(String::as_str));
         let selector = format!("{name}{{");
         let selected = between(query, &selector, '}').flat_map(matchers);
@@ -72,7 +73,8 @@ fn check_query(said: &Said, query: &str) {
     }
 }
 
-/// Asserts that nothing is named that these scrapes lack, and that the page has all that they have.
+/// Asserts that every metric referred to is in these scrapes, and that the monitoring guide lists
+/// every scraped metric.
 pub(super) fn check(moments: &[&Moment]) {
     let said = said(moments);
     for rule in read("deploy/prometheus/alerts.yml").split("- alert: ").skip(1) {

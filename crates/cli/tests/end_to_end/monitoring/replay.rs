@@ -1,4 +1,4 @@
-//! Real scrapes, played to the shipped rules by `promtool`: minutes and days pass there without anybody waiting for them.
+//! Replays real scrapes against the shipped rules with `promtool`, in simulated time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,10 +18,10 @@ pub(super) const COSIGNING: [&str; 3] =
 
 pub(super) const SINK: &str = "QuorateSinkBehind";
 
-/// Scrapes of the state before, and of the state after, one each minute.
+/// The number of one-minute scrapes of the earlier and of the later state.
 const MINUTES: (u32, u32) = (5, 20);
 
-/// What all services say at one moment: by series, with the service as its label `instance`.
+/// The metrics of all services at one moment, by series. The `instance` label names the service.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moment {
     pub(super) series: BTreeMap<String, f64>,
@@ -29,7 +29,7 @@ pub(super) struct Moment {
 }
 
 impl Moment {
-    /// Points in time are counted from now, as `promtool` counts its own.
+    /// Scrapes all services. Timestamps are made relative to now, to match `promtool`'s clock.
     pub(super) async fn take(ports: &MetricsPorts) -> Self {
         let mut moment = Self::default();
         for (instance, address) in ["coordinator", "1", "2", "3"].into_iter().zip(ports.all()) {
@@ -62,7 +62,7 @@ impl Moment {
         found.map(|(_, value)| value).sum()
     }
 
-    /// What the services would say so many hours later if nothing happened.
+    /// Returns the snapshot as it would be after `hours` of inactivity.
     pub(super) fn hours_later(&self, hours: u32) -> Self {
         let mut later = self.clone();
         for (series, value) in &mut later.series {
@@ -99,13 +99,13 @@ pub(super) fn promtool(arguments: &[&str], input: &str) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }
 
-/// Asserts that exactly these alerts fire at some time when one state follows the other. Those about cosigning and sinks are not looked at: a moment that is
-/// held still may lie between two of their rounds.
+/// Asserts that exactly these alerts fire at some point when `after` follows `before`. Cosigning
+/// and sink alerts are ignored, because a snapshot may fall between two of their rounds.
 pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
     replay(before, after, alerts, &format!("{}|{SINK}|QuorateLogCut", COSIGNING.join("|")));
 }
 
-/// The same with those too.
+/// Like [`assert_alerts`], but ignores no alerts.
 pub(super) fn assert_all_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
     replay(before, after, alerts, "");
 }

@@ -1,4 +1,5 @@
-//! Node 3 with its real engine, store and identity, behind a connection of the test's own that spoils its readings.
+//! Node 3 with its real engine, store and identity, behind a test connection that corrupts its
+//! transaction summaries.
 
 use std::{process::Command, sync::Arc};
 
@@ -26,7 +27,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use zeroize::Zeroizing;
 
-/// Amounts in lamports, each of which brings out one fault.
+/// Amounts in lamports that each trigger one fault.
 pub(crate) const OTHER_RECIPIENT: u64 = 7_001;
 pub(super) const OTHER_POLICY: u64 = 7_002;
 pub(super) const BAD_SIGNATURE: u64 = 7_003;
@@ -90,7 +91,8 @@ fn config(cluster: &LocalCluster, node: u16) -> Config {
     Config::load(&cluster.layout().node_config(node)).expect("a configuration")
 }
 
-/// Each opening has a copy of its own: the processes that other tests start inherit a store's lock for a moment.
+/// Copies node 3's store for each use, because processes spawned by other tests briefly inherit a
+/// store's lock.
 fn with_copied_store(cluster: &LocalCluster, name: &str) -> Config {
     let folder = cluster.layout().root().join(name);
     let mut copy = Command::new("cp");

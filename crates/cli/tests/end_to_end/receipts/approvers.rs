@@ -44,7 +44,7 @@ pub(super) fn all(dir: &Path) -> Vec<Approver> {
     by_ssh.into_iter().flatten().chain(others).collect()
 }
 
-/// Has `ssh-keygen` sign a file, and gives the file of the signature.
+/// Signs a file with `ssh-keygen` and returns the path of the signature.
 pub(crate) fn ssh_sign(key: &Path, file: &Path) -> PathBuf {
     let mut command = Command::new("ssh-keygen");
     command.args(["-q", "-Y", "sign", "-n", "quorate", "-f"]).args([key, file]);
@@ -90,7 +90,7 @@ fn eddsa_passkey() -> Approver {
         let challenge = URL_SAFE_NO_PAD.encode(signed_hash(&body));
         let client =
             json!({"type": "webauthn.get", "challenge": challenge, "origin": ORIGIN}).to_string();
-        // Present and verified, and the counter.
+        // The flags for user presence and user verification, then the signature counter.
         let data = [&Sha256::digest(DOMAIN)[..], &[5, 0, 0, 0, 1]].concat();
         let signature = key.sign(&[&data[..], &Sha256::digest(&client)].concat());
         let assertion = Assertion::new(&data, client.as_bytes(), &signature.to_bytes());
@@ -99,14 +99,14 @@ fn eddsa_passkey() -> Approver {
     approver("grace", (&passkey).into(), Box::new(sign))
 }
 
-/// Strings as SSH writes them.
+/// Encodes length-prefixed SSH strings.
 fn strings(all: &[&[u8]]) -> Vec<u8> {
     let sized =
         |one: &&[u8]| [&u32::try_from(one.len()).expect("short").to_be_bytes(), *one].concat();
     all.iter().flat_map(sized).collect()
 }
 
-/// What a token does by OpenSSH's PROTOCOL.u2f.
+/// Emulates a security key as specified in OpenSSH's PROTOCOL.u2f.
 fn security_key() -> Approver {
     let key = SigningKey::from_bytes(&[9; 32]);
     let public = strings(&[SECURITY_KEY.as_bytes(), key.verifying_key().as_bytes(), b"ssh:"]);

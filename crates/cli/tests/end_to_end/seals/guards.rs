@@ -1,4 +1,5 @@
-//! What keeps these verbs from harm: as root in a service's folder, and between seals that have something in common.
+//! Safety checks of the seal and device subcommands: when run as root in a service's directory, and
+//! when seals share a secret.
 
 use std::{
     fs,
@@ -29,7 +30,7 @@ fn add_token(rig: &Rig, seal: &str, key: &str) {
 fn no_link_in_the_folder_of_a_store_is_written_through() {
     let (rig, _cluster, _dir) = Rig::new();
     rig.configure(1, SPARE);
-    // As on an installed host: the configuration's folder is root's, and the store has its own.
+    // As on an installed host: root owns the configuration directory, and the store has its own.
     fs::create_dir(rig.path("c/state")).expect("a folder");
     fs::rename(rig.path("c/node-1/node.db"), rig.path("c/state/node.db")).expect("the store");
     rig.replace("c/node-1/node.toml", "\"node.db\"", "\"../state/node.db\"");
@@ -58,7 +59,7 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
     let files = fs::read_dir(rig.path("c/state")).expect("a folder");
     let mut files = files.map(|file| file.expect("a file").path());
     let notes = files.find(|path| path.extension().is_some_and(|end| end == "tries"));
-    let notes = notes.expect("the notes");
+    let notes = notes.expect("the record of PIN attempts");
     assert_eq!(notes.metadata().expect("a file").uid(), owner_of("c/state"));
     rig.write("other", "another's");
     for is_hard in [false, true] {

@@ -42,7 +42,7 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
     rig.ok("cert rotate coordinator");
     assert!(!rig.text("c/coordinator/tls.key").contains("PRIVATE KEY"));
 
-    // The rig reads a seed of its own.
+    // The test setup reads a plain seed from the initiator's key file.
     let kept = rig.text("c/client/initiator.key");
     rig.write("c/payer.key", kept);
     rig.write("c/client/initiator.key", "33".repeat(32));
@@ -62,7 +62,7 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
     rig.write("hsm.pin", "000000");
     rig.fails(&submit("unsigned", 1), 7, "refuses the PIN");
 
-    // Approvers and nodes are handed their key files, so these name no device.
+    // Approvers and nodes receive their key files from others, so these must not refer to a device.
     rig.write("c/operator/tls.key", rig.text("c/payer.key"));
     rig.fails("key list", 3, "malformed");
 }
@@ -82,7 +82,7 @@ async fn a_coordinator_moves_to_a_key_that_was_made_in_a_token_and_outlives_its_
     let made =
         rig.ok("device keygen --device tls.toml --curve p256 --out coordinator/tls.next.key");
 
-    // The authority needs no token.
+    // The certificate authority needs no token.
     drop(server);
     let step = |step: &str| format!("cert rotate coordinator --new-key {step}");
     rig.ok(&step("prepare"));
@@ -92,7 +92,7 @@ async fn a_coordinator_moves_to_a_key_that_was_made_in_a_token_and_outlives_its_
     rig.fails("coordinator run --config coordinator/coordinator.toml", 1, "is in no slot");
 
     let server = serve(&rig);
-    cluster.start().await.expect("everybody shakes hands with the token");
+    cluster.start().await.expect("TLS handshakes succeed with the key in the token");
     let client = cluster.client("client").await.expect("a client");
     client.cluster_info().await.expect("an answer");
     drop(server);

@@ -1,4 +1,4 @@
-//! A cluster whose programs find the devices of one test, and no others.
+//! A cluster whose processes see only the devices of one test.
 
 use std::{
     fs,
@@ -39,7 +39,7 @@ pub(super) fn runs(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok()
 }
 
-/// A module in the folder of this architecture.
+/// Finds a PKCS #11 module in this architecture's library directory, or reports a skip.
 pub(super) fn module(name: &str, package: &str) -> Option<String> {
     let path = format!("/usr/lib/{}-linux-gnu/pkcs11/{name}", std::env::consts::ARCH);
     has_package(Path::new(&path).exists(), package).then_some(path)
@@ -49,12 +49,12 @@ pub(super) fn module(name: &str, package: &str) -> Option<String> {
 pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "waited in vain for {what}");
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// A server with everything that it has started; killed when dropped.
+/// A server process and its children; killed when dropped.
 pub(super) struct Server(Child);
 
 impl Server {
@@ -75,13 +75,13 @@ impl Drop for Server {
     }
 }
 
-/// The folder of a test: its devices, and the cluster in `c`.
+/// The directory of one test, with its devices and the cluster in `c`.
 pub(super) struct Rig {
     folder: PathBuf,
 }
 
 impl Rig {
-    /// Starts nothing yet.
+    /// Creates the cluster without starting it.
     pub(super) fn new() -> (Self, LocalCluster, tempfile::TempDir) {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let folder = dir.path().to_owned();
@@ -90,7 +90,8 @@ impl Rig {
             "#!/bin/sh\nexport SOFTHSM2_CONF='{at}/softhsm2.conf' P11_KIT_SERVER_ADDRESS='unix:path={at}/hsm.socket' \
              PKCS11SPY={SOFTHSM} PKCS11SPY_OUTPUT='{at}/calls' SYSTEMD_CREDENTIAL_SECRET='{at}/host.secret'\nexec '{QUORATE}' \"$@\"\n"
         );
-        // Written by another process: a child that another thread is starting would hold it open, and it could not be run.
+        // Another process writes the script. If this one did, a child being spawned by another
+        // thread could inherit the open file and make it impossible to execute.
         let written = Command::new("sh")
             .args(["-c", "printf %s \"$0\" >quorate && chmod 755 quorate", &script])
             .current_dir(&folder)
@@ -100,7 +101,7 @@ impl Rig {
         (Self { folder }, cluster.expect("a cluster"), dir)
     }
 
-    /// Starts the cluster, and gives it a wallet that pays without people.
+    /// Starts the cluster and adds a wallet that pays without approvals.
     pub(super) async fn world(mut cluster: LocalCluster, dir: tempfile::TempDir) -> World {
         cluster.start().await.expect("all services come up");
         World::of(cluster, dir, (u64::from(u32::MAX), 1_000_000)).await
@@ -133,7 +134,7 @@ impl Rig {
         self.write(name, text.replace(old, new));
     }
 
-    /// Removes the seal that a node was made with, its table and its file.
+    /// Removes a node's initial seal, with its configuration table and key file.
     pub(super) fn do_without_key_file(&self, node: u16) {
         self.ok(&format!("node seal remove unlock --yes --config node-{node}/node.toml"));
         let table = "[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n";
@@ -141,14 +142,15 @@ impl Rig {
         fs::remove_file(self.path(&format!("c/node-{node}/store.key"))).expect("it was there");
     }
 
-    /// A tool of SoftHSM's token.
+    /// Returns a command that uses this test's SoftHSM configuration.
     pub(super) fn tool(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.env("SOFTHSM2_CONF", self.path("softhsm2.conf"));
         command
     }
 
-    /// Makes a token, whose PIN is in `hsm.pin`. Services do not share one: SoftHSM loses sight of a token while another process logs in.
+    /// Creates a token whose PIN is in `hsm.pin`. Services do not share a token, because SoftHSM
+    /// fails to find it while another process is logging in.
     pub(super) fn make_token(&self, label: &str) {
         fs::create_dir_all(self.path("tokens")).expect("a folder");
         let tokens = self.path("tokens");
@@ -160,7 +162,7 @@ impl Rig {
         assert!(made.expect("softhsm2-util").status.success());
     }
 
-    /// The keys of a table for a key of the token [`TOKEN`].
+    /// Returns the configuration entries for a key in the token [`TOKEN`].
     pub(super) fn token_keys(&self, module: &str, key: &str) -> String {
         format!(
             "kind = \"pkcs11\"\nmodule = \"{module}\"\ntoken = \"{TOKEN}\"\nkey = \"{key}\"\npin_file = \"{}\"\n",
@@ -176,14 +178,14 @@ impl Rig {
         command
     }
 
-    /// The exit code and the answer.
+    /// Runs the CLI and returns its exit code and JSON.
     #[track_caller]
     pub(super) fn run(&self, line: &str) -> (i32, Value) {
         let output = self.command(line).output().expect("it runs");
         let answer = serde_json::from_slice(&output.stdout).ok();
         let end = output.status.code().zip(answer);
         assert!(end.is_some(), "{line}: {output:?}");
-        end.expect("an end")
+        end.expect("an exit code and JSON")
     }
 
     #[track_caller]
@@ -200,7 +202,7 @@ impl Rig {
         assert!(found == code && message.contains(says), "{line}: {found} {answer}");
     }
 
-    /// Event and seal of the entries about seals in the audit log of a node that has stopped.
+    /// Returns the event and seal name of each seal entry in a stopped node's audit log.
     pub(super) fn events(&self, node: u16) -> Vec<String> {
         let log = quorate_audit::Reader::open(&self.path(&format!("c/node-{node}/audit")));
         let log = log.expect("a log");
@@ -211,7 +213,7 @@ impl Rig {
             .collect()
     }
 
-    /// Why a seal of node 1 does not open.
+    /// Returns the reason that a seal of node 1 fails to open.
     #[track_caller]
     pub(super) fn cause(&self, seal: &str) -> Value {
         let (code, answer) = self.run(&format!("node seal test {seal} --config node-1/node.toml"));

@@ -1,4 +1,5 @@
-//! Seals in SoftHSM: as a library, behind a server that is killed, and behind a module that writes down every call.
+//! Seals in SoftHSM: loaded directly, behind a server that is killed, and behind a module that logs
+//! every call.
 
 use std::{
     fs,
@@ -16,13 +17,13 @@ use crate::world::{PATIENCE, World};
 
 const P11_KIT: &str = "/usr/libexec/p11-kit/p11-kit-server";
 
-/// The module that reaches [`serve`].
+/// Returns the client module for the server that [`serve`] starts.
 pub(super) fn remote_module() -> Option<String> {
     let is_here = has_softhsm() && has_package(Path::new(P11_KIT).exists(), "p11-kit");
     module("p11-kit-client.so", "p11-kit-modules").filter(|_| is_here)
 }
 
-/// Puts all tokens behind a socket.
+/// Serves all tokens on a Unix socket.
 pub(super) fn serve(rig: &Rig) -> Server {
     let socket = rig.path("hsm.socket");
     let _first = fs::remove_file(&socket);
@@ -109,7 +110,7 @@ fn a_wrong_pin_reaches_the_token_once() {
     assert_eq!((rig.cause("hsm --retry-pin"), refusals()), ("wrong-pin".into(), 2));
     assert_eq!((rig.cause("hsm"), refusals()), ("wrong-pin".into(), 2));
 
-    // Where a refusal could not be noted, no PIN is shown.
+    // No PIN is sent to the token if a failed attempt could not be recorded.
     let logins = || rig.text("calls").matches("C_Login").count();
     let before = logins();
     rig.write("hsm.pin", format!("\u{feff}{PIN}\r\n"));
@@ -186,7 +187,7 @@ async fn softhsm_is_killed_and_restarted_under_load() {
     });
     world.cluster.check().expect("nobody has stopped");
 
-    // With the switch, a module that hangs stops the node, and its key file does not start it again.
+    // With `stop_after`, a module that hangs stops the node, and its key file cannot restart it.
     world.cluster.crash_node(3).expect("it ran");
     world.cluster.connected(2).await.expect("two are left");
     rig.replace(
