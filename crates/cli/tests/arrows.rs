@@ -92,7 +92,7 @@ const PAILLIER_CRATES: [&str; 14] = [
 /// Reads the lock file, which lists the crates of every platform, feature and bench. Asking cargo
 /// would need all of them downloaded, and a build downloads only those of its own platform.
 #[test]
-fn a43_nothing_of_the_paillier_family_is_in_the_product() {
+fn a43_no_paillier_crate_is_a_dependency() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");
     let text = std::fs::read_to_string(path).expect("the lock file of the workspace");
     let lock: toml::Table = text.parse().expect("a lock file is TOML");

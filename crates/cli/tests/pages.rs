@@ -100,7 +100,7 @@ fn problems(page: &str) -> (usize, Vec<String>) {
 }
 
 #[test]
-fn every_written_command_is_one_that_there_is() {
+fn every_documented_command_parses() {
     let mut all = 0;
     for (path, page) in pages() {
         let (count, problems) = problems(&page);

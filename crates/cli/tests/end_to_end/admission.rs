@@ -24,7 +24,7 @@ use rustls::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::Code;
 
-use crate::world::{World, bare};
+use crate::world::{TestCluster, start_cluster};
 
 fn validity() -> Validity {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs();
@@ -62,7 +62,7 @@ fn trust(dir: &Path, authorities: &[&Authority]) -> PathBuf {
     dir.to_owned()
 }
 
-fn is_turned_away(error: &Error) -> bool {
+fn is_rejected(error: &Error) -> bool {
     matches!(error, Error::Fix(Fix::NotAuthorised { .. }) | Error::Retry(Retry::Unreachable { .. }))
 }
 
@@ -71,8 +71,8 @@ async fn attempt(options: &Options) -> Result<(), Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
-    let (cluster, dir) = bare().await;
+async fn a72_only_a_certificate_of_this_cluster_with_the_right_role_is_admitted() {
+    let (cluster, dir) = start_cluster().await;
     let layout = cluster.layout();
     let file = layout.cluster();
     attempt(&Options::beside(&file, "client")).await.expect("a valid client is admitted");
@@ -83,7 +83,7 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
     let ca = read_authority(layout.ca().as_path(), &id);
     let both = trust(&dir.path().join("both"), &[&ca, &other]);
     let refused = attempt(&options(&file, &strange, &both)).await.expect_err("another authority");
-    assert!(is_turned_away(&refused), "{refused:?}");
+    assert!(is_rejected(&refused), "{refused:?}");
 
     let foreign_id = ClusterId::parse("c-other").expect("an id");
     let foreign = Authority::from_pem(
@@ -159,7 +159,7 @@ async fn plain_text(cluster: &cli::local::LocalCluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
-    let (cluster, dir) = bare().await;
+    let (cluster, dir) = start_cluster().await;
     let file = cluster.layout().cluster();
     let id = ClusterId::parse(cluster.id()).expect("an id");
     let ca = read_authority(&cluster.layout().ca(), &id);
@@ -185,10 +185,11 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
         }
     }
     let error = cut.expect("cut off within five seconds");
-    assert!(is_turned_away(&error), "{error:?}");
-    let refused =
-        attempt(&options(&file, &stolen, &before)).await.expect_err("a revoked client cannot reconnect");
-    assert!(is_turned_away(&refused), "{refused:?}");
+    assert!(is_rejected(&error), "{error:?}");
+    let refused = attempt(&options(&file, &stolen, &before))
+        .await
+        .expect_err("a revoked client cannot reconnect");
+    assert!(is_rejected(&refused), "{refused:?}");
     attempt(&Options::beside(&file, "client")).await.expect("other clients are unaffected");
 }
 
@@ -229,7 +230,7 @@ async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello)
     // The stream stays open after the false proof, as a hostile node's would.
     let (sender, receiver) = tokio::sync::mpsc::channel(4);
     for frame in frames {
-        sender.send(frame).await.expect("room");
+        sender.send(frame).await.expect("channel capacity");
     }
     let stream = tokio_stream::wrappers::ReceiverStream::new(receiver);
     let mut answers = match NodeLinkClient::new(channel).link(stream).await {
@@ -249,8 +250,8 @@ async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a71_node_3_cannot_speak_as_node_1() {
-    let mut world = World::new(1_000_000, 1_000_000).await;
+async fn a71_node_3_cannot_impersonate_node_1() {
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let node_3 = world.cluster.layout().node(3);
     let code = link(&world.cluster, &node_3, hello(&world.cluster, 1)).await;
     assert_eq!(code, Code::PermissionDenied, "the certificate is that of node 3");
@@ -262,6 +263,6 @@ async fn a71_node_3_cannot_speak_as_node_1() {
     assert!(info.nodes.iter().filter(|n| n.connected).count() >= 2, "{info:?}");
     let prepared = world.order("after", 1000).await;
     world.client.submit(&prepared).await.expect("accepted");
-    let end = world.client.wait(prepared.id(), crate::world::PATIENCE).await.expect("signed");
+    let end = world.client.wait(prepared.id(), crate::world::WAIT_TIMEOUT).await.expect("signed");
     world.assert_signed(&end);
 }

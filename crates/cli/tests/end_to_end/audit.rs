@@ -22,12 +22,12 @@ fn identity(node: u8) -> SigningKey {
 }
 
 /// A directory with a cluster file whose node identity keys are known to the test.
-struct Place {
+struct AuditFixture {
     dir: TempDir,
     trust: Trust,
 }
 
-impl Place {
+impl AuditFixture {
     fn new() -> Self {
         let dir = TempDir::new().expect("a folder");
         let made = quorate(dir.path(), &["cluster", "init", "--dir", "made"]);
@@ -105,8 +105,8 @@ fn indices(reply: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn entries_are_found_followed_and_shown_as_text() {
-    let place = Place::new();
+async fn entries_can_be_searched_followed_and_printed() {
+    let place = AuditFixture::new();
     let log = place.log("log", 1);
     fill(&log, 0..300).await;
     let found = |line: &str| indices(&place.json(0, &format!("{line} --log log")));
@@ -147,8 +147,8 @@ async fn entries_are_found_followed_and_shown_as_text() {
 }
 
 #[tokio::test]
-async fn exports_go_on_where_the_last_one_ended() {
-    let place = Place::new();
+async fn an_export_resumes_from_its_cursor() {
+    let place = AuditFixture::new();
     let log = place.log("log", 1);
     fill(&log, 0..5).await;
     let export = "export --log log --format csv --kind share --cursor-file at";
@@ -169,8 +169,8 @@ async fn exports_go_on_where_the_last_one_ended() {
 }
 
 #[tokio::test]
-async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
-    let place = Place::new();
+async fn verify_detects_edited_truncated_rewritten_and_replaced_logs() {
+    let place = AuditFixture::new();
     let (log, node) = (place.log("log", 0), place.log("node", 2));
     fill(&log, 0..10).await;
     assert_eq!(place.json(11, "verify --log log")["verified"], false);
@@ -190,7 +190,11 @@ async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
     fill(&place.log("old", 0), 1000..1400).await;
     place.fails(10, "verify --log old --against node", "the log was rewritten");
     fill(&place.log("anew", 0), 0..301).await;
-    place.fails(11, "verify --log anew --against node", "has a checkpoint of another log of coordinator");
+    place.fails(
+        11,
+        "verify --log anew --against node",
+        "has a checkpoint of another log of coordinator",
+    );
     place.copy("log/cosigned", "anew/cosigned");
     place.fails(10, "verify --log anew", "the log was replaced");
 
@@ -205,7 +209,7 @@ async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
 
 #[tokio::test]
 async fn a_proof_is_checked_with_the_cluster_file_alone() {
-    let place = Place::new();
+    let place = AuditFixture::new();
     let log = place.log("log", 1);
     fill(&log, 0..10).await;
     place.cosign(&log, &place.log("node", 3));
@@ -228,8 +232,8 @@ async fn a_proof_is_checked_with_the_cluster_file_alone() {
 }
 
 #[tokio::test]
-async fn a_configuration_leads_to_its_log() {
-    let place = Place::new();
+async fn a_log_is_located_from_its_configuration() {
+    let place = AuditFixture::new();
     for (folder, file, party) in
         [("node-1", "node.toml", 1), ("coordinator", "coordinator.toml", 0)]
     {

@@ -12,7 +12,7 @@ use quorate_client::{Order, ceremony::Change};
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, WALLET, World, bare},
+    world::{TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
 };
 
 /// Runs a subcommand and returns its JSON.
@@ -54,8 +54,8 @@ fn path(path: &Path) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_key_only() {
-    let (mut cluster, _dir) = bare().await;
+async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
+    let (mut cluster, _dir) = start_cluster().await;
     cluster.create_key("hot").await.expect("a key");
     cluster.create_key_of("tap", "bip340").await.expect("a key");
     let dir = cluster.layout().root().to_owned();
@@ -197,10 +197,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     let other = if word == "zoo" { "zone" } else { "zoo" };
     std::fs::write(dir.join("typo.txt"), format!("{}{other}\n", &page[..at])).expect("a new file");
     let (_, message) = fails(&hot, &["--part", "parts/part-1.txt", "--part", "typo.txt"]);
-    assert!(
-        message.contains(&format!("word 36 is wrong; it should be \"{word}\"")),
-        "{message}"
-    );
+    assert!(message.contains(&format!("word 36 is wrong; it should be \"{word}\"")), "{message}");
     let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
     assert!(message.contains("of node 2"), "{message}");
 
@@ -209,7 +206,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     let parts = ["--part", "parts/part-3.txt", "--part", "parts/part-1.txt"];
     let (_, message) = fails(&hot, &parts);
     assert!(message.contains("exists"), "{message}");
-    cluster.crash_node(1).expect("it ran");
+    cluster.crash_node(1).expect("the process was running");
     for file in ["node.db", "node.db-wal", "node.db-shm"] {
         let _absent = std::fs::remove_file(dir.join("node-1").join(file));
     }
@@ -223,7 +220,7 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     assert!(!dir.join("node-1/node.db").exists(), "nothing was written");
     both(&[]);
     cluster.start_node(1).expect("it starts");
-    cluster.connected(3).await.expect("its peers know it");
+    cluster.connected(3).await.expect("the node reconnects");
     let again = run(
         &dir,
         &[
@@ -283,8 +280,8 @@ fn between(text: &str, from: &str, to: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_signs_on() {
-    let mut world = World::new(1_000_000_000, 1_000_000_000).await;
+async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
     let dir = world.cluster.layout().root().to_owned();
     let backups = Backups::make(&dir);
     let [one, two] = &backups.hot;
@@ -332,15 +329,15 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
 
     // An offline restore accepts the outdated share, but the node never signs with it: it learns of
     // the newer epoch from its peers.
-    world.cluster.crash_node(1).expect("it ran");
+    world.cluster.crash_node(1).expect("the process was running");
     world.cluster.lose_store(1).expect("its disk is gone");
     let mut args =
         vec!["backup", "restore", path(one), "--config", "node-1/node.toml", "--offline"];
     args.extend(right);
     run(&dir, &args);
     world.cluster.start_node(1).expect("it starts");
-    world.cluster.connected(3).await.expect("its peers know it");
-    let until = tokio::time::Instant::now() + PATIENCE;
+    world.cluster.connected(3).await.expect("the node reconnects");
+    let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
     let (mut last, mut tries) = (String::new(), 0);
     let end = loop {
         assert!(tokio::time::Instant::now() < until, "the others sign: {last}");
@@ -348,9 +345,9 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
         tries += 1;
         let order = Order::new(WALLET, raw, &name, sample::INITIATOR);
         let prepared = world.client.prepare(&order, &world.initiator).await;
-        let prepared = prepared.expect("a good order");
+        let prepared = prepared.expect("a valid request");
         match world.client.submit(&prepared).await {
-            Ok(_) => match world.client.wait(prepared.id(), PATIENCE).await {
+            Ok(_) => match world.client.wait(prepared.id(), WAIT_TIMEOUT).await {
                 Ok(end) => break end,
                 Err(error) => last = error.to_string(),
             },

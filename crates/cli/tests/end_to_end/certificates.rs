@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, PAYEE, WALLET, World},
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
 };
 
 fn run(dir: &Path, args: &[&str]) -> Value {
@@ -27,11 +27,11 @@ fn run(dir: &Path, args: &[&str]) -> Value {
 /// Delay before a payment is resubmitted.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which services reload their TLS files, plus a margin.
-const TAKEN_UP: Duration = Duration::from_millis(2500);
+const RELOAD_WAIT: Duration = Duration::from_millis(2500);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_rotate_while_the_cluster_signs() {
-    let mut world = World::new(1_000_000_000_000, 1_000_000_000).await;
+    let mut world = TestCluster::new(1_000_000_000_000, 1_000_000_000).await;
     let dir = world.cluster.layout().root().to_owned();
     assert_eq!(run(&dir, &["cert", "status", "--warn-days", "3"])["good"], true);
     let soon = quorate(&dir, &["cert", "status", "--json", "--warn-days", "30"]);
@@ -59,7 +59,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
                 // idempotent.
                 loop {
                     let end = match client.submit(&prepared).await {
-                        Ok(_) => client.wait(prepared.id(), PATIENCE).await.map(|_| ()),
+                        Ok(_) => client.wait(prepared.id(), WAIT_TIMEOUT).await.map(|_| ()),
                         Err(error) => Err(error),
                     };
                     match end {
@@ -73,7 +73,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
             Ok::<(), Error>(())
         })
     };
-    let goes_on = async |what: &str| {
+    let payments_continue = async |what: &str| {
         let before = paid.load(Ordering::Relaxed);
         for _ in 0..600 {
             if paid.load(Ordering::Relaxed) > before + 2 {
@@ -83,31 +83,31 @@ async fn certificates_rotate_while_the_cluster_signs() {
         }
         panic!("no payment after {what}");
     };
-    goes_on("the start").await;
+    payments_continue("the start").await;
 
     // Rotate each node and revoke its old certificate, which forces it to reconnect with the new
     // one.
     for node in ["node-1", "node-2", "node-3"] {
         let told = run(&dir, &["cert", "rotate", node, "--revoke-old"]);
         assert_ne!(told["issued"][0]["serial"], told["issued"][0]["replaces"]);
-        tokio::time::sleep(TAKEN_UP).await;
-        goes_on(node).await;
+        tokio::time::sleep(RELOAD_WAIT).await;
+        payments_continue(node).await;
     }
     run(&dir, &["cert", "rotate", "client", "operator", "--revoke-old"]);
-    tokio::time::sleep(TAKEN_UP).await;
-    goes_on("client and operator").await;
+    tokio::time::sleep(RELOAD_WAIT).await;
+    payments_continue("client and operator").await;
     // Renew the coordinator's certificate with the same key, then rotate the key.
     run(&dir, &["cert", "rotate", "coordinator", "--days", "60"]);
-    tokio::time::sleep(TAKEN_UP).await;
-    goes_on("the coordinator's certificate").await;
+    tokio::time::sleep(RELOAD_WAIT).await;
+    payments_continue("the coordinator's certificate").await;
     for step in ["prepare", "activate"] {
         let told = run(&dir, &["cert", "rotate", "coordinator", "--new-key", step]);
         assert_eq!(told["pins"].as_array().map(Vec::len), Some(2), "an overlap");
-        tokio::time::sleep(TAKEN_UP).await;
-        goes_on(step).await;
+        tokio::time::sleep(RELOAD_WAIT).await;
+        payments_continue(step).await;
     }
     // A restarted node accepts the coordinator's new key, like the nodes that kept running.
-    world.cluster.crash_node(1).expect("it ran");
+    world.cluster.crash_node(1).expect("the process was running");
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(3).await.expect("it knows the new key");
     let told = run(&dir, &["cert", "rotate", "coordinator", "--new-key", "finish"]);
@@ -123,7 +123,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
     }
 
     stop.store(true, Ordering::Relaxed);
-    payer.await.expect("it ran").expect("no payment failed");
+    payer.await.expect("the process was running").expect("no payment failed");
     assert_eq!(run(&dir, &["cert", "status", "--warn-days", "50"])["good"], true);
     run(&dir, &["cert", "crl", "--days", "120"]);
 

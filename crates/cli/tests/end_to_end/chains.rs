@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::{
     verdicts::{Anvil, bitcoin_accepts},
-    world::{PATIENCE, bare},
+    world::{WAIT_TIMEOUT, start_cluster},
 };
 
 const ETHER: u64 = 1_000_000_000_000_000_000;
@@ -58,7 +58,7 @@ fn wallet(id: &str, key: &Key, path: &str, chain: &str, to: Address, max_fee: u6
 
 impl Chains {
     async fn new() -> Self {
-        let (cluster, dir) = bare().await;
+        let (cluster, dir) = start_cluster().await;
         let key = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
         let mut sample = cluster.made().sample.clone();
         let (payee, vault) = (
@@ -88,7 +88,7 @@ impl Chains {
         let order = Order::new(wallet, raw.to_vec(), name, sample::INITIATOR);
         let prepared = self.client.prepare(&order, &self.initiator).await?;
         self.client.submit(&prepared).await?;
-        self.client.wait(prepared.id(), PATIENCE).await
+        self.client.wait(prepared.id(), WAIT_TIMEOUT).await
     }
 }
 
@@ -97,7 +97,7 @@ fn eth_transfer(nonce: u64, value: u64) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ethereum_node_mines_what_two_nodes_sign_also_after_one_died() {
+async fn ethereum_mines_transactions_signed_before_and_after_a_node_crash() {
     let mut chains = Chains::new().await;
     let own = chains.client.wallet("eth").await.expect("the wallet");
     assert_eq!(
@@ -112,7 +112,7 @@ async fn an_ethereum_node_mines_what_two_nodes_sign_also_after_one_died() {
     let tokens = ethereum(31_337, 1, TOKEN_GAS, TOKEN, 0, erc20_transfer(PAYEE, 900));
     let second = chains.pay("eth", "tokens", &tokens).await.expect("released");
 
-    chains.cluster.crash_node(3).expect("it ran");
+    chains.cluster.crash_node(3).expect("the process was running");
     let started = Instant::now();
     let third = chains
         .pay("eth", "third", &eth_transfer(2, ETHER / 10))

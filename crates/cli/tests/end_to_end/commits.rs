@@ -15,50 +15,50 @@ use cli::{
     local::{LocalCluster, free_addresses, postgres::Server},
 };
 
-use crate::crashes::{Seen, record};
-use crate::world::{PATIENCE, QUORATE, World};
+use crate::crashes::{SeenNonces, record};
+use crate::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
 
 /// More commits than a coordinator makes for one payment.
-const MOST_STEPS: usize = 40;
+const MAX_STEPS: usize = 40;
 /// Longer than the test takes on a slow machine.
-const MOST_TIME: Duration = Duration::from_secs(600);
+const TEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// PostgreSQL's simple query message, the only type in which commits are sent.
 const QUERY: u8 = b'Q';
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Moment {
-    BeforeItIsStored,
-    BeforeItIsAnswered,
+enum KillPoint {
+    BeforeCommit,
+    BeforeAcknowledgement,
 }
 
 /// The process to kill, and at which of its next commits.
-struct Plan {
+struct KillPlan {
     process: u32,
     commits: usize,
-    moment: Moment,
+    moment: KillPoint,
 }
 
-impl Plan {
-    fn carry_out(&self) {
+impl KillPlan {
+    fn execute(&self) {
         let id = self.process.to_string();
         let killed = Command::new("kill").args(["-KILL", &id]).status();
         assert!(killed.is_ok_and(|end| end.success()), "it ran");
     }
 }
 
-type Planned = Arc<Mutex<Option<Plan>>>;
+type SharedKillPlan = Arc<Mutex<Option<KillPlan>>>;
 
 /// A TCP proxy between a coordinator and its database.
-struct Gate {
+struct DatabaseProxy {
     port: u16,
-    planned: Planned,
+    planned: SharedKillPlan,
 }
 
-impl Gate {
+impl DatabaseProxy {
     fn before(server: &str) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let port = listener.local_addr().expect("an address").port();
-        let planned = Planned::default();
+        let planned = SharedKillPlan::default();
         let (plan, server) = (Arc::clone(&planned), server.to_owned());
         std::thread::spawn(move || {
             for coordinator in listener.incoming() {
@@ -66,20 +66,20 @@ impl Gate {
                 else {
                     return;
                 };
-                pass(&coordinator, &database, &plan);
+                forward(&coordinator, &database, &plan);
             }
         });
         Self { port, planned }
     }
 
-    fn plan(&self, plan: Option<Plan>) -> bool {
+    fn plan(&self, plan: Option<KillPlan>) -> bool {
         let mut planned = self.planned.lock().expect("no panic");
         core::mem::replace(&mut *planned, plan).is_some()
     }
 }
 
 /// Forwards traffic in both directions until the planned kill.
-fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
+fn forward(coordinator: &TcpStream, database: &TcpStream, planned: &SharedKillPlan) {
     for stream in [coordinator, database] {
         stream.set_nodelay(true).expect("a socket");
     }
@@ -89,17 +89,17 @@ fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
     };
     let ((mut asks, mut hears), (mut takes, mut answers)) = (twice(coordinator), twice(database));
     // A kill that is deferred until the database's next response.
-    let at_answer = Planned::default();
+    let at_answer = SharedKillPlan::default();
     let (later, planned) = (Arc::clone(&at_answer), Arc::clone(planned));
     std::thread::spawn(move || {
-        let _end = questions(&mut asks, &mut takes, &planned, &later);
+        let _end = forward_queries(&mut asks, &mut takes, &planned, &later);
         let _closed = takes.shutdown(Shutdown::Both);
     });
     std::thread::spawn(move || {
         let mut part = [0; 16_384];
         while let Ok(length @ 1..) = answers.read(&mut part) {
             if let Some(plan) = at_answer.lock().expect("no panic").take() {
-                plan.carry_out();
+                plan.execute();
                 break;
             }
             if hears.write_all(&part[..length]).is_err() {
@@ -112,11 +112,11 @@ fn pass(coordinator: &TcpStream, database: &TcpStream, planned: &Planned) {
 
 /// Forwards the coordinator's messages one at a time. The startup message has only a length prefix;
 /// all later ones have a type byte before it.
-fn questions(
+fn forward_queries(
     asks: &mut TcpStream,
     takes: &mut TcpStream,
-    planned: &Planned,
-    at_answer: &Planned,
+    planned: &SharedKillPlan,
+    at_answer: &SharedKillPlan,
 ) -> std::io::Result<()> {
     let mut kind = Vec::new();
     loop {
@@ -126,7 +126,7 @@ fn questions(
         let mut body = Vec::new();
         asks.take(rest.into()).read_to_end(&mut body)?;
         let is_commit = kind == [QUERY] && body.starts_with(b"COMMIT");
-        if is_commit && is_the_end(planned, at_answer) {
+        if is_commit && kill_if_due(planned, at_answer) {
             return Ok(());
         }
         takes.write_all(&[&kind[..], &length, &body].concat())?;
@@ -137,10 +137,10 @@ fn questions(
 
 /// Kills now if that is planned for this commit, or defers the kill to the response. Returns
 /// whether it killed.
-fn is_the_end(planned: &Planned, at_answer: &Planned) -> bool {
+fn kill_if_due(planned: &SharedKillPlan, at_answer: &SharedKillPlan) -> bool {
     match due(planned) {
-        Some(plan) if plan.moment == Moment::BeforeItIsStored => {
-            plan.carry_out();
+        Some(plan) if plan.moment == KillPoint::BeforeCommit => {
+            plan.execute();
             true
         }
         later => {
@@ -151,7 +151,7 @@ fn is_the_end(planned: &Planned, at_answer: &Planned) -> bool {
 }
 
 /// Counts a commit, and returns the plan if it is due.
-fn due(planned: &Planned) -> Option<Plan> {
+fn due(planned: &SharedKillPlan) -> Option<KillPlan> {
     let mut planned = planned.lock().expect("no panic");
     let plan = planned.as_mut()?;
     plan.commits -= 1;
@@ -168,16 +168,16 @@ async fn either_coordinator_killed_at_any_commit_loses_nothing_and_pays_nothing_
         }
         Err(fail) => panic!("{}", fail.message),
     };
-    let end = tokio::time::timeout(MOST_TIME, payments(&server));
+    let end = tokio::time::timeout(TEST_TIMEOUT, payments(&server));
     end.await.expect("it ends");
 }
 
 /// Starts a cluster in which each coordinator reaches the database through its own proxy.
-async fn shared(server: &Server) -> (World, [Gate; 2]) {
+async fn shared(server: &Server) -> (TestCluster, [DatabaseProxy; 2]) {
     let (before, after) = server.url().split_once('@').expect("a URL");
     let (address, name) = after.split_once('/').expect("a URL");
-    let gates = [Gate::before(address), Gate::before(address)];
-    let url = |gate: &Gate| format!("{before}@127.0.0.1:{}/{name}", gate.port);
+    let proxies = [DatabaseProxy::before(address), DatabaseProxy::before(address)];
+    let url = |proxy: &DatabaseProxy| format!("{before}@127.0.0.1:{}/{name}", proxy.port);
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = ClusterInitArgs {
         dir: dir.path().join("c"),
@@ -189,48 +189,48 @@ async fn shared(server: &Server) -> (World, [Gate; 2]) {
         genesis_min: 2,
         days: 7,
     };
-    let coordinators = CoordinatorsArgs { count: 2, postgres: Some(url(&gates[0])) };
+    let coordinators = CoordinatorsArgs { count: 2, postgres: Some(url(&proxies[0])) };
     let made = LocalCluster::create_with(QUORATE.as_ref(), &cluster, &coordinators, false);
     let mut cluster = made.expect("a cluster");
     let path = cluster.layout().coordinator_config_at(2);
     let config = std::fs::read_to_string(&path).expect("a configuration");
-    let config = config.replace(&url(&gates[0]), &url(&gates[1]));
+    let config = config.replace(&url(&proxies[0]), &url(&proxies[1]));
     std::fs::write(&path, config).expect("written");
     cluster.start().await.expect("all services come up");
     let limits = (1_000_000_000, 1_000_000_000);
-    (World::of(cluster, dir, limits).await, gates)
+    (TestCluster::of(cluster, dir, limits).await, proxies)
 }
 
 async fn payments(server: &Server) {
-    let (mut world, gates) = shared(server).await;
-    let mut seen = Seen::new();
+    let (mut world, proxies) = shared(server).await;
+    let mut seen = SeenNonces::new();
     let (mut kills, mut payments) = (0_usize, 0_usize);
-    for moment in [Moment::BeforeItIsStored, Moment::BeforeItIsAnswered] {
-        for step in 1..=MOST_STEPS {
+    for moment in [KillPoint::BeforeCommit, KillPoint::BeforeAcknowledgement] {
+        for step in 1..=MAX_STEPS {
             // The coordinator that receives the request is killed.
             let (victim, other) = if step % 2 == 0 { (1, 2) } else { (2, 1) };
             let what = format!("coordinator {victim}, {moment:?}, commit {step}");
             let prepared = world.order(&what, 1000).await;
             let client = world.cluster.client_at(victim, "client").await;
             let client = client.expect("a client");
-            let gate = &gates[usize::from(victim) - 1];
-            gate.plan(Some(Plan {
+            let proxy = &proxies[usize::from(victim) - 1];
+            proxy.plan(Some(KillPlan {
                 process: world.cluster.coordinator_process_at(victim).expect("it runs"),
                 commits: step,
                 moment,
             }));
             let _answer = client.submit(&prepared).await;
             let _end = client.wait(prepared.id(), Duration::from_secs(2)).await;
-            let killed = !gate.plan(None);
+            let killed = !proxy.plan(None);
 
             // The other coordinator already has the request or accepts it, and completes it.
             let client = world.cluster.client_at(other, "client").await;
             let client = client.expect("the other one is there");
             let welcome = client.submit(&prepared).await;
             assert!(welcome.is_ok(), "{what}: the same bytes, again: {welcome:?}");
-            let end = client.wait(prepared.id(), PATIENCE).await;
+            let end = client.wait(prepared.id(), WAIT_TIMEOUT).await;
             assert!(end.is_ok(), "{what}: {end:?}");
-            let end = end.expect("it was looked at");
+            let end = end.expect("checked above");
             world.assert_signed(&end);
             record(&mut seen, &end);
             payments += 1;
@@ -240,7 +240,7 @@ async fn payments(server: &Server) {
                 buried.expect("it was started");
                 let started = world.cluster.start_coordinator_at(victim);
                 started.expect("it starts again");
-                world.cluster.connected(3).await.expect("all are back");
+                world.cluster.connected(3).await.expect("all nodes reconnect");
             }
             let client = world.cluster.client_at(victim, "client").await;
             let again = client.expect("a client").fetch(prepared.id()).await;

@@ -29,7 +29,7 @@ use serde_json::Value;
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, QUORATE},
+    world::{QUORATE, WAIT_TIMEOUT},
 };
 
 /// See the README.md beside it.
@@ -41,7 +41,7 @@ const OLD_ADDRESS: &str = "127.0.0.1:19443";
 const EXCHANGE: [u8; 32] = [0x66; 32];
 
 /// The cluster from the archive, run by this build.
-struct Old {
+struct ReleasedCluster {
     /// The directory created by `cluster init`.
     root: PathBuf,
     client: Client,
@@ -63,7 +63,7 @@ fn start(root: &Path, service: &str) -> Process {
     Process::start(Path::new(QUORATE), role, &config, &log, false).expect("it starts")
 }
 
-impl Old {
+impl ReleasedCluster {
     /// Unpacks the cluster and starts it on a free address. The archived certificates will expire,
     /// so they are reissued first.
     async fn start() -> Self {
@@ -89,7 +89,7 @@ impl Old {
             let options = Options::beside(&root.join("cluster.toml"), "client");
             match Client::connect(&options).await {
                 Ok(client) => break client,
-                Err(error) => assert!(begun.elapsed() < PATIENCE, "{error}"),
+                Err(error) => assert!(begun.elapsed() < WAIT_TIMEOUT, "{error}"),
             }
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         };
@@ -111,7 +111,7 @@ impl Old {
             let info = self.client.cluster_info().await;
             match info {
                 Ok(info) if holds(&info) => return,
-                last => assert!(begun.elapsed() < PATIENCE, "{last:?}"),
+                last => assert!(begun.elapsed() < WAIT_TIMEOUT, "{last:?}"),
             }
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
@@ -121,7 +121,7 @@ impl Old {
         let order = Order::new(wallet, raw, name, sample::INITIATOR);
         let prepared = self.client.prepare(&order, &self.initiator).await?;
         self.client.submit(&prepared).await?;
-        self.client.wait(prepared.id(), PATIENCE).await
+        self.client.wait(prepared.id(), WAIT_TIMEOUT).await
     }
 
     /// Makes a Solana payment that needs no approvals.
@@ -176,8 +176,8 @@ fn ready(info: &ClusterInfo) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
-    let mut old = Old::start().await;
+async fn a_cluster_of_the_released_build_opens_and_keeps_signing() {
+    let mut old = ReleasedCluster::start().await;
     let root = old.root.clone();
     let listed = run(&root, &["key", "list"]);
     let listed = listed["keys"].as_array().expect("a list").iter();
@@ -214,7 +214,7 @@ async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
     // The backups verify, and restore a node that has lost its disk.
     let verified = run(&root, &["backup", "verify", "../backups"]);
     assert_eq!(verified["backups"].as_array().map(Vec::len), Some(9));
-    old.services.remove("node-3").expect("it ran").stop();
+    old.services.remove("node-3").expect("the process was running").stop();
     for file in ["node.db", "node.db-wal", "node.db-shm"] {
         let _absent = std::fs::remove_file(root.join("node-3").join(file));
     }

@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     readings::faulty,
-    world::{PAYEE, WALLET, World, bare_with},
+    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
 
 /// An approver with a passkey who makes the same calls as the console's pages.
@@ -102,12 +102,12 @@ impl Browser {
 }
 
 /// A cluster under the sample policy and `more`, in which Alice has signed in with a passkey.
-async fn office(more: &str) -> (World, Browser) {
+async fn cluster_with_console(more: &str) -> (TestCluster, Browser) {
     let (address, origin) = (free_address().expect("a port"), "https://pay.example.com");
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (cluster, dir) = bare_with(&http).await;
+    let (cluster, dir) = start_cluster_with(&http).await;
     let mut alice = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
@@ -133,22 +133,22 @@ async fn office(more: &str) -> (World, Browser) {
     let installed = operator.install_policy(text.as_bytes(), &consents).await;
     installed.expect("the policy");
     alice.sign_in();
-    (World::around(cluster, dir, key).await, alice)
+    (TestCluster::around(cluster, dir, key).await, alice)
 }
 
 /// Submits a request that needs approvals and returns its id.
-async fn waiting(world: &mut World, lamports: u64) -> String {
+async fn waiting(world: &mut TestCluster, lamports: u64) -> String {
     let request = world.order(&format!("pay {lamports}"), lamports).await;
     let status = world.client.submit(&request).await.expect("it waits");
     status.id.to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_console_offers_only_what_would_count() {
-    let (mut world, alice) = office("").await;
+async fn the_console_offers_approval_only_when_it_would_be_valid() {
+    let (mut world, alice) = cluster_with_console("").await;
     assert!(alice.session.starts_with("cookie: __Host-") && alice.session.contains("; Secure"));
 
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, faulty::OTHER_RECIPIENT).await;
     let page = |id: &str| alice.send("GET", &format!("requests/{id}"), "");
@@ -159,14 +159,14 @@ async fn the_console_offers_only_what_would_count() {
     assert!(worded.to_string().contains("SOL to payee"), "{worded}");
 
     let mut faulty = faulty::start(&world.cluster).await;
-    world.cluster.connected(3).await.expect("all are there");
+    world.cluster.connected(3).await.expect("all nodes connect");
     let outvoted = page(&id);
     assert!(outvoted.contains("Outvoted: Node 3 decoded this request differently"), "{outvoted}");
     assert!(outvoted.contains("SOL to another") && outvoted.contains("id=\"approve\""));
     let approved = alice.press("approve", &id);
     assert!(approved["message"].as_str().is_some_and(|it| it.contains("approved")), "{approved}");
 
-    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.crash_node(2).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, 8_000).await;
     let blocked = page(&id);
@@ -181,8 +181,9 @@ async fn the_console_offers_only_what_would_count() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_passkey_that_cannot_count_is_offered_only_what_stops() {
-    let (mut world, alice) = office("[[group]]\nid = 'treasury'\npasskeys = false\n").await;
+async fn a_passkey_that_cannot_approve_can_only_reject_and_freeze() {
+    let (mut world, alice) =
+        cluster_with_console("[[group]]\nid = 'treasury'\npasskeys = false\n").await;
     let id = waiting(&mut world, 8_000).await;
     let page = alice.send("GET", &format!("requests/{id}"), "");
     assert!(page.contains("Your passkey does not count"), "{page}");

@@ -17,7 +17,7 @@ fn init(home: &Path, more: &[&str]) -> std::process::Output {
 
 fn read(dir: &Path) -> ClusterFile {
     let bytes = fs::read(dir.join("cluster.toml")).expect("a cluster file");
-    ClusterFile::parse(&bytes).expect("it is good")
+    ClusterFile::parse(&bytes).expect("a valid cluster file")
 }
 
 fn pins(dir: &Path) -> BTreeSet<[u8; 32]> {
@@ -27,13 +27,13 @@ fn pins(dir: &Path) -> BTreeSet<[u8; 32]> {
 /// The pin of the key that a coordinator presents.
 fn presented(dir: &Path, who: &str) -> [u8; 32] {
     let pem = fs::read(dir.join(who).join("tls.pem")).expect("a certificate");
-    let der = CertificateDer::from_pem_slice(&pem).expect("it is one");
+    let der = CertificateDer::from_pem_slice(&pem).expect("a valid certificate");
     let leaf = Leaf::read(&der, &read(dir).cluster_id).expect("of this cluster");
     *leaf.pin.as_bytes()
 }
 
 #[test]
-fn several_coordinators_have_one_name_and_a_key_a_port_and_a_folder_each() {
+fn each_coordinator_has_its_own_key_port_and_directory() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let listen = ["--listen", "127.0.0.1:7443"];
     let several = ["--coordinators", "3", "--postgres", URL];
@@ -96,7 +96,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
 }
 
 #[test]
-fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written() {
+fn invalid_coordinator_options_are_refused_before_anything_is_written() {
     let home = tempfile::tempdir().expect("a temporary directory");
     for (args, said) in [
         (&["--coordinators", "2"][..], "need a shared database"),

@@ -13,7 +13,7 @@ use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
 use tokio::sync::mpsc;
 
-use crate::world::{PATIENCE, World, bare_with};
+use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
 /// The process to kill.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub(crate) enum Victim {
     Node(u16),
 }
 
-pub(crate) const EVERYBODY: [Victim; 4] =
+pub(crate) const ALL_SERVICES: [Victim; 4] =
     [Victim::Coordinator, Victim::Node(1), Victim::Node(2), Victim::Node(3)];
 
 impl Victim {
@@ -31,11 +31,11 @@ impl Victim {
             Self::Coordinator => cluster.crash_coordinator(),
             Self::Node(index) => cluster.crash_node(index),
         }
-        .expect("it ran");
+        .expect("the process was running");
     }
 
     /// Reaps a process that was killed externally.
-    pub(crate) fn bury(self, cluster: &mut LocalCluster) {
+    pub(crate) fn reap(self, cluster: &mut LocalCluster) {
         self.crash(cluster);
     }
 
@@ -75,7 +75,7 @@ pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_active_everywhere_or_nowhere() {
     let (mut cluster, _dir) =
-        bare_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
+        start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
     let mut outcomes = BTreeMap::new();
     let stages = ["round1", "round2", "round3", "active"];
     for victim in [Victim::Node(2), Victim::Coordinator] {
@@ -100,17 +100,17 @@ async fn a_key_is_active_everywhere_or_nowhere() {
                 }
             }
             victim.crash(&mut cluster);
-            let told_active = tokio::time::timeout(PATIENCE, creation)
+            let told_active = tokio::time::timeout(WAIT_TIMEOUT, creation)
                 .await
                 .unwrap_or_else(|_| panic!("{victim:?} at {stage}: the caller is never answered"))
                 .expect("no panic")
                 .is_ok();
             victim.start(&mut cluster);
-            cluster.connected(3).await.expect("all are back");
+            cluster.connected(3).await.expect("all nodes reconnect");
 
             // A key generation that was agreed completes automatically; any other is discarded.
             let client = cluster.client("operator").await.expect("an operator");
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + WAIT_TIMEOUT;
             let active = loop {
                 let active = active_on(&client, &name).await;
                 // A node's status is only as recent as its last heartbeat, so wait for a key that
@@ -142,10 +142,10 @@ async fn a_key_is_active_everywhere_or_nowhere() {
 }
 
 /// Signed transactions by the nonce point of their signature.
-pub(crate) type Seen = BTreeMap<[u8; 32], Vec<u8>>;
+pub(crate) type SeenNonces = BTreeMap<[u8; 32], Vec<u8>>;
 
 /// Records a signature and asserts that its nonce is not reused, which would reveal the key.
-pub(crate) fn record(seen: &mut Seen, end: &Released) {
+pub(crate) fn record(seen: &mut SeenNonces, end: &Released) {
     let mut nonce = [0; 32];
     nonce.copy_from_slice(&end.signature()[..32]);
     let signed = end.signed_tx().to_vec();
@@ -155,8 +155,8 @@ pub(crate) fn record(seen: &mut Seen, end: &Released) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
-    let mut world = World::new(1_000_000_000, 1_000_000_000).await;
-    let mut seen = Seen::new();
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
+    let mut seen = SeenNonces::new();
     let victims = [Victim::Node(1), Victim::Coordinator, Victim::Node(2), Victim::Node(3)];
     for (round, delay_ms) in [0, 1, 2, 4, 7, 12, 20, 40].into_iter().enumerate() {
         let victim = victims[round % victims.len()];
@@ -171,9 +171,9 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         victim.start(&mut world.cluster);
         // Resubmitting the same bytes is idempotent, whether or not this attempt was answered.
         let _answered_or_not = sent.await.expect("no panic");
-        world.cluster.connected(3).await.expect("all are back");
+        world.cluster.connected(3).await.expect("all nodes reconnect");
         world.client.submit(&prepared).await.expect("resubmission is accepted");
-        let end = world.client.wait(prepared.id(), PATIENCE).await;
+        let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
         let end = end.unwrap_or_else(|e| panic!("{victim:?} after {delay_ms} ms: {e}"));
         world.assert_signed(&end);
         record(&mut seen, &end);
@@ -184,7 +184,7 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
     // Kill all services at once. Released results must not change.
     let before = world.client.list("released", "", 100).await.expect("the list");
     assert_eq!(before.len(), 8);
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     world.cluster.start().await.expect("everything starts again");
@@ -196,15 +196,15 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a88_what_was_spent_is_not_forgotten() {
+async fn a88_limit_counters_survive_restarts() {
     const DAILY: u64 = 3_000_000;
-    let mut world = World::new(DAILY, DAILY).await;
+    let mut world = TestCluster::new(DAILY, DAILY).await;
     // 0.6 of the limit fits once.
     let most = world.order("most-of-it", DAILY / 10 * 6).await;
     world.client.submit(&most).await.expect("accepted");
-    let end = world.client.wait(most.id(), PATIENCE).await.expect("released");
+    let end = world.client.wait(most.id(), WAIT_TIMEOUT).await.expect("released");
     let signers = end.status().signers.clone();
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     world.cluster.start().await.expect("everything starts again");
@@ -215,7 +215,7 @@ async fn a88_what_was_spent_is_not_forgotten() {
     // Even a coordinator without any state cannot exceed the limit: the signers keep their own
     // counters.
     let little = world.order("little", DAILY / 100).await;
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     for index in world.cluster.indexes() {
@@ -224,7 +224,7 @@ async fn a88_what_was_spent_is_not_forgotten() {
     let address = world.cluster.made().cluster.coordinator.addr.parse().expect("an address");
     let id = &world.cluster.made().cluster.cluster_id;
     let rogue = Rogue::start(world.cluster.layout(), id, address).await.expect("the port");
-    rogue.connected(&signers, PATIENCE).await.expect("the nodes dial it");
+    rogue.connected(&signers, WAIT_TIMEOUT).await.expect("the nodes dial it");
     let mut answers = Vec::new();
     for prepared in [&more, &little] {
         let (receipts, _) = rogue.announce(&signers, prepared.as_bytes()).await.expect("answers");

@@ -24,19 +24,19 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     hostile::take_over,
-    world::{PATIENCE, PAYEE, QUORATE, WALLET, World, bare_with},
+    world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
 };
 
 const SIEM: &str = "--guardian siem --key siem.key";
 const ANYWHERE: &str =
     "[[rule]]\nid = \"anywhere\"\neffect = \"allow\"\nmatch = { wallet = \"hot\" }\n";
 
-fn file(world: &World, name: &str) -> PathBuf {
+fn file(world: &TestCluster, name: &str) -> PathBuf {
     world.cluster.layout().root().join(name)
 }
 
 /// Runs the CLI in the cluster's directory.
-fn run(world: &World, line: &str) -> Output {
+fn run(world: &TestCluster, line: &str) -> Output {
     let layout = world.cluster.layout();
     std::process::Command::new(QUORATE)
         .current_dir(layout.root())
@@ -48,35 +48,35 @@ fn run(world: &World, line: &str) -> Output {
 }
 
 /// Runs the CLI, asserts its exit code, and returns standard output and standard error.
-fn ends(world: &World, line: &str, code: i32) -> String {
+fn run_expecting(world: &TestCluster, line: &str, code: i32) -> String {
     let output = run(world, line);
     let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{line}: {told}");
     told
 }
 
-fn json(world: &World, line: &str) -> Value {
-    serde_json::from_str(&ends(world, &format!("--json {line}"), 0)).expect("JSON")
+fn json(world: &TestCluster, line: &str) -> Value {
+    serde_json::from_str(&run_expecting(world, &format!("--json {line}"), 0)).expect("JSON")
 }
 
-fn person(world: &World, name: &str) -> String {
+fn person(world: &TestCluster, name: &str) -> String {
     let key = world.cluster.layout().person_key(name);
     format!("--person {name} --credential key --key {}", key.display())
 }
 
 /// Has two approvers sign a document, and activates it.
-fn activate(world: &World, name: &str) {
+fn activate(world: &TestCluster, name: &str) {
     for signer in ["alice", "bob"] {
         let sign = format!("policy sign {name}.toml {}", person(world, signer));
-        ends(world, &sign, 0);
+        run_expecting(world, &sign, 0);
     }
     let statements = format!("--statement {name}.alice.statement --statement {name}.bob.statement");
-    ends(world, &format!("policy activate {name}.toml {statements}"), 0);
+    run_expecting(world, &format!("policy activate {name}.toml {statements}"), 0);
 }
 
 /// Starts a cluster whose wallet may pay any address, with `tables` appended to the policy.
-async fn world_with(configuration: &str, tables: &str) -> World {
-    let (cluster, dir) = bare_with(configuration).await;
+async fn world_with(configuration: &str, tables: &str) -> TestCluster {
+    let (cluster, dir) = start_cluster_with(configuration).await;
     let mut sample = cluster.made().sample.clone();
     let key = cluster.create_key(WALLET).await.expect("a key");
     let limits = (1_000_000_000, 1_000_000);
@@ -84,52 +84,56 @@ async fn world_with(configuration: &str, tables: &str) -> World {
     sample.wallets.push(wallet);
     sample.loosen_delay = "0s".to_owned();
     cluster.install(&sample).await.expect("the policy");
-    let world = World::around(cluster, dir, key).await;
+    let world = TestCluster::around(cluster, dir, key).await;
     let next = draft::successor(sample.render().as_bytes()).expect("a successor");
     std::fs::write(file(&world, "two.toml"), next + ANYWHERE + tables).expect("written");
     activate(&world, "two");
     world
 }
 
-async fn prepare(world: &World, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
+async fn prepare(world: &TestCluster, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
     let from = world.key.solana().expect("a solana key");
     let raw = transfer(from, to, lamports, Sha256::digest(name).into()).expect("a transfer");
     let order = Order::new(WALLET, raw, name, sample::INITIATOR);
     let prepared = world.client.prepare(&order, &world.initiator).await;
-    prepared.expect("a good order")
+    prepared.expect("a valid request")
 }
 
-async fn submit(world: &World, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
+async fn submit(world: &TestCluster, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
     let prepared = prepare(world, name, to, lamports).await;
-    world.client.submit(&prepared).await.expect("taken in");
+    world.client.submit(&prepared).await.expect("accepted");
     prepared
 }
 
-async fn until(world: &World, prepared: &Prepared, holds: impl Fn(&Status) -> bool) -> Status {
+async fn until(
+    world: &TestCluster,
+    prepared: &Prepared,
+    holds: impl Fn(&Status) -> bool,
+) -> Status {
     let begun = Instant::now();
     loop {
         let status = world.client.status(prepared.id()).await.expect("there");
         if holds(&status) {
             return status;
         }
-        assert!(begun.elapsed() < PATIENCE, "{}: {}", status.state, status.why());
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "{}: {}", status.state, status.why());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-async fn is_signed(world: &World, prepared: &Prepared) {
+async fn is_signed(world: &TestCluster, prepared: &Prepared) {
     until(world, prepared, |status| status.state == State::Released).await;
     world.assert_signed(&world.client.fetch(prepared.id()).await.expect("released"));
 }
 
-async fn is_refused(world: &World, prepared: &Prepared, why: &str) {
+async fn is_refused(world: &TestCluster, prepared: &Prepared, why: &str) {
     let status = until(world, prepared, |status| status.state == State::Denied).await;
     assert!(status.why().contains(why), "{}", status.why());
 }
 
 /// Impersonates the coordinator and asserts that the nodes refuse to sign. Leaves the coordinator
 /// stopped.
-async fn nodes_refuse(world: &mut World, prepared: &Prepared, why: &str) {
+async fn nodes_refuse(world: &mut TestCluster, prepared: &Prepared, why: &str) {
     let rogue = take_over(world).await;
     let asked = rogue.sign(&[2, 3], (&world.key.id, 0), prepared.as_bytes(), &[], &[]);
     let reactions = asked.await.expect("answers");
@@ -141,7 +145,7 @@ async fn nodes_refuse(world: &mut World, prepared: &Prepared, why: &str) {
 }
 
 /// Waits until three nodes are connected and have the same records.
-async fn all_know_the_same(world: &World) {
+async fn wait_for_replication(world: &TestCluster) {
     let begun = Instant::now();
     loop {
         let nodes = world.client.cluster_info().await.expect("the cluster").nodes;
@@ -150,7 +154,7 @@ async fn all_know_the_same(world: &World) {
         if records.len() == 3 && records.iter().all(|one| *one == records[0]) {
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "a node has not learnt all");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "a node has not learnt all");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -168,7 +172,12 @@ fn field(bytes: &[u8]) -> Vec<u8> {
 
 /// Submits a restriction as the manual specifies for third-party programs. Returns the raw HTTP
 /// response.
-fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: &str) -> String {
+fn restrict_over_http(
+    world: &TestCluster,
+    at: SocketAddr,
+    key: &SigningKey,
+    measure: &str,
+) -> String {
     let cluster = world.cluster.id();
     let now_ms = cli::verbs::now_ms().expect("a clock");
     let [issued, expires] = [now_ms, now_ms + 3_600_000].map(quorate_policy::time::format_utc);
@@ -199,7 +208,7 @@ fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guardian_restricts_every_node_and_people_undo_it() {
+async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
     let api = free.expect("a free port");
     let key = SigningKey::from_bytes(&[0x51; 32]);
@@ -210,8 +219,8 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     )
     .await;
     people::write_key(&file(&world, "siem.key"), &key).expect("a new file");
-    world.cluster.crash_node(2).expect("it ran");
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(2).expect("the process was running");
+    world.cluster.crash_node(3).expect("the process was running");
     world.cluster.connected(1).await.expect("one node");
 
     let listed = [0xba; 32];
@@ -221,12 +230,12 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     std::fs::write(file(&world, "list.csv"), list).expect("written");
     let import =
         format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
-    assert!(ends(&world, &import, 3).contains("list.csv:3: TBD;later"));
+    assert!(run_expecting(&world, &import, 3).contains("list.csv:3: TBD;later"));
     let import = import + " --skip-invalid";
-    let first = ends(&world, &format!("--json {import}"), 11);
+    let first = run_expecting(&world, &format!("--json {import}"), 11);
     let first: Value = serde_json::from_str(&first).expect("JSON");
     assert_eq!((&first["new"], &first["skipped"][0]["line"]), (&json!(21), &json!(3)));
-    assert!(ends(&world, &import, 11).contains("only 1 of the 2 nodes"));
+    assert!(run_expecting(&world, &import, 11).contains("only 1 of the 2 nodes"));
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
     let again = json(&world, &import);
@@ -238,9 +247,9 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert_eq!(json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"], 21);
     let limit =
         format!("tighten limit --wallet hot --window 1h --max 60000 --reason alert-7 {SIEM}");
-    ends(&world, &limit, 0);
+    run_expecting(&world, &limit, 0);
     assert!(
-        ends(&world, &format!("tighten delay 1h --wallet cold {SIEM}"), 3)
+        run_expecting(&world, &format!("tighten delay 1h --wallet cold {SIEM}"), 3)
             .contains("no wallet cold")
     );
     let denied = bs58::encode([0xde; 32]).into_string();
@@ -251,18 +260,18 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     std::fs::write(file(&world, "long.txt"), long).expect("written");
     let parts =
         "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
-    assert!(ends(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
+    assert!(run_expecting(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
     // Approvers can add restrictions too, also with several signatures.
-    ends(&world, "tighten deny --kind stake --out stake.toml", 0);
+    run_expecting(&world, "tighten deny --kind stake --out stake.toml", 0);
     activate(&world, "stake");
 
     // A coordinator that lost its store needs governance attestations from two nodes. One of them
     // is the node that was offline.
     world.cluster.start_node(3).expect("it starts");
-    all_know_the_same(&world).await;
+    wait_for_replication(&world).await;
     let past = prepare(&world, "past", listed, 1).await;
     nodes_refuse(&mut world, &past, "is on block list sdn").await;
-    world.cluster.crash_node(1).expect("it ran");
+    world.cluster.crash_node(1).expect("the process was running");
     world.cluster.lose_coordinator_store().expect("removed");
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
@@ -275,7 +284,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
         if restrictions.len() == 4 && wallet.is_ok_and(|it| it.ed25519().is_some()) {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "the coordinator has not learnt all");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "the coordinator has not learnt all");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     world.cluster.start_node(1).expect("it starts");
@@ -288,35 +297,35 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
 
     // The guardian's key is stolen.
     let thief = "--person siem --credential key --key siem.key";
-    ends(&world, &format!("suspend alice key {thief}"), 7);
-    ends(&world, &format!("suspend siem key {}", person(&world, "alice")), 0);
-    assert!(ends(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
-    ends(&world, &format!("freeze {thief}"), 7);
+    run_expecting(&world, &format!("suspend alice key {thief}"), 7);
+    run_expecting(&world, &format!("suspend siem key {}", person(&world, "alice")), 0);
+    assert!(run_expecting(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
+    run_expecting(&world, &format!("freeze {thief}"), 7);
     is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
     let text = |name: &str| std::fs::read_to_string(file(&world, name)).expect("a draft");
     let sdn = part["record"].as_str().expect("a record");
-    let told = ends(&world, "tighten lift --by siem --draft three.toml", 0);
+    let told = run_expecting(&world, "tighten lift --by siem --draft three.toml", 0);
     assert!(told.contains("skips these parts of block lists") && told.contains(sdn), "{told}");
     assert!(!text("three.toml").contains(sdn));
     let lifted = json(&world, "tighten lift --by siem --block-lists --draft all.toml");
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
-    ends(&world, "blocklist remove sdn --draft three.toml", 0);
+    run_expecting(&world, "blocklist remove sdn --draft three.toml", 0);
     let lift = |record: &str| format!("tighten lift {record} --draft three.toml");
-    ends(&world, &lift(&"ab".repeat(31)), 3);
+    run_expecting(&world, &lift(&"ab".repeat(31)), 3);
     let of_a_node = "ab".repeat(32);
     assert_eq!(json(&world, &lift(&of_a_node))["unknown"], json!([of_a_node]));
     assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
-    assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by approvers"));
+    assert!(run_expecting(&world, "tighten list", 0).contains("deny; kind stake; by approvers"));
     is_signed(&world, &submit(&world, "f", listed, 70_000).await).await;
 }
 
 /// The idempotency keys that a gate was asked about.
-type Asked = Arc<Mutex<Vec<String>>>;
+type QueriedKeys = Arc<Mutex<Vec<String>>>;
 
 /// Answers one risk gate query; the idempotency key selects the response.
-fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
+fn answer(stream: &TcpStream, key: &SigningKey, asked: &QueriedKeys) {
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     for line in (&mut reader).lines() {
         match line.expect("a header").to_lowercase() {
@@ -358,7 +367,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
 async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let at = listener.local_addr().expect("its address");
-    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), Asked::default());
+    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), QueriedKeys::default());
     let public = hex::encode(key.verifying_key());
     let heard = Arc::clone(&asked);
     std::thread::spawn(move || {
@@ -393,7 +402,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     world.cluster.connected(3).await.expect("all nodes");
     world.client = world.cluster.client("client").await.expect("a client");
     std::fs::write(file(&world, "held.intent"), held.as_bytes()).expect("written");
-    let explained = ends(&world, "request explain --intent held.intent", 5);
+    let explained = run_expecting(&world, "request explain --intent held.intent", 5);
     assert!(explained.contains("said ask: \"score 87\""), "{explained}");
     let review = world.client.review(held.id()).await.expect("a review");
     // An answer that does not verify would block a request, so clients must not be able to submit
@@ -412,7 +421,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     decided.expect("counted");
     is_signed(&world, &held).await;
     let get = format!("receipt get {} --out held.json", held.id());
-    ends(&world, &get, 0);
+    run_expecting(&world, &get, 0);
     let approvals = &json(&world, "receipt verify held.json")["approvals"];
     assert_eq!(approvals.as_array().map(Vec::len), Some(1));
 

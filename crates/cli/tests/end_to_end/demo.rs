@@ -76,7 +76,7 @@ fn processes_of(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_demo_shows_what_it_says() {
+fn the_demo_passes_its_checks_and_its_signatures_verify() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let run = Command::new(QUORATE)
         .args(["demo", "--json"])
@@ -191,7 +191,7 @@ fn the_demo_shows_what_it_says() {
 /// Refreshes, reshares, loses and restores shares 30 days after the keys were created and the
 /// policy was signed.
 #[test]
-fn the_life_of_a_key_goes_on_after_a_month() {
+fn the_lifecycle_demo_passes_after_a_month() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let run = Command::new(QUORATE)
         .args(["demo", "--lifecycle", "--json"])

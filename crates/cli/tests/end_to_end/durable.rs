@@ -11,17 +11,17 @@ use std::{
 use cli::local::LocalCluster;
 use quorate_client::Client;
 
-use crate::crashes::{EVERYBODY, Seen, Victim, active_on, record};
-use crate::world::{PATIENCE, World, bare_with};
+use crate::crashes::{ALL_SERVICES, SeenNonces, Victim, active_on, record};
+use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
 /// More steps than any process has in one run.
-const MOST_STEPS: usize = 80;
+const MAX_STEPS: usize = 80;
 /// The minimum number of durable steps that a payment takes at each participant.
-const LEAST_KILLS: usize = 3;
+const MIN_KILLS: usize = 3;
 /// A coordinator transaction takes several writes, so every third write still hits each one.
-const COORDINATORS_STEPS: usize = 3;
+const COORDINATOR_STRIDE: usize = 3;
 /// Guards against hangs; longer than any of these tests takes on a slow machine.
-const MOST_TIME: Duration = Duration::from_secs(600);
+const TEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns whether processes can be traced here, and reports a skip if not.
 pub(crate) fn can_trace() -> bool {
@@ -108,7 +108,7 @@ async fn settled(client: &Client, name: &str, what: &str, told_active: bool) -> 
 fn revive(victim: Victim, cluster: &mut LocalCluster) -> bool {
     let dead = cluster.check().is_err();
     if dead {
-        victim.bury(cluster);
+        victim.reap(cluster);
         victim.start(cluster);
     }
     dead
@@ -136,7 +136,7 @@ fn revive_after(tracer: Tracer, victim: Victim, cluster: &mut LocalCluster) -> b
     if !is_dying(victim.process(cluster)) {
         return revive(victim, cluster);
     }
-    victim.bury(cluster);
+    victim.reap(cluster);
     victim.start(cluster);
     true
 }
@@ -144,19 +144,19 @@ fn revive_after(tracer: Tracer, victim: Victim, cluster: &mut LocalCluster) -> b
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_generation_killed_at_any_write_is_active_everywhere_or_nowhere() {
     if can_trace() {
-        let end = tokio::time::timeout(MOST_TIME, key_generations());
+        let end = tokio::time::timeout(TEST_TIMEOUT, key_generations());
         end.await.expect("it ends");
     }
 }
 
 async fn key_generations() {
     let (mut cluster, _dir) =
-        bare_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
+        start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
     let mut outcomes = BTreeMap::new();
     for (victim, stride) in
-        [(Victim::Node(1), 1), (Victim::Node(3), 1), (Victim::Coordinator, COORDINATORS_STEPS)]
+        [(Victim::Node(1), 1), (Victim::Node(3), 1), (Victim::Coordinator, COORDINATOR_STRIDE)]
     {
-        for step in (1..=MOST_STEPS).step_by(stride) {
+        for step in (1..=MAX_STEPS).step_by(stride) {
             let what = format!("{victim:?} at write {step}");
             let name = format!("key-{}", outcomes.len());
             let client = cluster.client("operator").await.expect("an operator");
@@ -167,7 +167,7 @@ async fn key_generations() {
             });
             // Restart the victim at once, while the others are still waiting for it.
             let mut killed = false;
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + WAIT_TIMEOUT;
             while !creation.is_finished() {
                 assert!(Instant::now() < until, "{what}: the caller is never answered");
                 killed |= revive(victim, &mut cluster);
@@ -175,10 +175,13 @@ async fn key_generations() {
             }
             let told_active = creation.await.expect("no panic");
             killed |= revive_after(tracer, victim, &mut cluster);
-            cluster.connected(3).await.expect("all are back");
+            cluster.connected(3).await.expect("all nodes reconnect");
             let client = cluster.client("operator").await.expect("an operator");
             let active = settled(&client, &name, &what, told_active).await;
-            assert!(!told_active || active == 3, "{what}: a key reported as active must be active on all nodes");
+            assert!(
+                !told_active || active == 3,
+                "{what}: a key reported as active must be active on all nodes"
+            );
             outcomes.insert(name, (what, killed, active));
             if !killed {
                 break;
@@ -213,21 +216,21 @@ async fn a96_a_second_signer_killed_at_any_write_signs_once_and_reuses_no_nonce(
 
 async fn signatures(victim: Victim) {
     if can_trace() {
-        let end = tokio::time::timeout(MOST_TIME, killed_at_every_write(victim));
+        let end = tokio::time::timeout(TEST_TIMEOUT, killed_at_every_write(victim));
         end.await.expect("it ends");
     }
 }
 
 async fn killed_at_every_write(victim: Victim) {
-    let mut world = World::new(1_000_000_000, 1_000_000_000).await;
-    let mut seen = Seen::new();
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
+    let mut seen = SeenNonces::new();
     let (mut kills, mut payments) = (0_usize, 0_usize);
     let stride = match victim {
-        Victim::Coordinator => COORDINATORS_STEPS,
+        Victim::Coordinator => COORDINATOR_STRIDE,
         Victim::Node(_) => 1,
     };
     let (mut step, begun) = (1, Instant::now());
-    while step <= MOST_STEPS {
+    while step <= MAX_STEPS {
         let what = format!("{victim:?} at write {step}");
         let prepared = world.order(&format!("{victim:?}-{payments}"), 1000).await;
         let client = world.client.clone();
@@ -237,13 +240,13 @@ async fn killed_at_every_write(victim: Victim) {
         let _end = client.wait(prepared.id(), Duration::from_secs(2)).await;
         let killed = revive_after(tracer, victim, &mut world.cluster);
         kills += usize::from(killed);
-        world.cluster.connected(3).await.expect("all are back");
+        world.cluster.connected(3).await.expect("all nodes reconnect");
         world.client = world.cluster.client("client").await.expect("a client");
         let welcome = world.client.submit(&prepared).await;
         assert!(welcome.is_ok(), "{what}: the same bytes, again: {welcome:?}");
-        let end = world.client.wait(prepared.id(), PATIENCE).await;
+        let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
         assert!(end.is_ok(), "{what}: {end:?}");
-        let end = end.expect("it was looked at");
+        let end = end.expect("checked above");
         world.assert_signed(&end);
         record(&mut seen, &end);
         payments += 1;
@@ -255,14 +258,14 @@ async fn killed_at_every_write(victim: Victim) {
         let left_out = matches!(victim, Victim::Node(node) if !signers.contains(&u32::from(node)));
         if killed {
             step += stride;
-        } else if !left_out || kills >= LEAST_KILLS || begun.elapsed() > PATIENCE {
+        } else if !left_out || kills >= MIN_KILLS || begun.elapsed() > WAIT_TIMEOUT {
             break;
         }
     }
-    assert!(kills >= LEAST_KILLS, "only {kills} kills");
+    assert!(kills >= MIN_KILLS, "only {kills} kills");
     assert_eq!(seen.len(), payments, "a nonce for every payment");
     eprintln!("{kills} kills in {payments} payments");
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     world.cluster.start().await.expect("everything starts again");

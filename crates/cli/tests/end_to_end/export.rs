@@ -10,7 +10,7 @@ use cli::{local::LocalCluster, people, sample};
 use serde_json::Value;
 
 use crate::verbs::{ok, quorate};
-use crate::world::{PATIENCE, QUORATE};
+use crate::world::{QUORATE, WAIT_TIMEOUT};
 
 /// Standard output and error of a command that failed.
 fn said(output: &Output) -> String {
@@ -18,7 +18,7 @@ fn said(output: &Output) -> String {
 }
 
 /// Configures two export operators for a node and writes their keys to `root`.
-fn name_operators(root: &Path, node: u16) {
+fn configure_operators(root: &Path, node: u16) {
     let mut names = Vec::new();
     for number in 1..=2 {
         let key = people::generate_key().expect("randomness");
@@ -33,13 +33,13 @@ fn name_operators(root: &Path, node: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
+async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster =
         LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
     let root = cluster.layout().root().to_owned();
     for node in 1..=2 {
-        name_operators(&root, node);
+        configure_operators(&root, node);
     }
     cluster.start().await.expect("all services come up");
     let key = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
@@ -99,7 +99,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     assert_eq!(ok(&sign)["state"], "running");
     let begun = std::time::Instant::now();
     while !fetch("one.export").status.success() {
-        assert!(begun.elapsed() < PATIENCE, "node 1 gives its share");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "node 1 gives its share");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }
     let open = |file: &str, out: &str| {

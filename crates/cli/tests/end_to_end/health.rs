@@ -21,7 +21,7 @@ use serde_json::Value;
 use self::postgres::Instance;
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, QUORATE, World},
+    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
@@ -80,7 +80,7 @@ impl Checks {
             || "quorate_payments_ready".to_owned(),
             |reason| format!("quorate_payments_blocked{{reason=\"{reason}\"}}"),
         );
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let found = (
                 self.http_status("/v1/health"),
@@ -156,10 +156,10 @@ fn edit(path: &Path, change: impl FnOnce(String) -> String) {
     fs::write(path, change(text)).expect("written");
 }
 
-async fn pay(world: &mut World, name: &str) {
+async fn pay(world: &mut TestCluster, name: &str) {
     let prepared = world.order(name, 1_000).await;
     world.client.submit(&prepared).await.expect("accepted");
-    let end = world.client.wait(prepared.id(), PATIENCE).await;
+    let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
     world.assert_signed(&end.expect("signed"));
 }
 
@@ -171,16 +171,16 @@ async fn payments_are_blocked_while_administration_stays_reachable() {
     cluster.configure_coordinator(limit).expect("written");
     cluster.start().await.expect("all services come up");
     checks.until_blocked_by(Some("no_policy")).await;
-    let mut world = World::of(cluster, dir, LIMITS).await;
+    let mut world = TestCluster::of(cluster, dir, LIMITS).await;
     checks.until_blocked_by(None).await;
 
     checks.run("node drain 1");
-    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.crash_node(2).expect("the process was running");
     checks.until_blocked_by(Some("no_quorum")).await;
     checks.run("node resume 1");
     checks.until_blocked_by(None).await;
     world.cluster.start_node(2).expect("it starts");
-    world.cluster.connected(3).await.expect("all are back");
+    world.cluster.connected(3).await.expect("all nodes reconnect");
 
     let signed_by = |name| format!("--person {name} --credential key --key people/{name}.key");
     checks.run(&format!("freeze {}", signed_by("alice")));
@@ -211,7 +211,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
     let moved = format!("\"{}/coordinator.db\"", store.0.path().display());
     edit(&cluster.layout().coordinator_config(), |text| text.replace("\"coordinator.db\"", &moved));
     cluster.start().await.expect("all services come up");
-    let mut world = World::of(cluster, dir, LIMITS).await;
+    let mut world = TestCluster::of(cluster, dir, LIMITS).await;
     checks.until_blocked_by(None).await;
 
     // Both failures are reported, and clear again, without any payment attempt.
@@ -229,7 +229,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
 }
 
 /// A cluster on two servers. The standby comes first in the URL.
-async fn on_postgres(primary: &Instance, standby: &Instance) -> (World, Checks) {
+async fn on_postgres(primary: &Instance, standby: &Instance) -> (TestCluster, Checks) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = ClusterInitArgs {
         dir: dir.path().join("c"),
@@ -250,7 +250,7 @@ async fn on_postgres(primary: &Instance, standby: &Instance) -> (World, Checks) 
     let mut cluster = cluster.expect("a cluster");
     let checks = Checks::enable(&cluster);
     cluster.start().await.expect("all services come up");
-    (World::of(cluster, dir, LIMITS).await, checks)
+    (TestCluster::of(cluster, dir, LIMITS).await, checks)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -277,7 +277,7 @@ async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
     standby.run("pg_ctl", "-w promote");
     checks.until_blocked_by(None).await;
     world.client.submit(&refused).await.expect("accepted");
-    let end = world.client.wait(refused.id(), PATIENCE).await;
+    let end = world.client.wait(refused.id(), WAIT_TIMEOUT).await;
     world.assert_signed(&end.expect("signed"));
     // The former primary does not have this request, so readers must have moved too.
     world.client.fetch(refused.id()).await.expect("stored");

@@ -19,13 +19,13 @@ use quorate_proto::v1::{
     FailureCode, InstallPolicy, Order, coordinator_frame::Body as Ask, node_frame::Body as Answer,
 };
 
-use crate::world::{PATIENCE, World};
+use crate::world::{TestCluster, WAIT_TIMEOUT};
 
 const NODES: [u32; 3] = [1, 2, 3];
 
-pub(crate) async fn take_over(world: &mut World) -> Rogue {
+pub(crate) async fn take_over(world: &mut TestCluster) -> Rogue {
     let address = world.cluster.made().cluster.coordinator.addr.parse().expect("an address");
-    world.cluster.crash_coordinator().expect("it ran");
+    world.cluster.crash_coordinator().expect("the process was running");
     let id = &world.cluster.made().cluster.cluster_id;
     let rogue = Rogue::start(world.cluster.layout(), id, address).await.expect("the port");
     rogue.connected(&NODES, Duration::from_secs(20)).await.expect("the nodes dial it");
@@ -33,7 +33,11 @@ pub(crate) async fn take_over(world: &mut World) -> Rogue {
 }
 
 /// Signs two approvers' decisions on a request that the real coordinator knows.
-async fn approvals(world: &World, prepared: &Prepared, decision: Decision) -> Vec<SignedStatement> {
+async fn approvals(
+    world: &TestCluster,
+    prepared: &Prepared,
+    decision: Decision,
+) -> Vec<SignedStatement> {
     let review = world.client.review(prepared.id()).await.expect("a review");
     ["alice", "bob"]
         .into_iter()
@@ -54,9 +58,9 @@ fn assert_refused(what: &str, reactions: &BTreeMap<u32, Reaction>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
+async fn a85_a_compromised_coordinator_gets_no_share_outside_the_policy() {
     // Anything above 1000 lamports needs two approvals and a one-second time lock.
-    let mut world = World::new(1_000_000, 1000).await;
+    let mut world = TestCluster::new(1_000_000, 1000).await;
     let approved = world.order("approved", 5000).await;
     let other = world.order("other", 5001).await;
     let silent = world.order("silent", 5002).await;
@@ -117,7 +121,7 @@ async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
 }
 
 /// A coordinator relays governance actions but cannot authorise them.
-async fn governance(world: &World, rogue: &Rogue) {
+async fn governance(world: &TestCluster, rogue: &Rogue) {
     let text = std::fs::read(world.cluster.layout().policy()).expect("the policy");
     let mut loosened = String::from_utf8(text.clone()).expect("text");
     loosened = loosened.replace("max = \"1000000\"", "max = \"9000000000\"");
@@ -169,7 +173,7 @@ async fn governance(world: &World, rogue: &Rogue) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a44_the_same_commitments_never_sign_twice() {
     use quorate_proto::v1::{Prepare, Sign};
-    let mut world = World::new(1_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let first = world.order("first", 1000).await;
     let second = world.order("second", 1001).await;
     let rogue = take_over(&mut world).await;
@@ -221,7 +225,7 @@ async fn a44_the_same_commitments_never_sign_twice() {
     drop(world.cluster.crash_node(1));
     world.cluster.start_node(1).expect("started");
     rogue.connected(&[2], Duration::from_secs(20)).await.expect("node 2");
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + WAIT_TIMEOUT;
     let answer = loop {
         // The node's old link may still appear to be up until it reconnects.
         match rogue.ask(1, sign(&first, 3)).await {

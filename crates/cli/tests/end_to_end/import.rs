@@ -53,14 +53,14 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         cluster.crash_node(index).expect("it stops");
     }
     // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all are missed");
+    cluster.connected(0).await.expect("all nodes disconnect");
     for index in cluster.indexes() {
         let file = root.join(format!("node-{index}/node.toml"));
         let text = fs::read_to_string(&file).expect("a configuration");
         fs::write(&file, format!("import = \"old-1 {public_key}\"\n{text}")).expect("written");
         cluster.start_node(index).expect("it starts");
     }
-    cluster.connected(3).await.expect("all are back");
+    cluster.connected(3).await.expect("all nodes reconnect");
     let done = ok(&import("old-1", &[]));
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
@@ -87,14 +87,14 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         cluster.crash_node(index).expect("it stops");
     }
     // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all are missed");
+    cluster.connected(0).await.expect("all nodes disconnect");
     for index in cluster.indexes() {
         let file = root.join(format!("node-{index}/node.toml"));
         let text = fs::read_to_string(&file).expect("a configuration");
         fs::write(&file, text.replacen("old-1 ", "tap ", 1)).expect("written");
         cluster.start_node(index).expect("it starts");
     }
-    cluster.connected(3).await.expect("all are back");
+    cluster.connected(3).await.expect("all nodes reconnect");
     let args = ["key", "import", "tap", "--scheme", "bip340", "--json"];
     let internal = account.public_key.x_only_public_key().0;
     let address = Address::p2tr(&curve, internal, None, KnownHrp::Mainnet).to_string();

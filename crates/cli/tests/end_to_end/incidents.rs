@@ -5,9 +5,9 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 
 use crate::{
-    receipts::{approvers, left},
+    receipts::{approvers, expect_exit},
     verbs::{ok, quorate},
-    world::{PATIENCE, World},
+    world::{TestCluster, WAIT_TIMEOUT},
 };
 
 const CONFIGS: [&str; 4] =
@@ -29,13 +29,13 @@ fn texts(dir: &Path, ending: Option<&str>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed() {
-    let mut world = World::new(1_000_000, 100_000).await;
+async fn a_bundle_collects_evidence_lists_gaps_and_is_tamper_evident() {
+    let mut world = TestCluster::new(1_000_000, 100_000).await;
     let dir = world.cluster.layout().root().to_owned();
     let run = |parts: &[&[&str]]| quorate(&dir, &parts.concat());
     let prepared = world.order("small", 7).await;
-    world.client.submit(&prepared).await.expect("taken in");
-    world.client.wait(prepared.id(), PATIENCE).await.expect("released");
+    world.client.submit(&prepared).await.expect("accepted");
+    world.client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("released");
     let id = prepared.id().to_string();
 
     let start = [
@@ -48,7 +48,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         "counsel, +1 555 0100",
         "--reason",
     ];
-    left(&run(&[&start, &["two\nlines"]]), 2);
+    expect_exit(&run(&[&start, &["two\nlines"]]), 2);
     let told = ok(&run(&[&start, &["an unknown payment", "--json"]]));
     let due = |task: &Value| {
         task["due_ms"].as_u64().expect("a time") - told["opened_ms"].as_u64().expect("a time")
@@ -57,7 +57,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         told["tasks"].as_array().expect("a list").iter().map(|task| due(task) / 3_600_000),
     );
     assert!(hours.contains(&72) && hours.ends_with(&[90 * 24]), "{hours:?}");
-    left(&run(&[&start, &["again"]]), 3);
+    expect_exit(&run(&[&start, &["again"]]), 3);
     assert_eq!(ok(&run(&[&["cluster", "status", "--json"]]))["frozen"], false);
 
     let bundle = ["incident", "bundle", "case", "--json"];
@@ -81,7 +81,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         .args(["-c", "--strict", "SHA256SUMS"])
         .current_dir(&first)
         .output();
-    left(&sums.expect("sha256sum"), 0);
+    expect_exit(&sums.expect("sha256sum"), 0);
     let (all, secrets) = (texts(&first, None).concat(), texts(&dir, Some("key")));
     assert!(secrets.len() > 8, "the cluster's keys were found");
     for line in secrets.iter().flat_map(|text| text.lines()).filter(|line| line.len() > 40) {
@@ -91,10 +91,10 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let told = ok(&verify("case/bundle-1", &["--json"]));
     assert_eq!(told["receipts"], 1, "{told}");
     let doubted = verify("case/bundle-1", &["--distrust", "1,2"]);
-    assert!(left(&doubted, 11).contains("that you distrust"));
+    assert!(expect_exit(&doubted, 11).contains("that you distrust"));
     // On a busy machine the coordinator's last entries may not be cosigned in time.
     let unproven = told["unproven"].as_u64().expect("a number");
-    left(&verify("case/bundle-1", &["--cluster", "case/bundle-1/cluster.toml"]), 3);
+    expect_exit(&verify("case/bundle-1", &["--cluster", "case/bundle-1/cluster.toml"]), 3);
 
     // An entry found in two sources appears once.
     let timeline =
@@ -140,37 +140,40 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         logs.find(|path| path.to_string_lossy().contains("/logs/node-1-")).expect("a node's log");
     let text = fs::read_to_string(&log).expect("its lines");
     fs::write(&log, text.replacen(r#"\"at_ms\":1"#, r#"\"at_ms\":2"#, 1)).expect("written");
-    assert!(left(&verify("case/bundle-1", &[]), 10).contains("was changed"));
+    assert!(expect_exit(&verify("case/bundle-1", &[]), 10).contains("was changed"));
     let timeline = || run(&[&["incident", "timeline", "case/bundle-1"]]);
-    assert!(left(&timeline(), 10).contains("was changed"));
+    assert!(expect_exit(&timeline(), 10).contains("was changed"));
     let anew = "cut -c67- SHA256SUMS | xargs sha256sum >../sums && mv ../sums SHA256SUMS";
-    left(&Command::new("sh").args(["-c", anew]).current_dir(&first).output().expect("a shell"), 0);
-    assert!(left(&timeline(), 0).contains(&format!("; {} marked ?", unproven + 1)));
-    assert!(left(&verify("case/bundle-1", &[]), 10).contains("not the signer's signature"));
+    expect_exit(
+        &Command::new("sh").args(["-c", anew]).current_dir(&first).output().expect("a shell"),
+        0,
+    );
+    assert!(expect_exit(&timeline(), 0).contains(&format!("; {} marked ?", unproven + 1)));
+    assert!(expect_exit(&verify("case/bundle-1", &[]), 10).contains("not the signer's signature"));
     fs::write(first.join("more"), "").expect("written");
-    assert!(left(&verify("case/bundle-1", &[]), 10).contains("more was added"));
+    assert!(expect_exit(&verify("case/bundle-1", &[]), 10).contains("more was added"));
     fs::remove_file(&log).expect("removed");
-    assert!(left(&verify("case/bundle-1", &[]), 10).contains("is missing"));
+    assert!(expect_exit(&verify("case/bundle-1", &[]), 10).contains("is missing"));
     for pipe in [log, first.join("SHA256SUMS")] {
         let _absent = fs::remove_file(&pipe);
-        left(&Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"), 0);
+        expect_exit(&Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"), 0);
         for output in [verify("case/bundle-1", &[]), timeline()] {
-            assert!(left(&output, 10).contains("is not a regular file"));
+            assert!(expect_exit(&output, 10).contains("is not a regular file"));
         }
     }
 
-    world.cluster.crash_coordinator().expect("it ran");
+    world.cluster.crash_coordinator().expect("the process was running");
     let dora = ["--person", "dora", "--credential", "key", "--ssh", "--log", "node-2/audit"];
     let told = ok(&run(&[&bundle, &dora, &CONFIGS]));
     assert!(told["entries"].as_u64() > Some(3) && told["signed"] == false, "{told}");
     assert!(told["missing"].to_string().contains("requests, receipts"), "{told}");
-    assert!(left(&verify("case/bundle-2", &[]), 11).contains("it is unsigned"));
+    assert!(expect_exit(&verify("case/bundle-2", &[]), 11).contains("it is unsigned"));
     if let Some(approver) = approvers::ssh("dora", "ed25519", &dir.join("dora")) {
         approvers::ssh_sign(&dir.join("dora"), &dir.join("case/bundle-2/SHA256SUMS"));
-        assert!(left(&verify("case/bundle-2", &[]), 11).contains("--policy"));
+        assert!(expect_exit(&verify("case/bundle-2", &[]), 11).contains("--policy"));
         let mut sample = world.cluster.made().sample.clone();
         sample.people.push(approver.person);
         fs::write(dir.join("own.toml"), sample.render()).expect("written");
-        left(&verify("case/bundle-2", &["--policy", "own.toml"]), 0);
+        expect_exit(&verify("case/bundle-2", &["--policy", "own.toml"]), 0);
     }
 }

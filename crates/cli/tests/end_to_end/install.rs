@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, QUORATE, bare},
+    world::{QUORATE, WAIT_TIMEOUT, start_cluster},
 };
 
 /// A temporary directory with a new cluster in `c`.
@@ -61,7 +61,7 @@ impl Supervised {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("notify");
         let socket = UnixDatagram::bind(&path).expect("a socket");
-        socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
         let child = Command::new(QUORATE)
             .args([role, "run", "--stop-on-eof", "--config"])
             .arg(config)
@@ -108,7 +108,7 @@ impl Supervised {
 }
 
 #[test]
-fn installed_services_run_from_their_two_folders_and_tell_systemd() {
+fn installed_services_use_their_config_and_state_directories_and_notify_systemd() {
     let home = cluster();
     let home = home.path().canonicalize().expect("a folder");
     fs::create_dir(home.join("c/node-2/evidence")).expect("a folder");
@@ -197,7 +197,7 @@ fn install_reads_and_creates_no_file_outside_the_directory() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_installed_stays_as_it_is() {
+fn a_failed_install_changes_nothing() {
     let home = cluster();
     let home = home.path();
     refused(&install(home, "c", &[]), 3, "neither a node.toml nor");
@@ -218,16 +218,16 @@ fn a_folder_that_cannot_be_installed_stays_as_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_shared_public_files_gets_its_own_copies() {
-    let (mut cluster, home) = bare().await;
-    cluster.crash_node(1).expect("it ran");
-    cluster.connected(2).await.expect("it is away");
+    let (mut cluster, home) = start_cluster().await;
+    cluster.crash_node(1).expect("the process was running");
+    cluster.connected(2).await.expect("the node disconnects");
     ok(&install(home.path(), "c/node-1", &[]));
     let config = home.path().join("etc/node-1/node.toml");
     let text = fs::read_to_string(&config).expect("a configuration");
     assert!(!text.contains("\"../"), "{text}");
     let node = Supervised::start("node", &config);
     node.runs();
-    cluster.connected(3).await.expect("it is back");
+    cluster.connected(3).await.expect("the node reconnects");
     node.stop();
 }
 
@@ -240,7 +240,7 @@ fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
     let enroll = |dir: &Path, from: &str| {
         let dir = dir.join("c");
         let usual = ["node", "enroll", "--json", "--minority-threshold"];
-        let dir = dir.to_str().expect("plain");
+        let dir = dir.to_str().expect("a UTF-8 path");
         quorate(home, &[&usual[..], &["--dir", dir, "--from", from]].concat())
     };
     refused(&enroll(other.path(), "host/identity.toml"), 3, "another cluster");

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::{orders::run, world::bare};
+use crate::{orders::run, world::start_cluster};
 
 fn run_line(dir: &Path, line: &str) -> (i32, Value) {
     let (code, reply, _) = run(dir, &line.split(' ').collect::<Vec<_>>());
@@ -32,7 +32,7 @@ fn listed(dir: &Path) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refresh_has_proofs_and_the_active_share_cannot_be_erased() {
-    let (mut cluster, _dir) = bare().await;
+    let (mut cluster, _dir) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     cluster.create_key("hot").await.expect("a key");
     assert_eq!(listed(&dir)["requires_proofs"], false);
@@ -56,7 +56,7 @@ async fn a_refresh_has_proofs_and_the_active_share_cannot_be_erased() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_coordinator_skips_a_refused_row_and_learns_the_chain_from_the_nodes() {
-    let (mut cluster, _dir) = bare().await;
+    let (mut cluster, _dir) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     cluster.create_key("hot").await.expect("a key");
     refresh(&dir);

@@ -7,15 +7,15 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::initiator::{InitiatorKey, KeyError, Signing};
 use quorate_client::{Error, Fix, Signer};
 
-use crate::world::{WALLET, World};
+use crate::world::{TestCluster, WALLET};
 
 /// Answers from another task, with a signature or with the configured error.
-struct Service {
+struct MockKeyService {
     public: [u8; 32],
     key: Result<SigningKey, KeyError>,
 }
 
-impl InitiatorKey for Service {
+impl InitiatorKey for MockKeyService {
     fn public_key(&self) -> [u8; 32] {
         self.public
     }
@@ -28,11 +28,11 @@ impl InitiatorKey for Service {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_service_initiates_a_payment_and_its_failures_use_nothing_up() {
-    let mut world = World::new(1_000_000, 100_000).await;
+async fn a_key_service_initiates_a_payment_and_its_failures_create_no_request() {
+    let mut world = TestCluster::new(1_000_000, 100_000).await;
     let (raw, public) = (world.raw(1_000), world.initiator.verifying_key().to_bytes());
     let pay = async |key| {
-        let service = Arc::new(Service { public, key });
+        let service = Arc::new(MockKeyService { public, key });
         let signer = Signer::new_with(world.client.clone(), WALLET, INITIATOR, service).await;
         signer.expect("a wallet").sign(raw.clone()).await
     };

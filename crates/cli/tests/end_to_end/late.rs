@@ -6,22 +6,22 @@ use cli::{people, sample, verbs::request::transfer};
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
 use quorate_policy::{approval::Decision, solana};
 
-use crate::world::{PATIENCE, PAYEE, QUORATE, WALLET, World};
+use crate::world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET};
 
 /// An amount that needs two approvals and a one-second time lock.
 const LARGE: u64 = 5_000;
 
-async fn ask(world: &World, name: &str) -> Prepared {
+async fn ask(world: &TestCluster, name: &str) -> Prepared {
     let from = world.key.solana().expect("a solana key");
     let raw = transfer(from, PAYEE, LARGE, solana::OPEN).expect("a transfer");
     let order = Order::new(WALLET, raw, name, sample::INITIATOR);
     let prepared = world.client.prepare(&order, &world.initiator).await;
-    let prepared = prepared.expect("a good order");
-    world.client.submit(&prepared).await.expect("taken in");
+    let prepared = prepared.expect("a valid request");
+    world.client.submit(&prepared).await.expect("accepted");
     prepared
 }
 
-async fn approve(world: &World, prepared: &Prepared) {
+async fn approve(world: &TestCluster, prepared: &Prepared) {
     let review = world.client.review(prepared.id()).await.expect("a review");
     for person in ["alice", "bob"] {
         let common =
@@ -34,8 +34,8 @@ async fn approve(world: &World, prepared: &Prepared) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
-    let world = World::new(1_000_000, 1_000).await;
+async fn a_backend_supplies_the_blockhash_after_approval() {
+    let world = TestCluster::new(1_000_000, 1_000).await;
     let prepared = ask(&world, "late").await;
     let (id, key) = (prepared.id(), &world.initiator);
 
@@ -51,7 +51,7 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
                 key: &key,
                 recent: || std::future::ready(Ok([6; 32])),
             };
-            client.wait_completing(id, PATIENCE, |_| (), completion).await
+            client.wait_completing(id, WAIT_TIMEOUT, |_| (), completion).await
         })
     };
     approve(&world, &prepared).await;
@@ -63,7 +63,7 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
     assert!(matches!(second, Err(Error::Fix(Fix::Conflict { .. }))), "{second:?}");
 }
 
-fn quorate(world: &World, args: &[&str]) -> Output {
+fn quorate(world: &TestCluster, args: &[&str]) -> Output {
     let layout = world.cluster.layout();
     std::process::Command::new(QUORATE)
         .args(["--cluster"])
@@ -73,7 +73,7 @@ fn quorate(world: &World, args: &[&str]) -> Output {
         .expect("the command runs")
 }
 
-fn program(world: &World, name: &str, body: &str) -> PathBuf {
+fn program(world: &TestCluster, name: &str, body: &str) -> PathBuf {
     let path = world.cluster.layout().initiator_key().with_file_name(name);
     std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).expect("written");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("chmod");
@@ -81,8 +81,8 @@ fn program(world: &World, name: &str, body: &str) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_asks_a_program_for_the_blockhash() {
-    let world = World::new(1_000_000, 1_000).await;
+async fn the_cli_gets_the_blockhash_from_a_program() {
+    let world = TestCluster::new(1_000_000, 1_000).await;
     let hash = bs58::encode([8; 32]).into_string();
     let source = program(&world, "blockhash.sh", &format!("echo {hash}"));
     let key = world.cluster.layout().initiator_key();

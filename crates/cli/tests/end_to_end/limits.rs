@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::{State, Status};
 
-use crate::world::{PATIENCE, World};
+use crate::world::{TestCluster, WAIT_TIMEOUT};
 
 /// The 24-hour limit, fees included.
 const DAILY: u64 = 3_000_000_000;
@@ -13,9 +13,9 @@ const FEE: u64 = 5_000;
 const PAYMENTS: u32 = 60;
 
 /// A deterministic random number generator (SplitMix64).
-struct Dice(u64);
+struct SplitMix64(u64);
 
-impl Dice {
+impl SplitMix64 {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -26,7 +26,7 @@ impl Dice {
 
 /// Returns the amount after `ask for at most` in the remedies for a denied payment, or 0 if there
 /// is none.
-fn passes(told: &Status) -> u64 {
+fn suggested_max(told: &Status) -> u64 {
     let remedies = told.reasons.iter().map(|reason| reason.remedy.as_str());
     let figures = remedies.filter_map(|remedy| {
         let (_, rest) = remedy.split_once("ask for at most ")?;
@@ -36,7 +36,7 @@ fn passes(told: &Status) -> u64 {
     figures.min().unwrap_or(0)
 }
 
-impl World {
+impl TestCluster {
     /// Explains a payment of `lamports`, fee included.
     async fn explained(&mut self, name: &str, lamports: u64) -> Status {
         let prepared = self.order(name, lamports - FEE).await;
@@ -45,36 +45,36 @@ impl World {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_explain_says_of_a_payment_is_what_happens() {
-    let mut world = World::new(DAILY, 2 * DAILY).await;
-    let (mut dice, mut left, mut away) = (Dice(7), DAILY, None);
+async fn explain_predicts_the_outcome_of_a_payment() {
+    let mut world = TestCluster::new(DAILY, 2 * DAILY).await;
+    let (mut rng, mut left, mut away) = (SplitMix64(7), DAILY, None);
     let mut seen = BTreeSet::new();
     for number in 0..PAYMENTS {
-        if dice.below(4) == 0 {
+        if rng.below(4) == 0 {
             away = match away {
                 None => {
-                    let node = u16::try_from(dice.below(3)).expect("small") + 1;
+                    let node = u16::try_from(rng.below(3)).expect("small") + 1;
                     world.cluster.crash_node(node).expect("it is killed");
                     world.cluster.connected(2).await.expect("two are left");
                     Some(node)
                 }
                 Some(node) => {
                     world.cluster.start_node(node).expect("it starts");
-                    world.cluster.connected(3).await.expect("it is back");
+                    world.cluster.connected(3).await.expect("the node reconnects");
                     None
                 }
             };
         }
         // Amounts usually scale with the remaining quota, and occasionally with the whole limit.
-        let most = if dice.below(8) == 0 { DAILY } else { left };
-        let lamports = FEE + 1 + dice.below(most / 4 * 5 + 1);
+        let most = if rng.below(8) == 0 { DAILY } else { left };
+        let lamports = FEE + 1 + rng.below(most / 4 * 5 + 1);
         let what = format!("payment {number}: {lamports} of {left}, without {away:?}");
 
         let prepared = world.order(&format!("day-{number}"), lamports - FEE).await;
         let told = world.client.explain(&prepared).await.expect("explained");
         let mut end = world.client.submit(&prepared).await.expect("an answer");
         if !end.state.has_ended() {
-            let released = world.client.wait(prepared.id(), PATIENCE).await;
+            let released = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
             end = released.expect(&what).status().clone();
         }
         let denied = told.state == State::Denied;
@@ -86,7 +86,7 @@ async fn what_explain_says_of_a_payment_is_what_happens() {
             continue;
         }
         // The suggested amount is the largest that passes.
-        let most = passes(&told);
+        let most = suggested_max(&told);
         assert!(most < lamports && most <= left, "{what}: {}", told.why());
         if most > FEE {
             let fits = world.explained(&format!("fits-{number}"), most).await;

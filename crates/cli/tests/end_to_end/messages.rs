@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::{
     verbs::{ok, quorate},
-    world::bare,
+    world::start_cluster,
 };
 
 const ETHER: u64 = 1_000_000_000_000_000_000;
@@ -67,8 +67,8 @@ fn submit(dir: &Path, wallet: &str, what: [&str; 2]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
-    let (cluster, _dir) = bare().await;
+async fn safe_confirmations_and_text_messages_are_signed() {
+    let (cluster, _dir) = start_cluster().await;
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
     let ed25519 = cluster.create_key("solana").await.expect("a key");
     let mut sample = cluster.made().sample.clone();

@@ -19,10 +19,10 @@ use cli::{
 use quorate_core::identity::ExchangeKey;
 use quorate_policy::statement::{Freeze, Statement};
 
-use self::replay::{COSIGNING, Moment, SINK, assert_alerts, assert_all_alerts, promtool};
+use self::replay::{COSIGNING, MetricsSnapshot, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::{
     hostile::take_over,
-    world::{PATIENCE, QUORATE, World},
+    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };
 
 /// The daily limit in lamports.
@@ -38,12 +38,12 @@ fn repository() -> PathBuf {
 }
 
 /// A cluster with a key, and its metrics ports.
-struct Watched {
-    world: World,
+struct MonitoredCluster {
+    world: TestCluster,
     ports: MetricsPorts,
 }
 
-impl Watched {
+impl MonitoredCluster {
     async fn start() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
@@ -57,15 +57,15 @@ impl Watched {
         let sink = "[sink.copy]\nkind = \"file\"\npath = \"copy.jsonl\"\n";
         cluster.configure_coordinator(sink).expect("written");
         cluster.start().await.expect("all services come up");
-        let world = World::of(cluster, dir, (LIMIT, LARGE)).await;
+        let world = TestCluster::of(cluster, dir, (LIMIT, LARGE)).await;
         Self { world, ports }
     }
 
     /// Returns the first snapshot that satisfies `holds`.
-    async fn when(&self, holds: impl Fn(&Moment) -> bool) -> Moment {
-        let until = Instant::now() + PATIENCE;
+    async fn when(&self, holds: impl Fn(&MetricsSnapshot) -> bool) -> MetricsSnapshot {
+        let until = Instant::now() + WAIT_TIMEOUT;
         loop {
-            let moment = Moment::take(&self.ports).await;
+            let moment = MetricsSnapshot::take(&self.ports).await;
             if holds(&moment) {
                 return moment;
             }
@@ -76,8 +76,8 @@ impl Watched {
 
     async fn pay(&mut self, name: &str, lamports: u64) {
         let prepared = self.world.order(name, lamports).await;
-        self.world.client.submit(&prepared).await.expect("taken in");
-        let end = self.world.client.wait(prepared.id(), PATIENCE).await;
+        self.world.client.submit(&prepared).await.expect("accepted");
+        let end = self.world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
         self.world.assert_signed(&end.expect("signed"));
     }
 
@@ -111,7 +111,7 @@ impl Watched {
 }
 
 /// Returns, for each witness of a service's log, the number of entries that it has not cosigned.
-fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
+fn uncosigned(now: &MetricsSnapshot, instance: &str) -> Vec<f64> {
     let own = format!("instance=\"{instance}\"");
     let entries = now.sum("quorate_audit_entries", &[&own]);
     let witnesses = ["1", "2", "3"].into_iter().filter(|node| *node != instance);
@@ -120,7 +120,7 @@ fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
 }
 
 /// Returns whether all three witnesses of each log report holding all of its entries.
-fn is_held(now: &Moment) -> bool {
+fn is_held(now: &MetricsSnapshot) -> bool {
     let series = now.series.keys();
     let mut logs = series.filter(|series| replay::name_of(series) == "quorate_audit_own_log");
     logs.all(|series| {
@@ -132,7 +132,7 @@ fn is_held(now: &Moment) -> bool {
 }
 
 /// Returns whether all entries are cosigned and delivered to the working sink.
-fn is_passed_on(now: &Moment) -> bool {
+fn is_cosigned_and_delivered(now: &MetricsSnapshot) -> bool {
     let services = ["coordinator", "1", "2", "3"].into_iter();
     let mut all = services.flat_map(|instance| uncosigned(now, instance));
     all.all(|entries| entries == 0.0)
@@ -141,7 +141,7 @@ fn is_passed_on(now: &Moment) -> bool {
 }
 
 /// Returns whether all nodes are connected and up to date with the coordinator.
-fn is_settled(now: &Moment) -> bool {
+fn is_settled(now: &MetricsSnapshot) -> bool {
     now.sum("quorate_spare_nodes", &[]) == 1.0
         && now.sum("quorate_policy_version", &[]) == 4.0
         && now.sum("quorate_coordinators_connected", &[]) == 3.0
@@ -150,20 +150,20 @@ fn is_settled(now: &Moment) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
+async fn each_failure_fires_exactly_its_alerts() {
     if Command::new("promtool").arg("--version").output().is_err() {
         crate::skip::report("promtool", "install the package prometheus");
         return;
     }
-    let mut watched = Watched::start().await;
+    let mut watched = MonitoredCluster::start().await;
     let config = watched.world.cluster.layout().node_config(1);
     let checked = Command::new(QUORATE).arg("check-config").arg(config).output();
     let said = checked.expect("it runs").stdout;
     assert!(String::from_utf8_lossy(&said).contains("a valid node configuration"));
     let fresh = watched.when(is_settled).await;
     watched.pay("first", 1_000).await;
-    let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);
-    let shares = |now: &Moment| now.sum("quorate_sign_calls_total", &["\"ok\""]);
+    let released = |now: &MetricsSnapshot| now.sum("quorate_requests_ended_total", &["released"]);
+    let shares = |now: &MetricsSnapshot| now.sum("quorate_sign_calls_total", &["\"ok\""]);
     let paid = watched.when(|now| released(now) == 1.0 && shares(now) >= 2.0).await;
     assert_eq!(paid.sum("quorate_signer_turns_total", &["signed"]), 2.0);
     assert_alerts(&fresh, &paid, &[]);
@@ -174,7 +174,9 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     assert_alerts(&paid, &paid.hours_later(2), &["QuorateBackupMissing"]);
     watched.back_up();
     let saved = watched
-        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_passed_on(now))
+        .when(|now| {
+            now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_cosigned_and_delivered(now)
+        })
         .await;
     assert_all_alerts(&saved, &saved.hours_later(2), &[]);
     // The certificates are valid for a week.
@@ -185,7 +187,8 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     let calm = watched.when(is_settled).await;
     watched.pay("second", LARGE / 100 * 95).await;
     watched.pay("third", LARGE / 100 * 95).await;
-    let used = |now: &Moment| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
+    let used =
+        |now: &MetricsSnapshot| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
     let spent = watched.when(|now| used(now) > 0.94).await;
     assert_alerts(&calm, &spent, &[SPENT]);
     let (code, said) = watched.status(&["--nagios"]);
@@ -196,13 +199,16 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     a_freeze_and_a_crash(watched, &spent).await;
 }
 
-async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Moment) {
+async fn a_coordinator_asks_without_approvals(
+    watched: &mut MonitoredCluster,
+    before: &MetricsSnapshot,
+) {
     let large = watched.world.order("large", LARGE + 1).await;
     let rogue = take_over(&mut watched.world).await;
     let key = (&watched.world.key.id, 0);
     let reactions = rogue.sign(&[1, 2], key, large.as_bytes(), &[], &[]).await;
     assert!(reactions.expect("answers").values().all(Reaction::is_refusal));
-    let refused = |now: &Moment| {
+    let refused = |now: &MetricsSnapshot| {
         now.sum("quorate_sign_calls_total", &["unapproved"]) == 2.0
             && uncosigned(now, "1").iter().all(|entries| *entries > 0.0)
             && now.sum("quorate_coordinators_connected", &[]) == 3.0
@@ -213,16 +219,17 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     let alerts = [&["QuorateHostDown", "QuorateNodeRefused"][..], &COSIGNING].concat();
     assert_all_alerts(before, &after, &alerts);
     watched.world.cluster.start_coordinator().expect("it starts");
-    watched.world.cluster.connected(3).await.expect("all are back");
+    watched.world.cluster.connected(3).await.expect("all nodes reconnect");
 }
 
-async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
+async fn a_freeze_and_a_crash(mut watched: MonitoredCluster, before: &MetricsSnapshot) {
     let cluster = &watched.world.cluster;
     let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
     let freeze = cluster.sign("alice", &Statement::Freeze(Freeze { common }));
     let operator = cluster.client("operator").await.expect("a client");
     operator.freeze(&freeze.expect("signed")).await.expect("frozen");
-    let is_frozen = |now: &Moment| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
+    let is_frozen =
+        |now: &MetricsSnapshot| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
     let frozen = watched.when(is_frozen).await;
     assert_alerts(before, &frozen, &["QuorateFrozen", SPENT]);
     let (code, said) = watched.status(&["--nagios"]);
@@ -230,7 +237,7 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     assert!(said.starts_with("QUORATE CRITICAL - signing is frozen"), "{said}");
     assert_eq!(watched.status(&[]).0, Some(0), "scripts rely on it");
 
-    watched.world.cluster.crash_node(3).expect("it ran");
+    watched.world.cluster.crash_node(3).expect("the process was running");
     let short = watched.when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0).await;
     let alerts =
         ["QuorateFrozen", "QuorateHostDown", "QuorateNoNodeToSpare", "QuorateNodeAway", SPENT];
@@ -253,14 +260,14 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     let seal = format!("[seal]\nprobe_interval = \"1s\"\n{seal}");
     cluster.configure_nodes(&seal).expect("written");
     cluster.start_node(3).expect("it starts");
-    cluster.connected(3).await.expect("all are back");
-    let is_known = |now: &Moment| {
+    cluster.connected(3).await.expect("all nodes reconnect");
+    let is_known = |now: &MetricsSnapshot| {
         now.sum("quorate_coordinators_connected", &[]) == 3.0
             && now.sum("quorate_node_round_trip_seconds", &["node=\"3\""]) > 0.0
             && now.sum("quorate_audit_new_logs_total", &[]) >= 1.0
             && now.sum("quorate_audit_sink_failures_total", &["central"]) >= 1.0
             && now.sum("quorate_seal_failures_total", &["bao"]) >= 1.0
-            && is_passed_on(now)
+            && is_cosigned_and_delivered(now)
             && now.sum("quorate_audit_sink_lag_entries", &["central"]) >= 1.0
     };
     let full = watched.when(is_known).await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PAYEE, WALLET, bare},
+    world::{PAYEE, WALLET, start_cluster},
 };
 
 /// Decodes the signed message, which follows one 64-byte signature.
@@ -24,7 +24,7 @@ fn signed(told: &Value, wallet: &[u8; 32]) -> Transaction {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
-    let (cluster, _dir) = bare().await;
+    let (cluster, _dir) = start_cluster().await;
     let key = cluster.create_key(WALLET).await.expect("a key");
     let limits = (1_000_000_000, 5_000_000);
     let mut wallet = SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), limits, "0s");

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::{
     console::Browser,
     verbs::quorate,
-    world::{PATIENCE, PAYEE, QUORATE, WALLET, World, bare_with},
+    world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
 };
 
 /// Runs a command line in `root`, expects the exit code, and returns its JSON.
@@ -57,7 +57,7 @@ fn every_subcommand_that_signs_has_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_are_signed_without_a_coordinator_and_accepted_later() {
-    let mut world = World::new(1_000_000_000, 1).await;
+    let mut world = TestCluster::new(1_000_000_000, 1).await;
     let root = &world.cluster.layout().root().to_owned();
     let mut ids = Vec::new();
     for name in ["approved", "rejected", "cancelled"] {
@@ -73,7 +73,7 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
     let (alice, bob) = (by("alice"), by("bob"));
     run(root, &format!("freeze {alice}"), 0);
     run(root, "policy export --out records", 0);
-    world.cluster.crash_coordinator().expect("it ran");
+    world.cluster.crash_coordinator().expect("the process was running");
 
     let refused = run(root, &format!("approve {approved} {alice} --yes --out a"), 6);
     assert!(refused["error"]["hint"].to_string().contains("save-state"), "{refused}");
@@ -136,7 +136,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (cluster, _dir) = bare_with(&http).await;
+    let (cluster, _dir) = start_cluster_with(&http).await;
     let root = cluster.layout().root();
     let mut browser = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
@@ -187,7 +187,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_larger_than_one_message_restores_a_cluster() {
-    let mut world = World::new(1_000_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = &world.cluster.layout().root().to_owned();
     // Comments make versions large but cheap to verify.
     let padding = format!("# {}\n", "x".repeat(97)).repeat(4_800);
@@ -206,10 +206,10 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     let recovery =
         quorate_core::identity::ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
     let cluster = &mut world.cluster;
-    cluster.crash_coordinator().expect("it ran");
+    cluster.crash_coordinator().expect("the process was running");
     cluster.lose_coordinator_store().expect("a store");
     for node in cluster.indexes() {
-        cluster.crash_node(node).expect("it ran");
+        cluster.crash_node(node).expect("the process was running");
         let files = cluster.back_up(node, recovery.public()).expect("a backup");
         cluster.lose_store(node).expect("a store");
         cluster.restore(node, &files, &recovery).expect("a new store");
@@ -217,7 +217,7 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     cluster.start_node(1).expect("it starts");
     let taken = run(root, "node order records --config node-1/node.toml", 0);
     assert_eq!(taken["records"].as_array().map(Vec::len), Some(4), "{taken}");
-    cluster.crash_node(1).expect("it ran");
+    cluster.crash_node(1).expect("the process was running");
     cluster.start_coordinator_at(1).expect("it starts");
     for node in [2, 3] {
         cluster.start_node(node).expect("it starts");
@@ -248,7 +248,7 @@ fn a_signal_ends_a_subcommand_that_does_not_await() {
         let pipe = fs::File::options().write(true).open(root.join("pipe")).expect("the pipe");
         kill_process(Pid::from_child(&child), signal).expect("it runs");
         let begun = Instant::now();
-        while child.try_wait().expect("a child").is_none() && begun.elapsed() < PATIENCE {
+        while child.try_wait().expect("a child").is_none() && begun.elapsed() < WAIT_TIMEOUT {
             std::thread::sleep(Duration::from_millis(20));
         }
         drop(pipe);

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::{verbs::quorate, world::bare};
+use crate::{verbs::quorate, world::start_cluster};
 
 /// More keys than the summary of a key operation lists by name.
 const KEYS: usize = 10;
@@ -67,7 +67,7 @@ fn with<'a>(args: &[&'a str], more: &'a [String]) -> Vec<&'a str> {
 }
 
 /// The cluster file with the identities of nodes 1 and 2 exchanged.
-fn confused(dir: &Path) -> PathBuf {
+fn swapped_cluster_file(dir: &Path) -> PathBuf {
     let text = fs::read_to_string(dir.join("cluster.toml")).expect("the cluster file");
     let identities: Vec<&str> =
         text.lines().filter(|line| line.starts_with("identity = ")).take(2).collect();
@@ -80,8 +80,8 @@ fn confused(dir: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
-    let (cluster, _dir) = bare().await;
+async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
+    let (cluster, _dir) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     let names: Vec<String> = (0..KEYS).map(|n| format!("key-{n}")).collect();
     for name in &names {
@@ -150,7 +150,7 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     // The second approver cannot sign with a cluster file that maps these indexes to other nodes.
     let bob = person("bob");
     let sign = ["order", "sign", order.as_str()];
-    let other = confused(&dir);
+    let other = swapped_cluster_file(&dir);
     let other = other.to_str().expect("a path").to_owned();
     let mut mistaken = with(&sign, &bob);
     mistaken.extend(["--cluster", &other]);
@@ -193,8 +193,8 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
-    let (mut cluster, _dir) = bare().await;
+async fn an_operator_sees_the_effect_of_draining_and_the_age_of_keys() {
+    let (mut cluster, _dir) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     let key = cluster.create_key("hot").await.expect("a key");
     let stuck = |node: &str| {
@@ -212,8 +212,8 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
     assert_eq!(run(&dir, &["node", "resume", "1"]).1["drained"], false);
 
     // With one of three nodes offline, the key is still listed with three shares.
-    cluster.crash_node(3).expect("it ran");
-    cluster.connected(2).await.expect("it is missed");
+    cluster.crash_node(3).expect("the process was running");
+    cluster.connected(2).await.expect("the node disconnects");
     let list = quorate(&dir, &["key", "list"]);
     let list = String::from_utf8_lossy(&list.stdout).into_owned();
     assert!(list.contains("2-of-3 epoch 0 "), "{list}");

@@ -1,4 +1,5 @@
-//! A payment that is requested again: much later, after a timeout, or after the coordinator lost data.
+//! A payment that is requested again: much later, after a timeout, or after the coordinator lost
+//! data.
 
 use std::{fs, process::Command};
 
@@ -8,9 +9,10 @@ use quorate_policy::chain::Address;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::world::{PATIENCE, PAYEE, QUORATE, WALLET, World};
+use crate::world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET};
 
-/// Runs the CLI in the cluster's directory. Returns the exit code, and standard output followed by standard error.
+/// Runs the CLI in the cluster's directory. Returns the exit code, and standard output followed by
+/// standard error.
 pub(crate) fn quorate(cluster: &LocalCluster, line: &str) -> (Option<i32>, String) {
     let output = Command::new(QUORATE)
         .args(line.split_whitespace())
@@ -22,7 +24,7 @@ pub(crate) fn quorate(cluster: &LocalCluster, line: &str) -> (Option<i32>, Strin
     (output.status.code(), said)
 }
 
-fn submit(world: &World, key: &str, lamports: u64, flags: &str) -> (Option<i32>, String) {
+fn submit(world: &TestCluster, key: &str, lamports: u64, flags: &str) -> (Option<i32>, String) {
     let to = Address::from_bytes(PAYEE);
     let line = format!(
         "request submit --wallet {WALLET} --to {to} --lamports {lamports} --blockhash {to} --idempotency-key {key} \
@@ -37,7 +39,7 @@ fn json(said: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeating_a_submit_that_timed_out_finds_the_first_request() {
-    let mut world = World::new(1_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let payments = [("plain", 1_000, ""), ("saved", 2_000, "--save saved.intent")];
     for node in [2, 3] {
         world.cluster.crash_node(node).expect("it runs");
@@ -67,7 +69,7 @@ async fn repeating_a_submit_that_timed_out_finds_the_first_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one() {
-    let mut world = World::new(1_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let dir = world.cluster.layout().coordinator();
     let files = ["coordinator.db", "coordinator.db-wal"].map(|name| dir.join(name));
     world.cluster.crash_coordinator().expect("it runs");
@@ -76,7 +78,7 @@ async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one()
 
     let paid = world.order("payout-7", 1_000).await;
     world.client.submit(&paid).await.expect("a status");
-    let first = world.client.wait(paid.id(), PATIENCE).await;
+    let first = world.client.wait(paid.id(), WAIT_TIMEOUT).await;
     first.expect("released");
 
     world.cluster.crash_coordinator().expect("it runs");
@@ -116,7 +118,7 @@ async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one()
     assert_eq!(error.next_step(), NOT_PROOF);
 }
 
-async fn restart(world: &mut World) {
+async fn restart(world: &mut TestCluster) {
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(3).await.expect("the nodes return");
     world.client = world.cluster.client("client").await.expect("a client");
@@ -124,7 +126,7 @@ async fn restart(world: &mut World) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_is_found_behind_a_thousand_newer_requests() {
-    let mut world = World::new(1_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let (client, key) = (world.client.clone(), world.initiator.clone());
     let signer = Signer::new(client, WALLET, INITIATOR, key).await;
     let (signer, raw) = (signer.expect("a wallet"), world.raw(1_000));

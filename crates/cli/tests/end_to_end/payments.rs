@@ -24,11 +24,11 @@ use serde_json::{Value, json};
 
 use crate::{
     console::Browser,
-    world::{PATIENCE, bare_with},
+    world::{WAIT_TIMEOUT, start_cluster_with},
 };
 
 /// Keeps a loaded machine from changing the choice of signers.
-const PATIENT: &str = "[signing]\nanswer_timeout = '20s'\nlate_after = '20s'";
+const LONG_TIMEOUTS: &str = "[signing]\nanswer_timeout = '20s'\nlate_after = '20s'";
 const HOST: &str = "pay.example.com";
 const PAYEE: [u8; 20] = [0xee; 20];
 const OTHER_PAYEE: [u8; 20] = [0xdd; 20];
@@ -73,9 +73,9 @@ impl Treasury {
     async fn new() -> Self {
         let (http, origin) = (free_address().expect("a port"), format!("https://{HOST}"));
         let config = format!(
-            "[http]\nlisten = '{http}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'\n{PATIENT}"
+            "[http]\nlisten = '{http}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'\n{LONG_TIMEOUTS}"
         );
-        let (cluster, dir) = bare_with(&config).await;
+        let (cluster, dir) = start_cluster_with(&config).await;
         let mut browser = Browser::new(http, HOST, &origin);
         let ecdsa = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
         let bitcoin = cluster.create_key_of("btc", "bip340").await.expect("a key");
@@ -120,7 +120,7 @@ impl Treasury {
         for person in approvers {
             self.vote(id, person, Decision::Approve).await;
         }
-        let released = self.client.wait(id, PATIENCE).await;
+        let released = self.client.wait(id, WAIT_TIMEOUT).await;
         released.expect(key)
     }
 
@@ -331,7 +331,7 @@ async fn rejected_original(treasury: &Treasury) {
     for person in ["alice", "bob"] {
         treasury.vote(later, person, Decision::Approve).await;
     }
-    treasury.client.wait(later, PATIENCE).await.expect("signed");
+    treasury.client.wait(later, WAIT_TIMEOUT).await.expect("signed");
     let status = treasury.client.status(original).await.expect("a status");
     assert_warns(&status, later, "is signed");
     assert!(status.reasons.iter().all(|reason| reason.remedy.contains("do not refund")));

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, QUORATE, World},
+    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };
 
 const SIGN: &str =
@@ -28,7 +28,7 @@ fn done(dir: &Path, line: &str) -> Value {
 }
 
 #[track_caller]
-fn says(output: &Output, code: i32, words: &str) {
+fn assert_output(output: &Output, code: i32, words: &str) {
     let said = [output.stdout.as_slice(), &output.stderr].concat();
     let said = String::from_utf8_lossy(&said);
     assert_eq!(output.status.code(), Some(code), "{said}");
@@ -43,7 +43,7 @@ fn edit(dir: &Path, editor: &str, file: &str) -> Output {
 
 /// Runs the CLI on a terminal and types `keys`. The editor introduces a typo, and reverts it when
 /// it is opened again.
-fn typed(dir: &Path, line: &str, keys: &str) -> Output {
+fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
     let mut child = Command::new("script")
         .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
         .envs([("QUORATE", QUORATE), ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'")])
@@ -58,8 +58,8 @@ fn typed(dir: &Path, line: &str, keys: &str) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn somebody_joins_and_leaves() {
-    let world = World::new(1_000_000_000, 6_000).await;
+async fn an_approver_joins_and_leaves() {
+    let world = TestCluster::new(1_000_000_000, 6_000).await;
     let dir = world.cluster.layout().root();
     let elsewhere = tempfile::tempdir().expect("a folder");
     let (laptop, tablet) = (elsewhere.path().join("laptop"), elsewhere.path().join("tablet"));
@@ -68,14 +68,14 @@ async fn somebody_joins_and_leaves() {
     fs::rename(dir.join("approvers/dora"), &laptop).expect("moved");
     assert!(!laptop.join("ca/ca.key").exists());
     assert_eq!(done(&laptop, "policy show")["version"], 1);
-    says(&run(dir, "cert issue --approver dora"), 8, "cert rotate dora");
-    says(&run(dir, "cert issue --client dora"), 8, "approver dora");
+    assert_output(&run(dir, "cert issue --approver dora"), 8, "cert rotate dora");
+    assert_output(&run(dir, "cert issue --client dora"), 8, "approver dora");
     for name in ["..", "a/b", "Dora", "all", "node-7", "coordinator"] {
-        says(&run(dir, &format!("cert issue --client {name}")), 3, name);
+        assert_output(&run(dir, &format!("cert issue --client {name}")), 3, name);
     }
 
     let key = done(&laptop, "person keygen dora");
-    says(&run(&laptop, "person keygen dora"), 3, "already exists");
+    assert_output(&run(&laptop, "person keygen dora"), 3, "already exists");
     let secret = cli::people::read_key(&laptop.join("dora.key")).expect("a private file");
     assert_eq!(key["public_key"], hex::encode(secret.verifying_key()));
     let machine = done(&laptop, "person keygen payroll --machine");
@@ -85,9 +85,9 @@ async fn somebody_joins_and_leaves() {
     for made in [&key, &machine] {
         let code = made["check_code"].as_str().expect("a code");
         let file = made["file"].as_str().expect("a name");
-        says(&quorate(&laptop, &["person", "code", file]), 0, code);
-        says(&quorate(dir, &["policy", "edit", "--no-editor"]), 0, code);
-        says(&typed(dir, SIGN, "no\n"), 130, code);
+        assert_output(&quorate(&laptop, &["person", "code", file]), 0, code);
+        assert_output(&quorate(dir, &["policy", "edit", "--no-editor"]), 0, code);
+        assert_output(&run_on_terminal(dir, SIGN, "no\n"), 130, code);
     }
     signers_are_warned(dir);
     signing_shows_and_asks(dir);
@@ -99,7 +99,7 @@ async fn somebody_joins_and_leaves() {
     done(dir, "cert revoke dora");
     let began = Instant::now();
     while run(&tablet, "policy show").status.success() {
-        assert!(began.elapsed() < PATIENCE, "she is still admitted");
+        assert!(began.elapsed() < WAIT_TIMEOUT, "she is still admitted");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(!run(&laptop, "policy show").status.success(), "the earlier one is refused too");
@@ -108,7 +108,7 @@ async fn somebody_joins_and_leaves() {
     let list = |dir: &Path| fs::read(dir.join("ca/crl.pem")).expect("a list");
     assert_eq!(list(&payroll), list(dir));
 
-    says(&run(dir, "cert rotate dora"), 8, "dora was revoked");
+    assert_output(&run(dir, "cert rotate dora"), 8, "dora was revoked");
     let rotated = done(dir, "cert rotate all")["issued"].to_string();
     assert!(rotated.contains("payroll") && !rotated.contains("dora"));
     let status = done(dir, "cert status");
@@ -124,18 +124,22 @@ async fn somebody_joins_and_leaves() {
 
 fn the_policy_is_edited(dir: &Path) {
     let draft = "policy-2.toml";
-    says(&edit(dir, "(cat entries; echo oops) >>", draft), 11, "your changes are saved in");
-    says(&edit(dir, "false", draft), 1, "your changes are saved in");
+    assert_output(
+        &edit(dir, "(cat entries; echo oops) >>", draft),
+        11,
+        "your changes are saved in",
+    );
+    assert_output(&edit(dir, "false", draft), 1, "your changes are saved in");
     let comparison = &ok(&edit(dir, "sed -i '/oops/d;1s/^/\u{feff}/'", draft))["comparison"];
     let differences = comparison["differences"].as_array().expect("a list").iter();
     let names: Value = differences.map(|one| one["name"].clone()).collect();
     assert_eq!(names, json!(["dora", "dora/key", "payroll"]));
     assert_eq!(comparison["change"], "loosening");
     assert_eq!(comparison["signers"][0]["people"], json!(["alice", "bob", "carol"]));
-    says(&typed(dir, "policy edit", "y\n"), 0, "Edit it again?");
+    assert_output(&run_on_terminal(dir, "policy edit", "y\n"), 0, "Edit it again?");
     let odd = ok(&edit(dir, "test -f", "a b; $(false).toml"));
     assert_eq!(odd["comparison"]["differences"], json!([]));
-    says(&edit(dir, "sed -i 's/^version = 2/version = 9/'", "far.toml"), 8, "version = 2");
+    assert_output(&edit(dir, "sed -i 's/^version = 2/version = 9/'", "far.toml"), 8, "version = 2");
 }
 
 fn signers_are_warned(dir: &Path) {
@@ -145,9 +149,9 @@ fn signers_are_warned(dir: &Path) {
     let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
     fs::write(dir.join("back.toml"), format!("reinstate = [{record}]\n{draft}")).expect("written");
     let (sign, named) = (SIGN.replace("policy-2", "back"), "becomes valid again: carol/key");
-    says(&run(dir, "policy edit back.toml --no-editor"), 0, named);
-    says(&typed(dir, &sign, "no\n"), 130, named);
-    says(&run(dir, &format!("{sign} --cluster nowhere.toml")), 0, "key of unknown owner");
+    assert_output(&run(dir, "policy edit back.toml --no-editor"), 0, named);
+    assert_output(&run_on_terminal(dir, &sign, "no\n"), 130, named);
+    assert_output(&run(dir, &format!("{sign} --cluster nowhere.toml")), 0, "key of unknown owner");
 
     fs::write(dir.join("full.toml"), include_str!("../../../policy/tests/data/full.toml"))
         .expect("written");
@@ -155,24 +159,24 @@ fn signers_are_warned(dir: &Path) {
     assert_eq!(done(dir, compare)["warnings"], json!([]));
     let draft = fs::read_to_string(dir.join("moved.toml")).expect("a draft");
     fs::write(dir.join("moved.toml"), draft.replace("[1, 2, 3]", "[1, 4, 5]")).expect("written");
-    says(&run(dir, compare), 0, "change one at a time");
+    assert_output(&run(dir, compare), 0, "change one at a time");
 
     let line = draft.split('"').find(|text| text.starts_with("ssh-ed25519 ")).expect("alice's");
     fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");
     let code = &done(dir, "person code id.pub")["check_code"];
     let code = format!("alice/yubikey for its check code: {}", code.as_str().expect("a code"));
-    says(&run(dir, &SIGN.replace("policy-2", "full")), 0, &code);
-    says(&run(dir, "person code full.toml"), 3, "the .pub file");
+    assert_output(&run(dir, &SIGN.replace("policy-2", "full")), 0, &code);
+    assert_output(&run(dir, "person code full.toml"), 3, "the .pub file");
 }
 
 fn signing_shows_and_asks(dir: &Path) {
     let shown = "loosens: new person dora";
     let statement = dir.join("policy-2.alice.statement");
-    says(&typed(dir, SIGN, "no\n"), 130, shown);
-    let silenced = typed(dir, &format!("{SIGN} >/dev/null 2>&1"), "no\n");
-    says(&silenced, 130, shown);
-    says(&silenced, 130, "why it loosens: person dora is new");
-    let uncompared = typed(dir, &format!("{SIGN} --cluster nowhere.toml"), "no\n");
+    assert_output(&run_on_terminal(dir, SIGN, "no\n"), 130, shown);
+    let silenced = run_on_terminal(dir, &format!("{SIGN} >/dev/null 2>&1"), "no\n");
+    assert_output(&silenced, 130, shown);
+    assert_output(&silenced, 130, "why it loosens: person dora is new");
+    let uncompared = run_on_terminal(dir, &format!("{SIGN} --cluster nowhere.toml"), "no\n");
     let screen = String::from_utf8_lossy(&uncompared.stdout);
     let above = screen
         .lines()
@@ -182,17 +186,17 @@ fn signing_shows_and_asks(dir: &Path) {
         .last();
     assert!(above.is_some_and(|line| line.contains("cannot be compared")), "{screen}");
     assert!(!statement.exists());
-    says(&typed(dir, SIGN, "sign\n"), 0, "must sign  2 of");
-    says(&typed(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
-    says(&run(dir, &format!("{SIGN} --quiet")), 0, shown);
+    assert_output(&run_on_terminal(dir, SIGN, "sign\n"), 0, "must sign  2 of");
+    assert_output(&run_on_terminal(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
+    assert_output(&run(dir, &format!("{SIGN} --quiet")), 0, shown);
 
     let offline = format!("{SIGN} --cluster nowhere.toml");
-    says(&run(dir, &offline), 0, "Its full content");
+    assert_output(&run(dir, &offline), 0, "Its full content");
     let active = done(dir, "policy show");
     fs::write(dir.join("first.toml"), active["document"].as_str().expect("a text"))
         .expect("written");
-    says(&run(dir, &format!("{offline} --previous first.toml")), 0, shown);
-    says(&run(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
+    assert_output(&run(dir, &format!("{offline} --previous first.toml")), 0, shown);
+    assert_output(&run(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
     // The coordinator's document is not this draft's predecessor.
     fs::write(
         dir.join("other.toml"),
@@ -200,7 +204,7 @@ fn signing_shows_and_asks(dir: &Path) {
     )
     .expect("written");
     done(dir, "policy edit fork.toml --previous other.toml --no-editor");
-    says(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot be compared");
+    assert_output(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot be compared");
 
     done(dir, &SIGN.replace("alice", "bob"));
     let activate = "policy activate policy-2.toml --statement policy-2.alice.statement --statement policy-2.bob.statement";

@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::{
     console::Browser,
     verbs::{ok, quorate},
-    world::{PATIENCE, QUORATE},
+    world::{QUORATE, WAIT_TIMEOUT},
 };
 
 /// Returns the page's commands by section number, with continuation lines joined.
@@ -48,20 +48,20 @@ fn commands() -> BTreeMap<u32, Vec<String>> {
 }
 
 /// A user who follows the page, with a terminal for each service.
-struct Reader {
+struct GuideUser {
     home: tempfile::TempDir,
     listen: String,
     console: SocketAddr,
     services: BTreeMap<String, Child>,
     /// Values for the upper-case placeholders.
-    blanks: BTreeMap<&'static str, String>,
+    placeholders: BTreeMap<&'static str, String>,
     /// The cluster file has changed since the services were started.
     changed: bool,
     /// Services have been started and may not be connected yet.
     starting: bool,
 }
 
-impl Drop for Reader {
+impl Drop for GuideUser {
     fn drop(&mut self) {
         for child in self.services.values_mut() {
             let _gone = child.kill();
@@ -70,14 +70,14 @@ impl Drop for Reader {
     }
 }
 
-impl Reader {
+impl GuideUser {
     fn new() -> Self {
         let home = tempfile::tempdir().expect("a temporary directory");
         for folder in ["bin", ".ssh"] {
             std::fs::create_dir(home.path().join(folder)).expect("a folder");
         }
         std::os::unix::fs::symlink(QUORATE, home.path().join("bin/quorate")).expect("a link");
-        let blanks = [
+        let placeholders = [
             ("ADDRESS", bs58::encode([0xab; 32]).into_string()),
             ("BLOCKHASH", bs58::encode([5; 32]).into_string()),
         ];
@@ -86,7 +86,7 @@ impl Reader {
             listen: free_address().expect("a port").to_string(),
             console: free_address().expect("a port"),
             services: BTreeMap::new(),
-            blanks: BTreeMap::from(blanks),
+            placeholders: BTreeMap::from(placeholders),
             changed: false,
             starting: false,
         }
@@ -178,10 +178,10 @@ impl Reader {
     fn filled(&mut self, command: &str, words: &[&str]) -> String {
         if words.contains(&"ORDER") {
             let order = &self.json(&["order", "list"])["orders"][0]["order"];
-            self.blanks.insert("ORDER", order.as_str().expect("an order").to_owned());
+            self.placeholders.insert("ORDER", order.as_str().expect("an order").to_owned());
         }
         let mut command = format!(" {command} ");
-        for (blank, value) in &self.blanks {
+        for (blank, value) in &self.placeholders {
             command = command.replace(&format!(" {blank} "), &format!(" {value} "));
         }
         let asks = matches!(words.get(1..3), Some(["approve", _] | ["order" | "policy", "sign"]))
@@ -195,7 +195,7 @@ impl Reader {
     fn remember(&mut self, said: &str) {
         let printed = said.lines().find_map(|line| line.strip_prefix("recovery key  "));
         if let Some(key) = printed {
-            self.blanks.insert("RECOVERY_KEY", key.to_owned());
+            self.placeholders.insert("RECOVERY_KEY", key.to_owned());
         }
     }
 
@@ -225,7 +225,7 @@ impl Reader {
     }
 
     fn connected(&self, count: usize) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         loop {
             assert!(Instant::now() < until, "{count} nodes are connected");
             let status = quorate(&self.custody(), &["cluster", "status", "--json"]);
@@ -262,7 +262,7 @@ impl Reader {
         let blank = |value: &str| format!("\"{value}\"");
         let template = template
             .replacen("\"...\"", &blank(key["key_id"].as_str().expect("an id")), 1)
-            .replacen("\"...\"", &blank(&self.blanks["ADDRESS"]), 1)
+            .replacen("\"...\"", &blank(&self.placeholders["ADDRESS"]), 1)
             .replace("usable_after = \"2026-11-22", "usable_after = \"2026-11-20")
             .replace("delay = \"30m\"", "delay = \"1s\"");
         let carol = "[[person]]\nid = \"carol\"";
@@ -282,7 +282,7 @@ impl Reader {
 
 #[test]
 fn the_quick_start_works_as_written() {
-    let mut reader = Reader::new();
+    let mut reader = GuideUser::new();
     reader.follow(1);
     reader.follow(2);
     reader.connected(3);
@@ -334,7 +334,7 @@ fn the_quick_start_works_as_written() {
     reader.run(&large, 5);
     let waiting = reader.json(&["request", "list", "--state", "announced"]);
     let id = waiting["requests"][0]["request_id"].as_str().expect("an id");
-    reader.blanks.insert("ID", id.to_owned());
+    reader.placeholders.insert("ID", id.to_owned());
     let public = reader.json(&["key", "show", "hot"])["public_key"].clone();
     let eval = format!(
         "quorate policy eval custody/policy.toml --intent large.intent --public-key {}",

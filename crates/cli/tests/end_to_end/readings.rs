@@ -25,31 +25,31 @@ use serde_json::Value;
 
 use crate::{
     hostile::take_over,
-    world::{PATIENCE, PAYEE, QUORATE, World},
+    world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT},
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a104_people_approve_what_the_nodes_read() {
-    let mut world = World::new(1_000_000, 1000).await;
+async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
+    let mut world = TestCluster::new(1_000_000, 1000).await;
     let kept = waiting(&mut world, 4_000).await;
     let review = reviewed(&world, &kept, Agrees).await;
     all_agree(&mut world).await;
-    one_is_away(&mut world).await;
+    one_is_offline(&mut world).await;
     let mut faulty = faulty::start(&world.cluster).await;
-    world.cluster.connected(3).await.expect("all are there");
+    world.cluster.connected(3).await.expect("all nodes connect");
     let (disputed, payments) = one_differs(&mut world).await;
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
     too_few_agree(&mut world).await;
-    nothing_is_proved_against_one(&mut world).await;
+    inconclusive_faults_do_not_block_approval(&mut world).await;
     faulty.shutdown().await;
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
-    false_lines_count_nowhere(&mut world, &kept, &review).await;
-    the_trail_has_the_proof(&world, &disputed, payments + 3).await;
+    approvals_of_a_false_summary_are_refused(&mut world, &kept, &review).await;
+    the_event_table_has_the_proof(&world, &disputed, payments + 3).await;
 }
 
-async fn all_agree(world: &mut World) {
+async fn all_agree(world: &mut TestCluster) {
     // A node's certificate alone can neither take over the node's stream nor query summaries.
     let channel = faulty::dial(&world.cluster, 1).await;
     let mut reader = NodeReaderClient::new(channel.clone());
@@ -57,7 +57,7 @@ async fn all_agree(world: &mut World) {
     assert!(reader.offer(tokio_stream::pending()).await.is_err());
     let mut service = ReadingsClient::new(channel);
     let refusal = service.get_readings(v1::RequestQuery::default()).await;
-    assert_eq!(refusal.expect_err("no").code(), tonic::Code::PermissionDenied);
+    assert_eq!(refusal.expect_err("refused").code(), tonic::Code::PermissionDenied);
 
     let request = waiting(world, 5_000).await;
     let headline = format!("0.000005 SOL to payee ({})", Address::from_bytes(PAYEE));
@@ -75,8 +75,8 @@ async fn all_agree(world: &mut World) {
     released(world, &request).await;
 }
 
-async fn one_is_away(world: &mut World) {
-    world.cluster.crash_node(3).expect("it ran");
+async fn one_is_offline(world: &mut TestCluster) {
+    world.cluster.crash_node(3).expect("the process was running");
     let request = waiting(world, 6_000).await;
     let review = reviewed(world, &request, Silent).await;
     assert!(review.lines()[0].starts_with("initiator "), "the offline node may run an older build");
@@ -86,7 +86,7 @@ async fn one_is_away(world: &mut World) {
 }
 
 /// Returns the disputed request, and how many further payments were made.
-async fn one_differs(world: &mut World) -> (Prepared, usize) {
+async fn one_differs(world: &mut TestCluster) -> (Prepared, usize) {
     let request = waiting(world, faulty::OTHER_RECIPIENT).await;
     let review = reviewed(world, &request, Differs).await;
     assert!(review.check_agreement().is_ok(), "two of three outvote it");
@@ -133,9 +133,9 @@ async fn one_differs(world: &mut World) -> (Prepared, usize) {
     (request, payments)
 }
 
-async fn too_few_agree(world: &mut World) {
-    world.cluster.crash_node(2).expect("it ran");
-    world.cluster.connected(2).await.expect("it is gone");
+async fn too_few_agree(world: &mut TestCluster) {
+    world.cluster.crash_node(2).expect("the process was running");
+    world.cluster.connected(2).await.expect("the node disconnects");
     let request = waiting(world, 9_500).await;
     // The coordinator collects the summaries itself if the client does not ask for them.
     let review = world.client.review(request.id()).await.expect("a review");
@@ -149,18 +149,18 @@ async fn too_few_agree(world: &mut World) {
     assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
     assert!(shown.contains("fewer than 2 nodes agree"), "{shown}");
     world.cluster.start_node(2).expect("it starts");
-    world.cluster.connected(3).await.expect("all are there");
+    world.cluster.connected(3).await.expect("all nodes connect");
     // A node sends summaries on a separate stream, which may open after its link.
     let outvoted = async {
         while world.client.decide(request.id(), &vote).await.is_err() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, outvoted).await.expect("taken once node 2 agrees");
+    tokio::time::timeout(WAIT_TIMEOUT, outvoted).await.expect("taken once node 2 agrees");
 }
 
-async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
-    world.cluster.connected(2).await.expect("it is gone");
+async fn one_is_stopped_and_drained(world: &mut TestCluster, request: &Prepared) {
+    world.cluster.connected(2).await.expect("the node disconnects");
     // Cutting off a node does not hide its dissent.
     reviewed(world, request, Differs).await;
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
@@ -169,7 +169,7 @@ async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
     assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
 }
 
-async fn nothing_is_proved_against_one(world: &mut World) {
+async fn inconclusive_faults_do_not_block_approval(world: &mut TestCluster) {
     for (lamports, verdict) in [
         (faulty::OTHER_POLICY, Behind),
         (faulty::BAD_SIGNATURE, Silent),
@@ -183,7 +183,11 @@ async fn nothing_is_proved_against_one(world: &mut World) {
 
 /// The hostile coordinator, like an older build, has no summary service. The nodes still connect to
 /// it.
-async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review: &Review) {
+async fn approvals_of_a_false_summary_are_refused(
+    world: &mut TestCluster,
+    request: &Prepared,
+    review: &Review,
+) {
     let both = |from: &str, to: &str| {
         let lines = review.lines().iter().map(|line| line.replace(from, to));
         let lines: Vec<String> = lines.collect();
@@ -212,7 +216,7 @@ async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review
     }
 }
 
-async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: usize) {
+async fn the_event_table_has_the_proof(world: &TestCluster, request: &Prepared, disputes: usize) {
     let layout = world.cluster.layout();
     let config =
         quorate_coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
@@ -232,23 +236,26 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: us
         SignedReading::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(log.matches("alert: a node signed a different transaction summary").count(), disputes);
+    assert_eq!(
+        log.matches("alert: a node signed a different transaction summary").count(),
+        disputes
+    );
 }
 
-async fn waiting(world: &mut World, lamports: u64) -> Prepared {
+async fn waiting(world: &mut TestCluster, lamports: u64) -> Prepared {
     let request = world.order(&format!("pay {lamports}"), lamports).await;
     let status = world.client.submit(&request).await.expect("accepted");
     assert_eq!(status.state, State::Announced);
     request
 }
 
-async fn released(world: &World, request: &Prepared) {
-    let end = world.client.wait(request.id(), PATIENCE).await;
+async fn released(world: &TestCluster, request: &Prepared) {
+    let end = world.client.wait(request.id(), WAIT_TIMEOUT).await;
     world.assert_signed(&end.expect("released"));
 }
 
 /// A review in which nodes 1 and 2 agree, and node 3 has this verdict.
-async fn reviewed(world: &World, request: &Prepared, third: Verdict) -> Review {
+async fn reviewed(world: &TestCluster, request: &Prepared, third: Verdict) -> Review {
     let review = world.client.review_with_readings(request.id()).await;
     let review = review.expect("a review");
     let nodes = review.readings().expect("asked for").nodes();
@@ -257,14 +264,24 @@ async fn reviewed(world: &World, request: &Prepared, third: Verdict) -> Review {
     review
 }
 
-fn approval(world: &World, review: &Review, person: &str, lines: &[String]) -> SignedStatement {
+fn approval(
+    world: &TestCluster,
+    review: &Review,
+    person: &str,
+    lines: &[String],
+) -> SignedStatement {
     let common = people::common(world.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
     let (intent, policy) = (review.intent(), *review.policy());
     let vote = Approval::new(common, intent, policy, Decision::Approve, lines.to_vec());
     world.cluster.sign(person, &Statement::Approval(vote)).expect("signed")
 }
 
-fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, Value, String) {
+fn decide(
+    world: &TestCluster,
+    verb: &str,
+    request: &Prepared,
+    person: &str,
+) -> (i32, Value, String) {
     let (id, key) = (request.id().to_string(), world.cluster.layout().person_key(person));
     let key = key.to_str().expect("a path");
     run(
@@ -274,7 +291,7 @@ fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, 
 }
 
 /// Runs the CLI. Returns its exit code, JSON and standard error.
-fn run(world: &World, args: &[&str]) -> (i32, Value, String) {
+fn run(world: &TestCluster, args: &[&str]) -> (i32, Value, String) {
     let mut command = Command::new(QUORATE);
     command.env("QUORATE_CLUSTER", world.cluster.layout().cluster());
     let end = command.args(args).arg("--json").output().expect("it runs");

@@ -33,7 +33,7 @@ use serde_json::{Value, json};
 use self::approvers::Approver;
 use crate::{
     verbs::{ok, quorate},
-    world::{PATIENCE, PAYEE, QUORATE, World, bare},
+    world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, start_cluster},
 };
 
 const ETHER: u64 = 1_000_000_000_000_000_000;
@@ -44,7 +44,7 @@ const SAFE_PAYEE: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 
 /// Asserts a command's exit code and returns its standard output and standard error.
 #[track_caller]
-pub(crate) fn left(output: &Output, code: i32) -> String {
+pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
     let said = [&output.stdout[..], &output.stderr].concat();
     let said = String::from_utf8_lossy(&said).into_owned();
     assert_eq!(output.status.code(), Some(code), "{said}");
@@ -112,13 +112,13 @@ fn segwit(key: &Key) -> Vec<u8> {
     psbt.serialize()
 }
 
-struct Desk {
+struct ReceiptFixture {
     cluster: LocalCluster,
     client: Client,
     approvers: Vec<Approver>,
 }
 
-impl Desk {
+impl ReceiptFixture {
     /// Gets a payment approved and signed, and returns the result of `receipt verify` for it.
     async fn pay(&self, name: &str, wallet: &str, raw: Vec<u8>, approvers: &[&str]) -> Value {
         let initiator = people::read_key(&self.cluster.layout().initiator_key()).expect("a key");
@@ -135,9 +135,9 @@ impl Desk {
                 key: &initiator,
                 recent: || std::future::ready(Ok([6; 32])),
             };
-            self.client.wait_completing(id, PATIENCE, |_| (), completion).await.expect(name);
+            self.client.wait_completing(id, WAIT_TIMEOUT, |_| (), completion).await.expect(name);
         }
-        let released = self.client.wait(id, PATIENCE).await.expect(name);
+        let released = self.client.wait(id, WAIT_TIMEOUT).await.expect(name);
 
         let (dir, file) = (self.cluster.layout().root(), format!("{name}.json"));
         ok(&quorate(dir, &["receipt", "get", &id.to_string(), "--out", &file, "--json"]));
@@ -173,7 +173,7 @@ fn of_approvals(told: &Value, field: &str) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
-    let (cluster, dir) = bare().await;
+    let (cluster, dir) = start_cluster().await;
     let ed25519 = cluster.create_key("ed25519").await.expect("a key");
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
     let bip340 = cluster.create_key_of("bip340", "bip340").await.expect("a key");
@@ -197,16 +197,16 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
     ]);
     cluster.install(&sample).await.expect("the policy");
     let client = cluster.client("client").await.expect("a client");
-    let desk = Desk { cluster, client, approvers };
+    let fixture = ReceiptFixture { cluster, client, approvers };
 
-    let from = desk.client.wallet("sol").await.expect("a wallet").ed25519().expect("a key");
+    let from = fixture.client.wallet("sol").await.expect("a wallet").ed25519().expect("a key");
     let lamports =
         |amount, blockhash| transfer(from, PAYEE, amount, blockhash).expect("a transfer");
-    let told = desk.pay("solana", "sol", lamports(7, [9; 32]), &[]).await;
+    let told = fixture.pay("solana", "sol", lamports(7, [9; 32]), &[]).await;
     assert_eq!((&told["verified"], &told["approvals"]), (&json!(true), &json!([])));
     let mut all = vec!["alice"];
-    all.extend(desk.approvers.iter().map(|one| one.person.id.as_str()));
-    let told = desk.pay("solana-late", "sol", lamports(2_500_000_000, solana::OPEN), &all).await;
+    all.extend(fixture.approvers.iter().map(|one| one.person.id.as_str()));
+    let told = fixture.pay("solana-late", "sol", lamports(2_500_000_000, solana::OPEN), &all).await;
     assert_eq!(of_approvals(&told, "person"), all);
     for kind in ["ed25519", "passkey", "security-key"] {
         assert!(of_approvals(&told, "kind").contains(&json!(kind)), "{told}");
@@ -215,11 +215,11 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
     let two = ["alice", "bob"];
     let wei =
         |nonce, more| ethereum(31_337, nonce, TRANSFER_GAS + more, ACCOUNT, 2 * ETHER, Vec::new());
-    desk.pay("ethereum-approved", "eth", wei(0, 0), &two).await;
-    let first = desk.pay("ethereum-stuck", "eth", wei(1, 0), &two).await;
+    fixture.pay("ethereum-approved", "eth", wei(0, 0), &two).await;
+    let first = fixture.pay("ethereum-stuck", "eth", wei(1, 0), &two).await;
     // The second replacement also inherits the approvals of the first request.
     for (name, more) in [("ethereum-raised", 1_000), ("ethereum-replacement", 2_000)] {
-        let told = desk.pay(name, "eth", wei(1, more), &[]).await;
+        let told = fixture.pay(name, "eth", wei(1, more), &[]).await;
         assert_eq!(told["replaces"], first["request_id"], "{name}");
         assert_eq!(of_approvals(&told, "carried_over"), [true, true]);
     }
@@ -233,13 +233,13 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         ..Default::default()
     };
     let legacy = alloy_consensus::SignableTransaction::encoded_for_signing(&legacy);
-    desk.pay("ethereum-legacy", "eth", legacy, &[]).await;
+    fixture.pay("ethereum-legacy", "eth", legacy, &[]).await;
     let vectors = include_str!("../../../policy/tests/data/messages.json");
     let vectors: Value = serde_json::from_str(vectors).expect("JSON");
     let safe = vectors["typed"]["safe"]["data"].to_string();
-    desk.pay("ethereum-typed", "eth", safe.into_bytes(), &[]).await;
+    fixture.pay("ethereum-typed", "eth", safe.into_bytes(), &[]).await;
 
-    desk.pay("bitcoin-segwit", "segwit", segwit(&ecdsa), &[]).await;
+    fixture.pay("bitcoin-segwit", "segwit", segwit(&ecdsa), &[]).await;
     for (name, fee, approvers) in
         [("bitcoin-taproot", 500, &two[..]), ("bitcoin-replacement", 2_000, &[])]
     {
@@ -252,7 +252,8 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
             fee,
             number: 1,
         };
-        let told = desk.pay(name, "taproot", withdrawal.psbt().expect("a psbt"), approvers).await;
+        let told =
+            fixture.pay(name, "taproot", withdrawal.psbt().expect("a psbt"), approvers).await;
         assert_eq!(of_approvals(&told, "person"), two);
     }
     for (name, wallet) in [
@@ -261,53 +262,57 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         ("bitcoin-segwit-text", "segwit"),
         ("bitcoin-taproot-text", "taproot"),
     ] {
-        let own = desk.client.wallet(wallet).await.expect("a wallet");
+        let own = fixture.client.wallet(wallet).await.expect("a wallet");
         let raw = own.message("<img src=x onerror=alert(1)> is ours.").expect("a text");
-        let told = desk.pay(name, wallet, raw, &[]).await;
+        let told = fixture.pay(name, wallet, raw, &[]).await;
         assert_eq!(told["address"], own.address);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
-    let mut world = World::new(1_000_000, 100_000).await;
+    let mut world = TestCluster::new(1_000_000, 100_000).await;
     let dir = world.cluster.layout().root().to_owned();
     let waiting = world.order("large", 200_000).await;
-    world.client.submit(&waiting).await.expect("taken in");
-    left(&quorate(&dir, &["receipt", "get", &waiting.id().to_string(), "--out", "none.json"]), 5);
-    left(&quorate(&dir, &["receipt", "get", &"0".repeat(64), "--out", "none.json"]), 3);
+    world.client.submit(&waiting).await.expect("accepted");
+    expect_exit(
+        &quorate(&dir, &["receipt", "get", &waiting.id().to_string(), "--out", "none.json"]),
+        5,
+    );
+    expect_exit(&quorate(&dir, &["receipt", "get", &"0".repeat(64), "--out", "none.json"]), 3);
 
     // Otherwise a slow signer would bring in the third node, and all three would attest.
     ok(&quorate(&dir, &["node", "drain", "3", "--json"]));
     let prepared = world.order("small", 7).await;
-    world.client.submit(&prepared).await.expect("taken in");
-    let released = world.client.wait(prepared.id(), PATIENCE).await.expect("released");
+    world.client.submit(&prepared).await.expect("accepted");
+    let released = world.client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("released");
     let id = prepared.id().to_string();
     let get = |out: &str, more: &[&str]| {
         quorate(&dir, &[&["receipt", "get", &id, "--out", out], more].concat())
     };
     let away = tempfile::tempdir().expect("a temporary directory");
     let file = away.path().join("receipt.json");
-    left(&get(file.to_str().expect("plain"), &[]), 0);
+    expect_exit(&get(file.to_str().expect("a UTF-8 path"), &[]), 0);
 
-    let fingerprint = left(&quorate(&dir, &["receipt", "fingerprint"]), 0);
+    let fingerprint = expect_exit(&quorate(&dir, &["receipt", "fingerprint"]), 0);
     let verify = |more: &[&str]| {
         elsewhere(away.path(), &[&["receipt", "verify", "receipt.json"], more].concat())
     };
-    let said = left(&verify(&[]), 11);
+    let said = expect_exit(&verify(&[]), 11);
     assert!(said.starts_with("NOT VERIFIED") && said.contains(&fingerprint), "{said}");
     assert!(
-        left(&verify(&["--fingerprint", &fingerprint.to_uppercase()]), 0).starts_with("VERIFIED")
+        expect_exit(&verify(&["--fingerprint", &fingerprint.to_uppercase()]), 0)
+            .starts_with("VERIFIED")
     );
-    left(&verify(&["--fingerprint", &"0".repeat(64)]), 10);
-    left(&verify(&["--fingerprint", "abc"]), 3);
-    left(&verify(&["--fingerprint", &fingerprint, "--distrust", "1,2"]), 10);
-    left(&verify(&["--cluster", "nowhere.toml"]), 3);
+    expect_exit(&verify(&["--fingerprint", &"0".repeat(64)]), 10);
+    expect_exit(&verify(&["--fingerprint", "abc"]), 3);
+    expect_exit(&verify(&["--fingerprint", &fingerprint, "--distrust", "1,2"]), 10);
+    expect_exit(&verify(&["--cluster", "nowhere.toml"]), 3);
     let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/cluster.toml");
-    left(&verify(&["--cluster", other]), 10);
+    expect_exit(&verify(&["--cluster", other]), 10);
     let text = fs::read_to_string(&file).expect("the receipt");
     fs::write(&file, text.replace("wallet hot", "wallet cold")).expect("written");
-    let said = left(&verify(&["--fingerprint", &fingerprint]), 10);
+    let said = expect_exit(&verify(&["--fingerprint", &fingerprint]), 10);
     assert!(said.contains("lines") && !said.contains("cold"), "{said}");
 
     // The request as an archive record, used in place of the store.
@@ -316,7 +321,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
         "signatures": [hex::encode(released.signature())], "signed_tx": hex::encode(released.signed_tx()),
     });
     fs::write(dir.join("requests.jsonl"), format!("{{}}\n{line}\n")).expect("written");
-    left(&get("archived.json", &["--archive", "requests.jsonl"]), 0);
+    expect_exit(&get("archived.json", &["--archive", "requests.jsonl"]), 0);
 
     // With one signer offline, its attestation can only come from its audit log.
     let signer = u16::try_from(released.status().signers[0]).expect("a node");
@@ -324,10 +329,10 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     let others = released.status().signers[1];
     let told = ok(&quorate(&dir, &["receipt", "verify", "archived.json", "--json"]));
     assert_eq!(told["attestations"].as_array().expect("a list").len(), 2);
-    world.cluster.crash_node(signer).expect("it ran");
+    world.cluster.crash_node(signer).expect("the process was running");
     world.cluster.connected(2).await.expect("two nodes");
-    assert!(left(&get("none.json", &[]), 6).contains("have not answered"));
-    let said = left(&get("copy.json", &["--log", &log]), 0);
+    assert!(expect_exit(&get("none.json", &[]), 6).contains("have not answered"));
+    let said = expect_exit(&get("copy.json", &["--log", &log]), 0);
     assert!(
         said.contains(&format!("by node-{signer} "))
             && said.contains(&format!("by node-{others} ")),
@@ -336,6 +341,6 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     fs::rename(dir.join(&log), dir.join("former")).expect("moved");
     world.cluster.start_node(signer).expect("it starts");
     world.cluster.connected(3).await.expect("three nodes");
-    left(&get("former.json", &["--log", "former"]), 0);
+    expect_exit(&get("former.json", &["--log", "former"]), 0);
     assert!(!get("none.json", &[]).status.success() && !dir.join("none.json").exists());
 }

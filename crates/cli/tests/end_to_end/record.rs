@@ -27,21 +27,21 @@ use quorate_proto::{
 use serde_json::json;
 use tonic::{Code, transport::Channel};
 
-use crate::world::{PATIENCE, World};
+use crate::world::{TestCluster, WAIT_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_party_records_a_payment_and_the_others_cosign_it() {
-    let mut world = World::new(1_000_000, 1_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000).await;
     let paid = a_payment_is_proved_at_all_parties(&mut world).await;
-    only_callers_ask_and_only_of_what_is_known(&world).await;
-    a_crash_copies_no_row_twice_and_a_store_put_back_is_told(&mut world, &paid).await;
-    a_log_put_back_is_not_cosigned(&mut world, &paid).await;
+    nodes_and_invalid_queries_are_refused(&world).await;
+    a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(&mut world, &paid).await;
+    a_rolled_back_log_is_not_cosigned(&mut world, &paid).await;
     no_log_has_a_secret(&world);
 }
 
 /// Makes a payment with two approvals. Returns the request, the votes, the policy hash and the
 /// signature.
-async fn pay(world: &mut World, name: &str) -> (Prepared, Vec<Vec<u8>>, String, String) {
+async fn pay(world: &mut TestCluster, name: &str) -> (Prepared, Vec<Vec<u8>>, String, String) {
     let request = world.order(name, 5_000).await;
     world.client.submit(&request).await.expect("accepted");
     let review = world.client.review(request.id()).await.expect("a review");
@@ -61,12 +61,12 @@ async fn pay(world: &mut World, name: &str) -> (Prepared, Vec<Vec<u8>>, String, 
         taken.expect("taken");
         votes.push(vote.encode());
     }
-    let end = world.client.wait(request.id(), PATIENCE).await;
+    let end = world.client.wait(request.id(), WAIT_TIMEOUT).await;
     let signature = hex::encode(end.expect("released").signature());
     (request, votes, hex::encode(review.policy()), signature)
 }
 
-async fn a_payment_is_proved_at_all_parties(world: &mut World) -> Prepared {
+async fn a_payment_is_proved_at_all_parties(world: &mut TestCluster) -> Prepared {
     let (request, votes, policy, released) = pay(world, "first").await;
     let (proof, logs) = proved(world, &request).await;
     assert_eq!(proof.statements, votes);
@@ -100,28 +100,28 @@ async fn a_payment_is_proved_at_all_parties(world: &mut World) -> Prepared {
     request
 }
 
-async fn only_callers_ask_and_only_of_what_is_known(world: &World) {
+async fn nodes_and_invalid_queries_are_refused(world: &TestCluster) {
     let mut node = service(world, &world.cluster.layout().node(1));
-    let refused = node.list_logs(v1::LogsQuery {}).await.expect_err("no");
+    let refused = node.list_logs(v1::LogsQuery {}).await.expect_err("refused");
     assert_eq!(refused.code(), Code::PermissionDenied);
     for (id, code) in [(vec![7; 32], Code::NotFound), (vec![7], Code::InvalidArgument)] {
         let query = v1::RequestQuery { request_id: id.into() };
-        let refused = caller(world).prove_request(query).await.expect_err("no");
+        let refused = caller(world).prove_request(query).await.expect_err("refused");
         assert_eq!(refused.code(), code);
     }
 }
 
-async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
-    world: &mut World,
+async fn a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(
+    world: &mut TestCluster,
     paid: &Prepared,
 ) {
     let home = world.cluster.layout().coordinator();
     let (store, earlier) = (home.join("coordinator.db"), home.join("earlier.db"));
     quorate_coordinator::store::Sqlite::copy(&store, &earlier).expect("a copy");
     let (later, ..) = pay(world, "second").await;
-    world.cluster.crash_coordinator().expect("it ran");
+    world.cluster.crash_coordinator().expect("the process was running");
     world.cluster.start_coordinator().expect("it starts");
-    world.cluster.connected(3).await.expect("all are back");
+    world.cluster.connected(3).await.expect("all nodes reconnect");
     proved(world, &later).await;
     let rows = |entries: &[Entry]| -> Vec<u64> {
         let rows = entries.iter().filter_map(|entry| entry.details.get("trail"));
@@ -130,11 +130,11 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
     let before = rows(&entries(&home.join("audit")));
     assert!(before.iter().copied().eq((1..).take(before.len())), "{before:?}");
 
-    world.cluster.crash_coordinator().expect("it ran");
+    world.cluster.crash_coordinator().expect("the process was running");
     world.cluster.lose_coordinator_store().expect("removed");
     fs::rename(&earlier, &store).expect("restored");
     world.cluster.start_coordinator().expect("it starts");
-    world.cluster.connected(3).await.expect("all are back");
+    world.cluster.connected(3).await.expect("all nodes reconnect");
     proved(world, paid).await;
     let (proof, logs) = proved(world, &later).await;
     assert!(proof.statements.is_empty());
@@ -149,32 +149,32 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
     assert_eq!(next.text("event"), Some("start"), "the first new event");
 }
 
-async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
+async fn a_rolled_back_log_is_not_cosigned(world: &mut TestCluster, paid: &Prepared) {
     let home = world.cluster.layout().node(3);
     let (folder, earlier) = (home.join("audit"), home.join("earlier"));
-    let size = async |world: &World| {
+    let size = async |world: &TestCluster| {
         let list = caller(world).list_logs(v1::LogsQuery {}).await;
         let logs = list.expect("a list").into_inner().logs;
         logs.iter().find(|log| log.node == 3).map(|log| log.size)
     };
     let before = size(world).await;
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     let copied = Command::new("cp").arg("-a").arg(&folder).arg(&earlier).status();
     assert!(copied.expect("it runs").success());
     world.cluster.start_node(3).expect("it starts");
     // Witnesses must cosign more than the copy holds, or restoring it would lose nothing.
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     while size(world).await <= before {
         assert!(Instant::now() < end, "the log of node 3 does not grow");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     proved(world, paid).await;
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     fs::remove_dir_all(&folder).expect("removed");
     fs::rename(&earlier, &folder).expect("restored");
     world.cluster.start_node(3).expect("it starts");
     // These cosigning rounds run without being requested.
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     loop {
         let list = caller(world).list_logs(v1::LogsQuery {}).await;
         let logs = list.expect("a list").into_inner().logs;
@@ -193,7 +193,7 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
     assert!(said(world.cluster.layout().node(1)).contains("does not continue what was cosigned"));
 }
 
-fn no_log_has_a_secret(world: &World) {
+fn no_log_has_a_secret(world: &TestCluster) {
     let layout = world.cluster.layout();
     let keys = (1..=3).map(|node| layout.node(node).join("store.key"));
     for key in keys.chain([layout.coordinator().join("coordinator.log-key")]) {
@@ -208,7 +208,7 @@ fn no_log_has_a_secret(world: &World) {
     }
 }
 
-fn folders(world: &World) -> Vec<PathBuf> {
+fn folders(world: &TestCluster) -> Vec<PathBuf> {
     let layout = world.cluster.layout();
     let homes = (1..=3).map(|node| layout.node(node));
     let homes = homes.chain([layout.coordinator()]);
@@ -217,7 +217,7 @@ fn folders(world: &World) -> Vec<PathBuf> {
 
 /// Waits until the log of the service in this folder has an entry of this kind for each event.
 pub(crate) async fn until_recorded(home: &Path, kind: Kind, events: &[&str]) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     loop {
         let mut entries = entries(&home.join("audit"));
         entries.retain(|entry| entry.kind == kind);
@@ -239,13 +239,13 @@ fn entries(folder: &Path) -> Vec<Entry> {
 /// Polls until all four logs answer and every entry is cosigned by all other nodes, because a busy
 /// machine may miss a round.
 async fn proved(
-    world: &World,
+    world: &TestCluster,
     request: &Prepared,
 ) -> (v1::RequestProof, BTreeMap<u32, Vec<Entry>>) {
     let nodes = world.cluster.made().cluster.nodes.iter();
     let trust = Trust::new(world.cluster.id(), nodes.map(|it| (it.index, it.identity)));
     let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     loop {
         let proof = caller(world).prove_request(query.clone()).await;
         let proof = proof.expect("proofs").into_inner();
@@ -270,11 +270,11 @@ async fn proved(
     }
 }
 
-fn caller(world: &World) -> AuditClient<Channel> {
+fn caller(world: &TestCluster) -> AuditClient<Channel> {
     service(world, &world.cluster.layout().identity("client"))
 }
 
-fn service(world: &World, identity: &Path) -> AuditClient<Channel> {
+fn service(world: &TestCluster, identity: &Path) -> AuditClient<Channel> {
     let (file, ca) = (&world.cluster.made().cluster, world.cluster.layout().ca());
     let files = Files {
         ca: ca.join("ca.pem"),

@@ -16,13 +16,13 @@ use quorate_policy::{
 
 use crate::{
     paid_once::quorate,
-    world::{PATIENCE, bare},
+    world::{WAIT_TIMEOUT, start_cluster},
 };
 
 const PAYEE: [u8; 20] = [0xee; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
 
-struct Stuck {
+struct FeeBumpFixture {
     cluster: LocalCluster,
     client: Client,
     initiator: SigningKey,
@@ -50,9 +50,9 @@ fn wallet(id: &str, key: &Key, chain: &str, to: Address, max_fee: u64) -> Sample
     }
 }
 
-impl Stuck {
+impl FeeBumpFixture {
     async fn new() -> Self {
-        let (cluster, dir) = bare().await;
+        let (cluster, dir) = start_cluster().await;
         let ecdsa = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
         let bitcoin = cluster.create_key_of("btc", "bip340").await.expect("a key");
         let mut sample = cluster.made().sample.clone();
@@ -74,7 +74,7 @@ impl Stuck {
     async fn ask(&self, wallet: &str, name: &str, raw: Vec<u8>) -> Prepared {
         let order = Order::new(wallet, raw, name, sample::INITIATOR);
         let prepared = self.client.prepare(&order, &self.initiator).await;
-        prepared.expect("a good order")
+        prepared.expect("a valid request")
     }
 
     async fn pay(&self, prepared: &Prepared, approvers: &[&str]) -> Result<Released, Error> {
@@ -87,7 +87,7 @@ impl Stuck {
             let signed = self.cluster.sign(person, &statement).expect("signed");
             self.client.decide(prepared.id(), &signed).await?;
         }
-        self.client.wait(prepared.id(), PATIENCE).await
+        self.client.wait(prepared.id(), WAIT_TIMEOUT).await
     }
 }
 
@@ -96,10 +96,10 @@ fn transfer(nonce: u64, gas: u64, value: u64) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_asked_twice_about_a_higher_fee() {
-    let stuck = Stuck::new().await;
+async fn a_fee_bump_needs_no_new_approvals() {
+    let fixture = FeeBumpFixture::new().await;
     let withdrawal = |fee| Withdrawal {
-        key: &stuck.bitcoin.public,
+        key: &fixture.bitcoin.public,
         path: "m/0".to_owned(),
         coins: vec![(60_000, None), (50_000, None)],
         to: BitcoinAddress::new(Network::Regtest, VAULT),
@@ -115,12 +115,12 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
     ] {
         let mut earlier: Option<Released> = None;
         for (number, raw) in versions.into_iter().enumerate() {
-            let prepared = stuck.ask(wallet, &format!("{wallet}-{number}"), raw).await;
+            let prepared = fixture.ask(wallet, &format!("{wallet}-{number}"), raw).await;
             let end = match &earlier {
                 Some(earlier) => {
-                    stuck.client.replace(earlier.status().id, &prepared, PATIENCE).await
+                    fixture.client.replace(earlier.status().id, &prepared, WAIT_TIMEOUT).await
                 }
-                None => stuck.pay(&prepared, &["alice", "bob"]).await,
+                None => fixture.pay(&prepared, &["alice", "bob"]).await,
             };
             let end = end.unwrap_or_else(|error| panic!("{wallet} {number}: {error}"));
             let replaced = earlier.as_ref().map(|earlier| earlier.status().id);
@@ -130,32 +130,32 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
     }
 
     // A different account nonce is a different payment, whatever it claims to replace.
-    let other = stuck.ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000)).await;
-    let first = stuck.client.list("released", "eth", 1).await.expect("a list");
-    let refused = stuck.client.replace(first[0].id, &other, PATIENCE).await;
+    let other = fixture.ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000)).await;
+    let first = fixture.client.list("released", "eth", 1).await.expect("a list");
+    let refused = fixture.client.replace(first[0].id, &other, WAIT_TIMEOUT).await;
     assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
-    let unsent = stuck.client.status(other.id()).await;
+    let unsent = fixture.client.status(other.id()).await;
     assert!(matches!(unsent, Err(Error::Fix(Fix::Unknown { .. }))));
 
     // A denied fee bump names the version that is signed, in the library and in the CLI.
     let signed = first[0].id.to_string();
-    let costly = stuck.ask("eth", "costly", wei(TRANSFER_GAS * 9)).await;
-    let denied = stuck.client.replace(first[0].id, &costly, PATIENCE).await;
+    let costly = fixture.ask("eth", "costly", wei(TRANSFER_GAS * 9)).await;
+    let denied = fixture.client.replace(first[0].id, &costly, WAIT_TIMEOUT).await;
     assert!(
         matches!(&denied, Err(error @ Error::Fix(Fix::Denied { .. })) if error.to_string().contains(&signed)),
         "{denied:?}"
     );
-    let file = stuck.cluster.layout().coordinator().with_file_name("costly.intent");
+    let file = fixture.cluster.layout().coordinator().with_file_name("costly.intent");
     std::fs::write(file, costly.as_bytes()).expect("a file");
     for wait in ["", "--wait 60"] {
         let line = format!("request submit --intent costly.intent --replace {signed} {wait}");
-        let (code, said) = quorate(&stuck.cluster, &line);
+        let (code, said) = quorate(&fixture.cluster, &line);
         assert_eq!(code, Some(4), "{said}");
         assert!(said.contains(&signed) && said.contains(NOT_PROOF), "{said}");
     }
 
     // A larger amount needs new approvals.
-    let more = stuck.ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001)).await;
-    let status = stuck.client.submit(&more).await.expect("taken in");
+    let more = fixture.ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001)).await;
+    let status = fixture.client.submit(&more).await.expect("accepted");
     assert_eq!(status.state, State::Announced, "{}", status.why());
 }

@@ -3,13 +3,13 @@
 use cli::sample;
 use quorate_client::{Error, Fix, Order, Prepared, State};
 
-use crate::world::{PATIENCE, WALLET, World};
+use crate::world::{TestCluster, WAIT_TIMEOUT, WALLET};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a86_end_to_end_fifty_at_once_never_pass_the_limit() {
+async fn a86_end_to_end_fifty_concurrent_requests_never_exceed_the_limit() {
     const DAILY: u64 = 1_000_000_000;
     let each = DAILY / 10 * 6;
-    let mut world = World::new(DAILY, DAILY).await;
+    let mut world = TestCluster::new(DAILY, DAILY).await;
     let mut orders = Vec::new();
     for number in 0..50 {
         orders.push(world.order(&format!("race-{number}"), each).await);
@@ -25,7 +25,7 @@ async fn a86_end_to_end_fifty_at_once_never_pass_the_limit() {
                         client.accept(status).await.map(|_| ())
                     }
                     Ok(status) if !status.state.has_ended() => {
-                        client.wait(prepared.id(), PATIENCE).await.map(|_| ())
+                        client.wait(prepared.id(), WAIT_TIMEOUT).await.map(|_| ())
                     }
                     Ok(status) => Err(status.obstacle().expect("not released")),
                     Err(error) => Err(error),
@@ -49,28 +49,28 @@ async fn a86_end_to_end_fifty_at_once_never_pass_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a96_one_name_is_one_transaction_for_ever() {
-    let mut world = World::new(1_000_000_000, 1_000_000_000).await;
+async fn a96_an_idempotency_key_is_bound_to_one_transaction() {
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
     let prepared = world.order("payout-1", 1000).await;
     let mut answers = Vec::new();
     for _ in 0..10 {
         let kept = Prepared::from_bytes(prepared.as_bytes()).expect("its own bytes");
         world.client.submit(&kept).await.expect("accepted again");
-        let end = world.client.wait(kept.id(), PATIENCE).await.expect("released");
+        let end = world.client.wait(kept.id(), WAIT_TIMEOUT).await.expect("released");
         world.assert_signed(&end);
         answers.push(end.signed_tx().to_vec());
     }
     assert!(answers.windows(2).all(|w| w[0] == w[1]), "always the same bytes");
 
     let other = Order::new(WALLET, world.raw(1001), "payout-1", sample::INITIATOR);
-    let other = world.client.prepare(&other, &world.initiator).await.expect("a good order");
+    let other = world.client.prepare(&other, &world.initiator).await.expect("a valid request");
     let refused = world.client.submit(&other).await;
     assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn explain_reserves_nothing() {
-    let mut world = World::new(1_000_000, 1_000_000).await;
+    let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     for number in 0..5 {
         let prepared = world.order(&format!("what-if-{number}"), 900_000).await;
         let status = world.client.explain(&prepared).await.expect("explained");

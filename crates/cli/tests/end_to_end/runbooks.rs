@@ -31,7 +31,7 @@ fn commands(page: &str) -> String {
 }
 
 /// Timeout for one page in seconds, so that an endless loop fails the test.
-const PATIENCE: &str = "240";
+const PAGE_TIMEOUT_SECONDS: &str = "240";
 
 fn page(name: &str) -> String {
     let page = repository().join("docs/runbooks").join(name);
@@ -77,7 +77,7 @@ fn run(page: &str, passes: &str) -> Output {
     std::os::unix::fs::symlink(QUORATE, bin.join("quorate")).expect("a link");
     let path = std::env::var("PATH").unwrap_or_default();
     let child = Command::new("timeout")
-        .args(["-k", "5", PATIENCE, "bash", "-c"])
+        .args(["-k", "5", PAGE_TIMEOUT_SECONDS, "bash", "-c"])
         .arg(format!("set -euxo pipefail\n{script}"))
         .current_dir(repository())
         .env("PATH", format!("{}:{path}", bin.display()))
@@ -167,7 +167,7 @@ fn pages() -> Vec<String> {
 
 /// The runbooks mostly wait, so they run in parallel.
 #[test]
-fn every_page_holds_a_month_after_the_policy_was_signed() {
+fn every_runbook_works_a_month_after_the_policy_was_signed() {
     let pages = pages();
     assert!(pages.len() >= 5, "{pages:?}");
     std::thread::scope(|scope| {

@@ -41,7 +41,7 @@ fn stored(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
+fn the_last_seal_cannot_be_removed_and_printed_parts_recover_the_store() {
     let (rig, _cluster, _dir) = Rig::new();
     let remove = |name: &str| format!("node seal remove {name} --yes {NODE}");
     rig.fails(&remove("unlock"), 4, "would not start");
@@ -65,10 +65,14 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     assert_eq!(rig.cause("spare"), "wrong-key");
     rig.fails(&remove("unlock"), 4, "seal spare: the key file does not unlock");
     rig.write("c/node-1/spare.key", key);
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
     let left = wraps(&rig);
     assert_eq!((first.len(), left.len()), (2, 2));
-    assert_eq!(first.iter().filter(|wrap| left.contains(wrap)).count(), 1, "only the wrap of the printed parts is unchanged");
+    assert_eq!(
+        first.iter().filter(|wrap| left.contains(wrap)).count(),
+        1,
+        "only the wrap of the printed parts is unchanged"
+    );
 
     fs::remove_file(rig.path("c/node-1/spare.key")).expect("it was made");
     rig.fails("check-config node-1/node.toml", 11, "seal spare");
@@ -115,7 +119,7 @@ fn wrong_tables_are_reported_together() {
 }
 
 #[test]
-fn a_change_that_is_killed_at_any_write_is_made_or_not() {
+fn a_seal_change_killed_at_any_write_is_atomic() {
     if !can_trace() {
         return;
     }
@@ -180,7 +184,7 @@ fn a_service_gets_its_seal_from_systemd() {
         "[seal.host]\nkind = \"systemd-creds\"\npath = \"store.cred\"\nwith_key = \"host\"\n",
     );
     rig.ok(&format!("node seal add host {NODE}"));
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
     fs::create_dir(rig.path("handed")).expect("a folder");
     fs::write(rig.path("handed/quorate-seal"), decrypted(&rig, "c/node-1/store.cred"))
         .expect("a file");
@@ -225,11 +229,11 @@ fn a_store_under_a_tpm_opens_with_that_tpm_alone() {
     assert_eq!(rig.cause("tpm"), "failed");
     drop(other);
     let _own = tpm("own");
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
 }
 
 #[test]
-fn a_transit_engine_keeps_a_seal_and_a_key() {
+fn a_transit_engine_protects_a_seal_and_a_key() {
     let program = std::env::var("QUORATE_VAULT").ok();
     let Some(program) =
         program.or_else(|| ["bao", "vault"].into_iter().find(|name| runs(name)).map(str::to_owned))
@@ -268,7 +272,7 @@ fn a_transit_engine_keeps_a_seal_and_a_key() {
     rig.fails(&format!("node seal add bao {NODE}"), 3, "make the key");
     assert!(ask("write -f transit/keys/node-1").status.success());
     rig.ok(&format!("node seal add bao {NODE}"));
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
     let elsewhere = keys.replace("127.0.0.1", "localhost");
     rig.configure(1, &format!("[seal.old]\n{keys}[seal.other]\n{elsewhere}"));
     for seal in ["old", "other"] {

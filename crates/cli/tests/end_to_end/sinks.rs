@@ -7,11 +7,11 @@ use tokio::net::TcpListener;
 
 use crate::{
     verbs::quorate,
-    world::{PATIENCE, World, bare_with},
+    world::{TestCluster, WAIT_TIMEOUT, start_cluster_with},
 };
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     while !holds() {
         assert!(Instant::now() < end, "timed out: {what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -34,11 +34,11 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
         "[sink.deaf]\nkind = 'webhook'\nurl = 'http://{address}'\nkey = '{at}/hook.key'\ntimeout = '5m'\n\
          [sink.paid]\nkind = 'file'\npath = '{at}/paid'\nkinds = ['signature']\n"
     );
-    let (cluster, dir) = bare_with(&tables).await;
-    let mut world = World::of(cluster, dir, (1_000_000, 1_000_000)).await;
+    let (cluster, dir) = start_cluster_with(&tables).await;
+    let mut world = TestCluster::of(cluster, dir, (1_000_000, 1_000_000)).await;
     let prepared = world.order("one", 1_000).await;
-    world.client.submit(&prepared).await.expect("taken in");
-    let end = world.client.wait(prepared.id(), PATIENCE).await.expect("signed");
+    world.client.submit(&prepared).await.expect("accepted");
+    let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("signed");
     let signature = hex::encode(end.signature());
     let copies = || {
         let text = std::fs::read_to_string(own.path().join("paid")).unwrap_or_default();

@@ -35,7 +35,7 @@ fn bench_pays_over_http() {
 }
 
 #[test]
-fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
+fn evidence_blames_only_a_node_that_equivocated() {
     let home = tempfile::tempdir().expect("a temporary directory");
     ok(&quorate(home.path(), &["cluster", "init", "--json", "--dir", "."]));
     let mut rng = UnwrapErr(getrandom::SysRng);

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use cli::local::Process;
 
-use crate::world::{QUORATE, World, bare};
+use crate::world::{QUORATE, TestCluster, start_cluster};
 
 pub(crate) fn quorate(dir: &Path, args: &[&str]) -> Output {
     Command::new(QUORATE)
@@ -42,7 +42,7 @@ pub(crate) fn ok(output: &Output) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_from_the_command_line() {
     // The threshold for approvals includes the fee of 5,000.
-    let world = World::new(1_000_000_000, 6_000).await;
+    let world = TestCluster::new(1_000_000_000, 6_000).await;
     let dir = world.cluster.layout().root().to_owned();
     let to = bs58::encode(crate::world::PAYEE).into_string();
     let blockhash = bs58::encode([5; 32]).into_string();
@@ -183,7 +183,7 @@ async fn a_payment_from_the_command_line() {
         let intent = ["request", "submit", "--intent", "payout-10.intent"];
         quorate(&dir, &[&intent[..], &["--wait", "30"]].concat())
     };
-    let said = heard(&resend(), 4);
+    let said = expect_exit(&resend(), 4);
     assert!(said.contains("signing was stopped by alice at 20"), "{said}");
     assert!(said.contains("2 of treasury have signed an unfreeze"), "{said}");
     assert!(said.contains("idempotency key has not been used up"), "{said}");
@@ -225,7 +225,7 @@ async fn a_payment_from_the_command_line() {
         ));
     }
     let alone = quorate(&dir, &["unfreeze", "--statement", "alice.unfreeze"]);
-    let said = heard(&alone, 5);
+    let said = expect_exit(&alone, 5);
     assert!(said.contains("1 more of treasury (bob, carol)"), "{said}");
     assert!(said.contains("send all files together"), "{said}");
     // Signing again overwrites the earlier statement.
@@ -249,7 +249,7 @@ async fn a_payment_from_the_command_line() {
         &["unfreeze", "--json", "--statement", "alice.unfreeze", "--statement", "bob.unfreeze"],
     );
     assert_eq!(ok(&both)["frozen"], false);
-    let said = heard(&resend(), 0);
+    let said = expect_exit(&resend(), 0);
     assert!(said.contains("released"), "the same bytes: {said}");
 
     let stranger = bs58::encode([0xcd; 32]).into_string();
@@ -285,7 +285,7 @@ fn submit_to(dir: &Path, to: &str, blockhash: &str) -> Output {
 
 /// Asserts a command's exit code and returns its standard output and standard error.
 #[track_caller]
-fn heard(output: &Output, code: i32) -> String {
+fn expect_exit(output: &Output, code: i32) -> String {
     let said = format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
@@ -313,15 +313,15 @@ fn remedies_are_the_same(dir: &Path, id: &str, code: i32) {
     if String::from_utf8_lossy(&waited.stderr).contains("no status arrived in time") {
         waited = wait("15");
     }
-    let said = heard(&waited, code);
+    let said = expect_exit(&waited, code);
     for remedy in remedies {
         assert!(said.contains(remedy), "{remedy} is missing: {said}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_folder_of_a_node_is_complete_wherever_it_lies() {
-    let (mut cluster, home) = bare().await;
+async fn a_node_directory_is_self_contained() {
+    let (mut cluster, home) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     // Services on one host read the shared files; the command also updates each service's copies.
     ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
@@ -333,8 +333,8 @@ async fn the_folder_of_a_node_is_complete_wherever_it_lies() {
             assert_eq!(read(&format!("{folder}/{copy}")), read(common), "{folder}");
         }
     }
-    cluster.crash_node(1).expect("it ran");
-    cluster.connected(2).await.expect("it is away");
+    cluster.crash_node(1).expect("the process was running");
+    cluster.connected(2).await.expect("the node disconnects");
     let host = home.path().join("another host/etc");
     std::fs::create_dir_all(&host).expect("a folder");
     let copied = Command::new("cp")
@@ -371,12 +371,13 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
             "init",
             "--json",
             "--dir",
-            dir.to_str().expect("plain"),
+            dir.to_str().expect("a UTF-8 path"),
             "--listen",
             "127.0.0.1:1",
         ],
     ));
-    let again = quorate(home.path(), &["cluster", "init", "--dir", dir.to_str().expect("plain")]);
+    let again =
+        quorate(home.path(), &["cluster", "init", "--dir", dir.to_str().expect("a UTF-8 path")]);
     assert_eq!(again.status.code(), Some(3), "nothing is overwritten");
 
     for (file, role) in [
@@ -407,24 +408,24 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
     let wrong =
         good.replace("index = 1", "index = 7").replace("log = \"info\"", "log = \"warning\"");
     std::fs::write(&path, wrong).expect("written");
-    let said = heard(&quorate(&dir, &["check-config", "node-1/node.toml"]), 11);
+    let said = expect_exit(&quorate(&dir, &["check-config", "node-1/node.toml"]), 11);
     assert!(said.contains("use error, warn, info, debug or trace"), "{said}");
     assert!(said.contains("no such node, only [1, 2, 3]"), "{said}");
     std::fs::write(&path, good).expect("written");
 
     // Root can read files that the service cannot.
     let checked = ["check-config", "node-1/node.toml"];
-    let said = heard(&quorate(&dir, &checked), 0);
+    let said = expect_exit(&quorate(&dir, &checked), 0);
     assert!(said.contains("checked as user "), "{said}");
-    let said = heard(&quorate(&dir, &[&checked[..], &["--user", "nobody"]].concat()), 11);
+    let said = expect_exit(&quorate(&dir, &[&checked[..], &["--user", "nobody"]].concat()), 11);
     assert!(said.contains("user nobody cannot"), "{said}");
 
     let lint = ["policy", "lint", "--strict", "policy.toml"];
-    heard(&quorate(&dir, &lint), 0);
+    expect_exit(&quorate(&dir, &lint), 0);
 }
 
 #[test]
-fn nobody_there_is_unavailable_and_help_is_always_there() {
+fn an_unreachable_coordinator_and_usage_errors_have_their_exit_codes() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let dir = home.path().join("c");
     ok(&quorate(
@@ -434,7 +435,7 @@ fn nobody_there_is_unavailable_and_help_is_always_there() {
             "init",
             "--json",
             "--dir",
-            dir.to_str().expect("plain"),
+            dir.to_str().expect("a UTF-8 path"),
             "--listen",
             "127.0.0.1:1",
         ],
@@ -460,7 +461,7 @@ fn nobody_there_is_unavailable_and_help_is_always_there() {
         assert_eq!(told["error"]["code"], "usage", "{told}");
         assert_ne!(told["error"]["message"], "", "{told}");
     }
-    let lost = heard(&quorate(home.path(), &["cluster", "status"]), 3);
+    let lost = expect_exit(&quorate(home.path(), &["cluster", "status"]), 3);
     assert!(lost.contains("pass the cluster file with --cluster"), "{lost}");
     assert!(quorate(home.path(), &["completion", "bash"]).status.success());
 }

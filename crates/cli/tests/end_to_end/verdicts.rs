@@ -124,7 +124,8 @@ impl Anvil {
         self.call("anvil_setCode", &json!([address, "0x600160005260206000f3"]));
     }
 
-    /// Sends a signed transaction and asserts that it was mined, without error and from this account.
+    /// Sends a signed transaction and asserts that it was mined, without error and from this
+    /// account.
     pub(crate) fn mines(&self, signed: &[u8], from: &str) -> Value {
         let raw = format!("0x{}", hex::encode(signed));
         let hash = self.call("eth_sendRawTransaction", &json!([raw]));

@@ -14,9 +14,9 @@ use quorate_client::{Client, Order, Prepared, Released};
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";
 pub(crate) const PAYEE: [u8; 32] = [0xee; 32];
-pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
-pub(crate) struct World {
+pub(crate) struct TestCluster {
     pub(crate) cluster: LocalCluster,
     pub(crate) key: Key,
     pub(crate) client: Client,
@@ -26,12 +26,12 @@ pub(crate) struct World {
 }
 
 /// A running cluster without keys.
-pub(crate) async fn bare() -> (LocalCluster, tempfile::TempDir) {
-    bare_with("").await
+pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
+    start_cluster_with("").await
 }
 
 /// A running cluster without keys, with these tables in the coordinator's configuration.
-pub(crate) async fn bare_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
+pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster =
         LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
@@ -40,10 +40,11 @@ pub(crate) async fn bare_with(tables: &str) -> (LocalCluster, tempfile::TempDir)
     (cluster, dir)
 }
 
-impl World {
-    /// A wallet that may spend `daily` lamports in 24 hours, and up to `large` at a time without approvals.
+impl TestCluster {
+    /// A wallet that may spend `daily` lamports in 24 hours, and up to `large` at a time without
+    /// approvals.
     pub(crate) async fn new(daily: u64, large: u64) -> Self {
-        let (cluster, dir) = bare().await;
+        let (cluster, dir) = start_cluster().await;
         Self::of(cluster, dir, (daily, large)).await
     }
 
@@ -79,7 +80,7 @@ impl World {
     pub(crate) async fn order(&mut self, name: &str, lamports: u64) -> Prepared {
         let raw = self.raw(lamports);
         let order = Order::new(WALLET, raw, name, sample::INITIATOR);
-        self.client.prepare(&order, &self.initiator).await.expect("a good order")
+        self.client.prepare(&order, &self.initiator).await.expect("a valid request")
     }
 
     /// Verifies independently that the transaction is signed by the wallet.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{
-    replay::{Moment, name_of},
+    replay::{MetricsSnapshot, name_of},
     repository,
 };
 
@@ -37,10 +37,10 @@ fn matchers(inner: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// The values of each label of each metric.
-type Said = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
+type LabelValues = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
-fn said(moments: &[&Moment]) -> Said {
-    let mut said = Said::new();
+fn said(moments: &[&MetricsSnapshot]) -> LabelValues {
+    let mut said = LabelValues::new();
     for series in moments.iter().flat_map(|moment| moment.series.keys()) {
         let labels = said.entry(name_of(series).to_owned()).or_default();
         for (label, value) in between(series, "{", '}').flat_map(matchers) {
@@ -52,7 +52,7 @@ fn said(moments: &[&Moment]) -> Said {
 }
 
 /// Checks the metrics and labels used by a rule or panel query, including those in its templates.
-fn check_query(said: &Said, query: &str) {
+fn check_query(said: &LabelValues, query: &str) {
     let mut labels: BTreeSet<&str> = ADDED.into();
     for name in words(query).filter(|word| word.starts_with("quorate_")) {
         assert!(said.contains_key(name), "no service exports {name}: {query}");
@@ -75,7 +75,7 @@ fn check_query(said: &Said, query: &str) {
 
 /// Asserts that every metric referred to is in these scrapes, and that the monitoring guide lists
 /// every scraped metric.
-pub(super) fn check(moments: &[&Moment]) {
+pub(super) fn check(moments: &[&MetricsSnapshot]) {
     let said = said(moments);
     for rule in read("deploy/prometheus/alerts.yml").split("- alert: ").skip(1) {
         check_query(&said, rule);

@@ -23,12 +23,12 @@ const MINUTES: (u32, u32) = (5, 20);
 
 /// The metrics of all services at one moment, by series. The `instance` label names the service.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Moment {
+pub(super) struct MetricsSnapshot {
     pub(super) series: BTreeMap<String, f64>,
     pub(super) texts: Vec<String>,
 }
 
-impl Moment {
+impl MetricsSnapshot {
     /// Scrapes all services. Timestamps are made relative to now, to match `promtool`'s clock.
     pub(super) async fn take(ports: &MetricsPorts) -> Self {
         let mut moment = Self::default();
@@ -101,20 +101,24 @@ pub(super) fn promtool(arguments: &[&str], input: &str) {
 
 /// Asserts that exactly these alerts fire at some point when `after` follows `before`. Cosigning
 /// and sink alerts are ignored, because a snapshot may fall between two of their rounds.
-pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
+pub(super) fn assert_alerts(before: &MetricsSnapshot, after: &MetricsSnapshot, alerts: &[&str]) {
     replay(before, after, alerts, &format!("{}|{SINK}|QuorateLogCut", COSIGNING.join("|")));
 }
 
 /// Like [`assert_alerts`], but ignores no alerts.
-pub(super) fn assert_all_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
+pub(super) fn assert_all_alerts(
+    before: &MetricsSnapshot,
+    after: &MetricsSnapshot,
+    alerts: &[&str],
+) {
     replay(before, after, alerts, "");
 }
 
-fn replay(before: &Moment, after: &Moment, alerts: &[&str], ignored: &str) {
+fn replay(before: &MetricsSnapshot, after: &MetricsSnapshot, alerts: &[&str], ignored: &str) {
     let firing = format!("ALERTS{{alertstate=\"firing\",alertname!~\"{ignored}\"}}");
     let all: BTreeSet<&String> = before.series.keys().chain(after.series.keys()).collect();
     let one = |series: &String| {
-        let held = |moment: &Moment, minutes: u32| match moment.series.get(series) {
+        let held = |moment: &MetricsSnapshot, minutes: u32| match moment.series.get(series) {
             Some(value) => format!("{value}+0x{}", minutes - 1),
             None => format!("stale _x{}", minutes - 1),
         };
@@ -141,5 +145,5 @@ fn replay(before: &Moment, after: &Moment, alerts: &[&str], ignored: &str) {
     });
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), test.to_string()).expect("written");
-    promtool(&["test", "rules", file.path().to_str().expect("plain")], "");
+    promtool(&["test", "rules", file.path().to_str().expect("a UTF-8 path")], "");
 }

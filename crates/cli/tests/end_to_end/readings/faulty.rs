@@ -50,9 +50,9 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     tasks.spawn(async move {
         while let Ok(Some(call)) = calls.message().await {
             let honest = engine.read(&call).expect("a reading");
-            if let Some(spoilt) = spoil(honest, &identity) {
+            if let Some(corrupted) = corrupt(honest, &identity) {
                 let answer =
-                    v1::ReadingAnswer { reading: Some(spoilt), all_coordinators_read: true };
+                    v1::ReadingAnswer { reading: Some(corrupted), all_coordinators_read: true };
                 answers.send(answer).await.expect("the stream");
             }
         }
@@ -70,7 +70,7 @@ pub(super) async fn dial(cluster: &LocalCluster, node: u16) -> Channel {
     connect(target).await.expect("a connection")
 }
 
-fn spoil(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
+fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
     let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
     let parse = |text: &str| Reading::parse(text.as_bytes()).expect("a reading");
     let mut text = honest.text.replace("to payee", "to another");
@@ -125,7 +125,7 @@ async fn link(engine: Engine, channel: Channel) {
         boot_id: engine.boot().to_vec().into(),
         ..v1::Hello::default()
     });
-    frames.send(frame(hello)).await.expect("room");
+    frames.send(frame(hello)).await.expect("channel capacity");
     let mut client = NodeLinkClient::new(channel);
     let calls = client.link(ReceiverStream::new(outgoing)).await;
     let mut calls = calls.expect("a link").into_inner();

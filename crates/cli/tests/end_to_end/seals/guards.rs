@@ -15,7 +15,7 @@ use super::{
 };
 use crate::durable::can_trace;
 
-const STRANGER: u32 = 54321;
+const OTHER_USER: u32 = 54321;
 
 fn is_root() -> bool {
     has(rustix::process::geteuid().is_root(), "root", "run the tests as root")
@@ -44,7 +44,7 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
     let entries = rig.path("c/state/node-db.entries");
     fs::create_dir(rig.path("elsewhere")).expect("a folder");
     symlink(rig.path("elsewhere"), &entries).expect("a link");
-    let owner = is_root().then_some(STRANGER);
+    let owner = is_root().then_some(OTHER_USER);
     chown(rig.path("c/state"), owner, None).expect("an owner");
     assert!(rig.ok(&add)["unrecorded"].is_string());
     assert_eq!(fs::read_dir(rig.path("elsewhere")).expect("a folder").count(), 0);
@@ -86,9 +86,9 @@ fn a_device_that_another_user_names_is_not_opened() {
     rig.make_token(TOKEN);
     rig.write("c/hsm.toml", format!("[device]\n{}", rig.token_keys(SOFTHSM, "tls")));
     rig.ok("device import coordinator/tls.key --device hsm.toml --out kept");
-    fs::rename(rig.path("c/kept"), rig.path("c/coordinator/tls.key")).expect("its place");
+    fs::rename(rig.path("c/kept"), rig.path("c/coordinator/tls.key")).expect("renamed");
     for file in ["c/hsm.toml", "c/coordinator/tls.key"] {
-        chown(rig.path(file), Some(STRANGER), None).expect("an owner");
+        chown(rig.path(file), Some(OTHER_USER), None).expect("an owner");
     }
     for (line, code) in [
         ("device test coordinator/tls.key", 3),
@@ -96,14 +96,14 @@ fn a_device_that_another_user_names_is_not_opened() {
         ("device keygen --device hsm.toml --out new.key", 3),
         ("coordinator run --stop-on-eof --config coordinator/coordinator.toml", 1),
     ] {
-        rig.fails(line, code, &format!("as that user: sudo -u '#{STRANGER}'"));
+        rig.fails(line, code, &format!("as that user: sudo -u '#{OTHER_USER}'"));
     }
     rig.ok("check-config coordinator/coordinator.toml");
     rig.ok("cert rotate coordinator");
 }
 
 #[test]
-fn a_secret_that_another_seal_needs_is_not_to_be_destroyed() {
+fn removing_a_seal_warns_if_another_shares_its_secret() {
     let (rig, _cluster, _dir) = Rig::new();
     let table =
         |name: &str, file: &str| format!("[seal.{name}]\nkind = \"key-file\"\npath = \"{file}\"\n");
@@ -135,7 +135,7 @@ fn a_secret_that_another_seal_needs_is_not_to_be_destroyed() {
 }
 
 #[test]
-fn a_new_credential_is_not_taken_for_the_one_that_was_handed_over() {
+fn a_new_credential_is_not_confused_with_the_one_passed_by_systemd() {
     let (rig, _cluster, _dir) = Rig::new();
     let table = |name: &str| {
         format!(
@@ -168,7 +168,7 @@ fn a_new_credential_is_not_taken_for_the_one_that_was_handed_over() {
 }
 
 #[test]
-fn a_token_does_not_answer_for_another_of_its_label() {
+fn pin_failures_are_tracked_per_token_even_with_equal_labels() {
     if !has_softhsm() {
         return;
     }
@@ -193,7 +193,7 @@ fn a_token_does_not_answer_for_another_of_its_label() {
 }
 
 #[test]
-fn the_verbs_forbid_core_files() {
+fn seal_and_device_subcommands_disable_core_dumps() {
     if !can_trace() {
         return;
     }

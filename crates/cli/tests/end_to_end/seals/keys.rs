@@ -15,7 +15,7 @@ fn device(rig: &Rig, module: &str, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_that_were_put_into_a_token_sign_from_there() {
+async fn keys_imported_into_a_token_can_sign() {
     if !has_softhsm() {
         return;
     }
@@ -29,7 +29,7 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
             rig.fails(&import.replace("payer.toml", "tls.toml"), 7, "another key has its label");
         }
         imported.push(rig.ok(&import));
-        fs::rename(rig.path("c/kept"), rig.path(&format!("c/{file}"))).expect("its place");
+        fs::rename(rig.path("c/kept"), rig.path(&format!("c/{file}"))).expect("renamed");
     }
     assert!(rig.text("c/cluster.toml").contains(imported[0]["pin"].as_str().expect("a pin")));
     if has_package(runs("pkcs11-tool"), "opensc") {

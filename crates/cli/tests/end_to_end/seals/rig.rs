@@ -12,7 +12,7 @@ use cli::local::LocalCluster;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
-use crate::world::{PATIENCE, QUORATE, World};
+use crate::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
 
 pub(super) const SOFTHSM: &str = "/usr/lib/softhsm/libsofthsm2.so";
 pub(super) const TOKEN: &str = "strongroom";
@@ -49,7 +49,7 @@ pub(super) fn module(name: &str, package: &str) -> Option<String> {
 pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -102,9 +102,9 @@ impl Rig {
     }
 
     /// Starts the cluster and adds a wallet that pays without approvals.
-    pub(super) async fn world(mut cluster: LocalCluster, dir: tempfile::TempDir) -> World {
+    pub(super) async fn world(mut cluster: LocalCluster, dir: tempfile::TempDir) -> TestCluster {
         cluster.start().await.expect("all services come up");
-        World::of(cluster, dir, (u64::from(u32::MAX), 1_000_000)).await
+        TestCluster::of(cluster, dir, (u64::from(u32::MAX), 1_000_000)).await
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -135,7 +135,7 @@ impl Rig {
     }
 
     /// Removes a node's initial seal, with its configuration table and key file.
-    pub(super) fn do_without_key_file(&self, node: u16) {
+    pub(super) fn remove_key_file_seal(&self, node: u16) {
         self.ok(&format!("node seal remove unlock --yes --config node-{node}/node.toml"));
         let table = "[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n";
         self.replace(&format!("c/node-{node}/node.toml"), table, "");

@@ -13,7 +13,7 @@ use super::{
     NODE,
     rig::{PIN, Rig, SOFTHSM, Server, TOKEN, has_package, has_softhsm, module, until},
 };
-use crate::world::{PATIENCE, World};
+use crate::world::{TestCluster, WAIT_TIMEOUT};
 
 const P11_KIT: &str = "/usr/libexec/p11-kit/p11-kit-server";
 
@@ -34,10 +34,10 @@ pub(super) fn serve(rig: &Rig) -> Server {
     server
 }
 
-async fn pay(world: &mut World, name: &str) {
+async fn pay(world: &mut TestCluster, name: &str) {
     let order = world.order(name, 1).await;
-    world.client.submit(&order).await.expect("it is taken");
-    let end = world.client.wait(order.id(), PATIENCE).await;
+    world.client.submit(&order).await.expect("accepted");
+    let end = world.client.wait(order.id(), WAIT_TIMEOUT).await;
     world.assert_signed(&end.expect("a signature"));
 }
 
@@ -53,10 +53,10 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     for seal in ["hmac", "gcm"] {
         rig.ok(&format!("node seal add {seal} {NODE}"));
     }
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
     rig.ok("check-config node-1/node.toml");
     let mut world = Rig::world(cluster, dir).await;
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     pay(&mut world, "by-1-and-2").await;
 
@@ -66,7 +66,7 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     let recovery = rig.ok("backup keygen --out recovery.key");
     let recipient = recovery["recovery_key"].as_str().expect("a key");
     rig.ok(&format!("backup create {NODE} --recipient {recipient} --out backups"));
-    world.cluster.crash_node(1).expect("it ran");
+    world.cluster.crash_node(1).expect("the process was running");
     world.cluster.lose_store(1).expect("it is lost");
     let restore = format!("backup restore backups {NODE} --recovery-key recovery.key");
     fs::rename(rig.path("hsm.pin"), rig.path("away")).expect("the PIN");
@@ -79,7 +79,7 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     rig.replace("c/node-1/node.toml", "key = \"two\"", "key = \"gone\"");
     assert_eq!(rig.cause("gcm"), "no-key");
     world.cluster.start_node(1).expect("it starts");
-    world.cluster.connected(2).await.expect("it is back");
+    world.cluster.connected(2).await.expect("the node reconnects");
     assert!(rig.text("c/node-1/log").contains(r#""message":"store unlocked","seal":"hmac""#));
 }
 
@@ -95,7 +95,7 @@ fn a_wrong_pin_reaches_the_token_once() {
     for seal in ["hsm", "twin"] {
         rig.ok(&format!("node seal add {seal} {NODE}"));
     }
-    rig.do_without_key_file(1);
+    rig.remove_key_file_seal(1);
     let refusals = || rig.text("calls").matches("CKR_PIN_INCORRECT").count();
 
     rig.write("hsm.pin", "000000\n");
@@ -142,13 +142,13 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         );
         rig.ok(&format!("node seal add hsm --config node-{node}/node.toml"));
     }
-    rig.do_without_key_file(1);
-    rig.do_without_key_file(2);
+    rig.remove_key_file_seal(1);
+    rig.remove_key_file_seal(2);
     let mut world = Rig::world(cluster, dir).await;
     let (paid, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
     let said =
         |node: u16, what: &str| rig.text(&format!("c/node-{node}/log")).matches(what).count();
-    let goes_on = || {
+    let payments_continue = || {
         let before = paid.load(Ordering::Relaxed);
         until("payments", || paid.load(Ordering::Relaxed) > before + 2);
     };
@@ -162,12 +162,12 @@ async fn softhsm_is_killed_and_restarted_under_load() {
             let (lost, back) = (count("seal is lost"), count("seal is back"));
             drop(server);
             grows("seal is lost", lost);
-            goes_on();
+            payments_continue();
             server = serve(&rig);
             grows("seal is back", back);
         }
         server.signal(Signal::STOP);
-        goes_on();
+        payments_continue();
         server.signal(Signal::CONT);
         server
     };
@@ -188,7 +188,7 @@ async fn softhsm_is_killed_and_restarted_under_load() {
     world.cluster.check().expect("nobody has stopped");
 
     // With `stop_after`, a module that hangs stops the node, and its key file cannot restart it.
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     rig.replace(
         "c/node-3/node.toml",
@@ -196,7 +196,7 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         "timeout = \"3s\"\n[seal]\nstop_after = \"2s\"\n",
     );
     world.cluster.start_node(3).expect("it starts");
-    world.cluster.connected(3).await.expect("it is back");
+    world.cluster.connected(3).await.expect("the node reconnects");
     server.signal(Signal::STOP);
     let mut stopped = Ok(());
     until("the node's end", || {
