@@ -1,4 +1,4 @@
-//! Ethereum and Bitcoin through the whole system, and what the chains say of it.
+//! Ethereum and Bitcoin payments through the whole system, validated by each chain's own software.
 
 use std::time::Instant;
 
@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::{
     verdicts::{Anvil, bitcoin_accepts},
-    world::{PATIENCE, bare},
+    world::{WAIT_TIMEOUT, start_cluster},
 };
 
 const ETHER: u64 = 1_000_000_000_000_000_000;
@@ -28,7 +28,7 @@ const PAYEE: [u8; 20] = [0xee; 20];
 const TOKEN: [u8; 20] = [0x70; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
 
-/// A cluster with one ECDSA key, a child of which is an Ethereum wallet and another one a Bitcoin wallet.
+/// A cluster with one ECDSA key, from which an Ethereum and a Bitcoin wallet are derived.
 struct Chains {
     cluster: LocalCluster,
     client: Client,
@@ -58,7 +58,7 @@ fn wallet(id: &str, key: &Key, path: &str, chain: &str, to: Address, max_fee: u6
 
 impl Chains {
     async fn new() -> Self {
-        let (cluster, dir) = bare().await;
+        let (cluster, dir) = start_cluster().await;
         let key = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
         let mut sample = cluster.made().sample.clone();
         let (payee, vault) = (
@@ -88,7 +88,7 @@ impl Chains {
         let order = Order::new(wallet, raw.to_vec(), name, sample::INITIATOR);
         let prepared = self.client.prepare(&order, &self.initiator).await?;
         self.client.submit(&prepared).await?;
-        self.client.wait(prepared.id(), PATIENCE).await
+        self.client.wait(prepared.id(), WAIT_TIMEOUT).await
     }
 }
 
@@ -97,7 +97,7 @@ fn eth_transfer(nonce: u64, value: u64) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ethereum_node_mines_what_two_nodes_sign_also_after_one_died() {
+async fn ethereum_mines_transactions_signed_before_and_after_a_node_crash() {
     let mut chains = Chains::new().await;
     let own = chains.client.wallet("eth").await.expect("the wallet");
     assert_eq!(
@@ -112,7 +112,7 @@ async fn an_ethereum_node_mines_what_two_nodes_sign_also_after_one_died() {
     let tokens = ethereum(31_337, 1, TOKEN_GAS, TOKEN, 0, erc20_transfer(PAYEE, 900));
     let second = chains.pay("eth", "tokens", &tokens).await.expect("released");
 
-    chains.cluster.crash_node(3).expect("it ran");
+    chains.cluster.crash_node(3).expect("the process was running");
     let started = Instant::now();
     let third = chains
         .pay("eth", "third", &eth_transfer(2, ETHER / 10))
@@ -142,7 +142,7 @@ async fn an_ethereum_node_mines_the_higher_fee_and_not_the_first() {
         let chains = &chains;
         async move { chains.pay("eth", name, &raw).await.expect("released") }
     };
-    // Both are alive: neither has been mined, and neither has expired.
+    // Both versions are valid: neither has been mined or has expired.
     let (first, bumped) = (sign("first", 20).await, sign("bumped", 40).await);
 
     let Some(anvil) = Anvil::start() else {
@@ -179,7 +179,7 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
         };
         (child, address.script().to_script())
     };
-    // The transactions that paid the wallet, whole, as a wallet's index has them.
+    // The complete funding transactions, as a wallet's indexer would supply them.
     let paid = |script: &ScriptBuf, satoshi: u64| Transaction {
         version: Version::TWO,
         lock_time: absolute::LockTime::ZERO,

@@ -1,4 +1,5 @@
-//! What the tests in a browser cannot set up: the console behind a proxy, and a node that reads something else.
+//! Console cases that the browser tests cannot set up: a reverse proxy, and a node that signs a
+//! different transaction summary.
 
 use std::{
     io::{Read as _, Write as _},
@@ -21,10 +22,10 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     readings::faulty,
-    world::{PAYEE, WALLET, World, bare_with},
+    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
 
-/// Somebody with a passkey who makes the calls of the console's pages.
+/// An approver with a passkey who makes the same calls as the console's pages.
 pub(crate) struct Browser {
     address: SocketAddr,
     origin: String,
@@ -45,7 +46,7 @@ impl Browser {
         self.device.passkey().into()
     }
 
-    /// The whole answer, with its head.
+    /// Sends a request and returns the raw response, including its headers.
     pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> String {
         let (Self { origin, session, .. }, host, length) =
             (self, self.device.passkey().rp_id(), body.len());
@@ -89,7 +90,7 @@ impl Browser {
         );
     }
 
-    /// What the page is told when a button is pressed.
+    /// Makes the calls behind a button and returns the response that the page would get.
     pub(crate) fn press(&self, action: &str, subject: &str) -> Value {
         let (_, worded) = self.post("statements", &json!({"action": action, "subject": subject}));
         let Some(text) = worded["text"].as_str() else {
@@ -101,12 +102,12 @@ impl Browser {
 }
 
 /// A cluster under the sample policy and `more`, in which Alice has signed in with a passkey.
-async fn office(more: &str) -> (World, Browser) {
+async fn cluster_with_console(more: &str) -> (TestCluster, Browser) {
     let (address, origin) = (free_address().expect("a port"), "https://pay.example.com");
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (cluster, dir) = bare_with(&http).await;
+    let (cluster, dir) = start_cluster_with(&http).await;
     let mut alice = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
@@ -132,44 +133,44 @@ async fn office(more: &str) -> (World, Browser) {
     let installed = operator.install_policy(text.as_bytes(), &consents).await;
     installed.expect("the policy");
     alice.sign_in();
-    (World::around(cluster, dir, key).await, alice)
+    (TestCluster::around(cluster, dir, key).await, alice)
 }
 
-/// The id of a new request that waits for approvals.
-async fn waiting(world: &mut World, lamports: u64) -> String {
+/// Submits a request that needs approvals and returns its id.
+async fn waiting(world: &mut TestCluster, lamports: u64) -> String {
     let request = world.order(&format!("pay {lamports}"), lamports).await;
     let status = world.client.submit(&request).await.expect("it waits");
     status.id.to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_console_offers_only_what_would_count() {
-    let (mut world, alice) = office("").await;
+async fn the_console_offers_approval_only_when_it_would_be_valid() {
+    let (mut world, alice) = cluster_with_console("").await;
     assert!(alice.session.starts_with("cookie: __Host-") && alice.session.contains("; Secure"));
 
-    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.crash_node(3).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, faulty::OTHER_RECIPIENT).await;
     let page = |id: &str| alice.send("GET", &format!("requests/{id}"), "");
     assert!(page(&id).contains("2 of 3 nodes read") && page(&id).contains("id=\"approve\""));
     assert!(alice.send("GET", "nodes", "").contains("Not connected"));
-    // The page's script signs nothing less than it shows, also while a node is away.
+    // The statement to sign includes everything that the page shows, even while a node is offline.
     let (_, worded) = alice.post("statements", &json!({"action": "approve", "subject": id}));
     assert!(worded.to_string().contains("SOL to payee"), "{worded}");
 
     let mut faulty = faulty::start(&world.cluster).await;
-    world.cluster.connected(3).await.expect("all are there");
+    world.cluster.connected(3).await.expect("all nodes connect");
     let outvoted = page(&id);
-    assert!(outvoted.contains("Outvoted: Node 3 read something else"), "{outvoted}");
+    assert!(outvoted.contains("Outvoted: Node 3 decoded this request differently"), "{outvoted}");
     assert!(outvoted.contains("SOL to another") && outvoted.contains("id=\"approve\""));
     let approved = alice.press("approve", &id);
     assert!(approved["message"].as_str().is_some_and(|it| it.contains("approved")), "{approved}");
 
-    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.crash_node(2).expect("the process was running");
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, 8_000).await;
     let blocked = page(&id);
-    assert!(blocked.contains("because Node 3 read something else"), "{blocked}");
+    assert!(blocked.contains("because Node 3 decoded this request differently"), "{blocked}");
     assert!(!blocked.contains("id=\"approve\""));
     assert_eq!(alice.press("approve", &id)["culprits"], json!([3]));
     assert_eq!(alice.press("reject", &id)["message"], "You have rejected it.");
@@ -180,8 +181,9 @@ async fn the_console_offers_only_what_would_count() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_passkey_that_cannot_count_is_offered_only_what_stops() {
-    let (mut world, alice) = office("[[group]]\nid = 'treasury'\npasskeys = false\n").await;
+async fn a_passkey_that_cannot_approve_can_only_reject_and_freeze() {
+    let (mut world, alice) =
+        cluster_with_console("[[group]]\nid = 'treasury'\npasskeys = false\n").await;
     let id = waiting(&mut world, 8_000).await;
     let page = alice.send("GET", &format!("requests/{id}"), "");
     assert!(page.contains("Your passkey does not count"), "{page}");

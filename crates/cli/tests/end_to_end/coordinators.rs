@@ -1,4 +1,4 @@
-//! A cluster of several coordinators, as it is written and as its certificates are kept.
+//! Initialising a cluster with several coordinators, and rotating their certificates.
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt as _, path::Path};
 
@@ -17,7 +17,7 @@ fn init(home: &Path, more: &[&str]) -> std::process::Output {
 
 fn read(dir: &Path) -> ClusterFile {
     let bytes = fs::read(dir.join("cluster.toml")).expect("a cluster file");
-    ClusterFile::parse(&bytes).expect("it is good")
+    ClusterFile::parse(&bytes).expect("a valid cluster file")
 }
 
 fn pins(dir: &Path) -> BTreeSet<[u8; 32]> {
@@ -27,13 +27,13 @@ fn pins(dir: &Path) -> BTreeSet<[u8; 32]> {
 /// The pin of the key that a coordinator presents.
 fn presented(dir: &Path, who: &str) -> [u8; 32] {
     let pem = fs::read(dir.join(who).join("tls.pem")).expect("a certificate");
-    let der = CertificateDer::from_pem_slice(&pem).expect("it is one");
+    let der = CertificateDer::from_pem_slice(&pem).expect("a valid certificate");
     let leaf = Leaf::read(&der, &read(dir).cluster_id).expect("of this cluster");
     *leaf.pin.as_bytes()
 }
 
 #[test]
-fn several_coordinators_have_one_name_and_a_key_a_port_and_a_folder_each() {
+fn each_coordinator_has_its_own_key_port_and_directory() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let listen = ["--listen", "127.0.0.1:7443"];
     let several = ["--coordinators", "3", "--postgres", URL];
@@ -58,7 +58,7 @@ fn several_coordinators_have_one_name_and_a_key_a_port_and_a_folder_each() {
         let mode = fs::metadata(&path).expect("a file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "it holds a password");
     }
-    // What everybody must have reaches every folder.
+    // Shared files are copied to every service directory.
     ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
     let list = fs::read(dir.join("ca/crl.pem")).expect("a list");
     assert_eq!(fs::read(dir.join("coordinator-3/crl.pem")).ok(), Some(list));
@@ -74,7 +74,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
         let args = ["cert", "rotate", "coordinator-2", "--new-key", step, "--json"];
         ok(&quorate(&dir, &args))
     };
-    // A key that was prepared and not taken into use is given up.
+    // A key that was prepared but never activated is discarded.
     step("prepare");
     let given_up = pins(&dir);
     step("prepare");
@@ -87,7 +87,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
         step("finish");
         assert_eq!(pins(&dir), BTreeSet::from([first, new]));
     }
-    // The usual renewal keeps the key.
+    // An ordinary renewal keeps the key.
     ok(&quorate(&dir, &["cert", "rotate", "all", "--json"]));
     assert_eq!(presented(&dir, "coordinator-2"), new);
     let status = ok(&quorate(&dir, &["cert", "status", "--json"]));
@@ -96,7 +96,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
 }
 
 #[test]
-fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written() {
+fn invalid_coordinator_options_are_refused_before_anything_is_written() {
     let home = tempfile::tempdir().expect("a temporary directory");
     for (args, said) in [
         (&["--coordinators", "2"][..], "need a shared database"),
@@ -113,7 +113,7 @@ fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written
         assert!(!format!("{error}{answer}").contains("secret"), "{error}");
         assert!(!home.path().join("c").exists());
     }
-    // One coordinator may have a database too.
+    // A single coordinator may use PostgreSQL too.
     ok(&init(home.path(), &["--postgres", URL]));
     assert_eq!(read(&home.path().join("c")).coordinator.pins.len(), 1);
 }

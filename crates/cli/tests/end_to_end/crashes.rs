@@ -1,4 +1,4 @@
-//! SIGKILL at awkward moments: no key half made, no nonce used twice, no answer that changes.
+//! SIGKILL during key generation and signing: no partial key, no reused nonce, no changed result.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,16 +13,16 @@ use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
 use tokio::sync::mpsc;
 
-use crate::world::{PATIENCE, World, bare_with};
+use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
-/// Who dies.
+/// The process to kill.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Victim {
     Coordinator,
     Node(u16),
 }
 
-pub(crate) const EVERYBODY: [Victim; 4] =
+pub(crate) const ALL_SERVICES: [Victim; 4] =
     [Victim::Coordinator, Victim::Node(1), Victim::Node(2), Victim::Node(3)];
 
 impl Victim {
@@ -31,11 +31,11 @@ impl Victim {
             Self::Coordinator => cluster.crash_coordinator(),
             Self::Node(index) => cluster.crash_node(index),
         }
-        .expect("it ran");
+        .expect("the process was running");
     }
 
-    /// Forgets a process that was killed by somebody else.
-    pub(crate) fn bury(self, cluster: &mut LocalCluster) {
+    /// Reaps a process that was killed externally.
+    pub(crate) fn reap(self, cluster: &mut LocalCluster) {
         self.crash(cluster);
     }
 
@@ -57,7 +57,7 @@ impl Victim {
     }
 }
 
-/// What each node says about a key, by name: the state on the nodes that have it active.
+/// Returns the nodes that report the named key as active.
 pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
     let info = client.cluster_info().await.expect("the cluster");
     info.nodes
@@ -75,7 +75,7 @@ pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_active_everywhere_or_nowhere() {
     let (mut cluster, _dir) =
-        bare_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
+        start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
     let mut outcomes = BTreeMap::new();
     let stages = ["round1", "round2", "round3", "active"];
     for victim in [Victim::Node(2), Victim::Coordinator] {
@@ -100,22 +100,23 @@ async fn a_key_is_active_everywhere_or_nowhere() {
                 }
             }
             victim.crash(&mut cluster);
-            let told_active = tokio::time::timeout(PATIENCE, creation)
+            let told_active = tokio::time::timeout(WAIT_TIMEOUT, creation)
                 .await
                 .unwrap_or_else(|_| panic!("{victim:?} at {stage}: the caller is never answered"))
                 .expect("no panic")
                 .is_ok();
             victim.start(&mut cluster);
-            cluster.connected(3).await.expect("all are back");
+            cluster.connected(3).await.expect("all nodes reconnect");
 
-            // What was agreed on is completed by itself; what was not is dropped.
+            // A key generation that was agreed completes automatically; any other is discarded.
             let client = cluster.client("operator").await.expect("an operator");
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + WAIT_TIMEOUT;
             let active = loop {
                 let active = active_on(&client, &name).await;
-                // What a node says of itself is as old as its last heartbeat, so a key that was reported is waited for.
+                // A node's status is only as recent as its last heartbeat, so wait for a key that
+                // was reported as created.
                 if active.len() == 3 || (active.is_empty() && !told_active) {
-                    // Still so a moment later, so that this is no snapshot of a change under way.
+                    // Check again after a pause, to rule out a transient state.
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     if active_on(&client, &name).await == active {
                         break active;
@@ -129,22 +130,22 @@ async fn a_key_is_active_everywhere_or_nowhere() {
             };
             assert!(
                 !told_active || active.len() == 3,
-                "{victim:?} at {stage}: what was reported active is active"
+                "{victim:?} at {stage}: a key reported as active must be active on all nodes"
             );
             outcomes.insert(name, active.len());
         }
     }
     let count = |nodes| outcomes.values().filter(|n| **n == nodes).count();
     assert!(count(0) > 0 && count(3) > 0, "both ends were seen: {outcomes:?}");
-    // The cluster makes keys as before.
+    // Key generation still works.
     cluster.create_key("after").await.expect("a key");
 }
 
-/// The nonce point of a signature, and what it signed.
-pub(crate) type Seen = BTreeMap<[u8; 32], Vec<u8>>;
+/// Signed transactions by the nonce point of their signature.
+pub(crate) type SeenNonces = BTreeMap<[u8; 32], Vec<u8>>;
 
-/// No two different signatures may share their nonce point: whoever sees both has the key.
-pub(crate) fn record(seen: &mut Seen, end: &Released) {
+/// Records a signature and asserts that its nonce is not reused, which would reveal the key.
+pub(crate) fn record(seen: &mut SeenNonces, end: &Released) {
     let mut nonce = [0; 32];
     nonce.copy_from_slice(&end.signature()[..32]);
     let signed = end.signed_tx().to_vec();
@@ -154,8 +155,8 @@ pub(crate) fn record(seen: &mut Seen, end: &Released) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
-    let mut world = World::new(1_000_000_000, 1_000_000_000).await;
-    let mut seen = Seen::new();
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
+    let mut seen = SeenNonces::new();
     let victims = [Victim::Node(1), Victim::Coordinator, Victim::Node(2), Victim::Node(3)];
     for (round, delay_ms) in [0, 1, 2, 4, 7, 12, 20, 40].into_iter().enumerate() {
         let victim = victims[round % victims.len()];
@@ -168,11 +169,11 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         victim.crash(&mut world.cluster);
         victim.start(&mut world.cluster);
-        // Whether or not this attempt was answered, the same bytes are the same request.
+        // Resubmitting the same bytes is idempotent, whether or not this attempt was answered.
         let _answered_or_not = sent.await.expect("no panic");
-        world.cluster.connected(3).await.expect("all are back");
-        world.client.submit(&prepared).await.expect("the same bytes are welcome again");
-        let end = world.client.wait(prepared.id(), PATIENCE).await;
+        world.cluster.connected(3).await.expect("all nodes reconnect");
+        world.client.submit(&prepared).await.expect("resubmission is accepted");
+        let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
         let end = end.unwrap_or_else(|e| panic!("{victim:?} after {delay_ms} ms: {e}"));
         world.assert_signed(&end);
         record(&mut seen, &end);
@@ -180,10 +181,10 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         assert_eq!(again.signed_tx(), end.signed_tx(), "the same answer for ever");
     }
 
-    // Everything dies at once; nothing that was answered changes.
+    // Kill all services at once. Released results must not change.
     let before = world.client.list("released", "", 100).await.expect("the list");
     assert_eq!(before.len(), 8);
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     world.cluster.start().await.expect("everything starts again");
@@ -195,15 +196,15 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a88_what_was_spent_is_not_forgotten() {
+async fn a88_limit_counters_survive_restarts() {
     const DAILY: u64 = 3_000_000;
-    let mut world = World::new(DAILY, DAILY).await;
+    let mut world = TestCluster::new(DAILY, DAILY).await;
     // 0.6 of the limit fits once.
     let most = world.order("most-of-it", DAILY / 10 * 6).await;
     world.client.submit(&most).await.expect("accepted");
-    let end = world.client.wait(most.id(), PATIENCE).await.expect("released");
+    let end = world.client.wait(most.id(), WAIT_TIMEOUT).await.expect("released");
     let signers = end.status().signers.clone();
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     world.cluster.start().await.expect("everything starts again");
@@ -211,9 +212,10 @@ async fn a88_what_was_spent_is_not_forgotten() {
     let status = world.client.submit(&more).await.expect("an answer");
     assert_eq!(status.state, State::Denied, "the coordinator remembers: {}", status.why());
 
-    // A coordinator that lost its memory, or never had one: the nodes that signed have theirs.
+    // Even a coordinator without any state cannot exceed the limit: the signers keep their own
+    // counters.
     let little = world.order("little", DAILY / 100).await;
-    for victim in EVERYBODY {
+    for victim in ALL_SERVICES {
         victim.crash(&mut world.cluster);
     }
     for index in world.cluster.indexes() {
@@ -222,7 +224,7 @@ async fn a88_what_was_spent_is_not_forgotten() {
     let address = world.cluster.made().cluster.coordinator.addr.parse().expect("an address");
     let id = &world.cluster.made().cluster.cluster_id;
     let rogue = Rogue::start(world.cluster.layout(), id, address).await.expect("the port");
-    rogue.connected(&signers, PATIENCE).await.expect("the nodes dial it");
+    rogue.connected(&signers, WAIT_TIMEOUT).await.expect("the nodes dial it");
     let mut answers = Vec::new();
     for prepared in [&more, &little] {
         let (receipts, _) = rogue.announce(&signers, prepared.as_bytes()).await.expect("answers");

@@ -1,4 +1,4 @@
-//! A known key comes in: only where every node's operator has allowed exactly this key, and with the children it always had.
+//! Key import: every node's operator must allow the exact key, and its derived keys stay the same.
 
 use std::{fs, path::Path};
 
@@ -53,21 +53,21 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         cluster.crash_node(index).expect("it stops");
     }
     // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all are missed");
+    cluster.connected(0).await.expect("all nodes disconnect");
     for index in cluster.indexes() {
         let file = root.join(format!("node-{index}/node.toml"));
         let text = fs::read_to_string(&file).expect("a configuration");
         fs::write(&file, format!("import = \"old-1 {public_key}\"\n{text}")).expect("written");
         cluster.start_node(index).expect("it starts");
     }
-    cluster.connected(3).await.expect("all are back");
+    cluster.connected(3).await.expect("all nodes reconnect");
     let done = ok(&import("old-1", &[]));
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
-    assert_eq!(done["refreshed"], true, "what the dealer dealt is replaced");
+    assert_eq!(done["refreshed"], true, "the dealer's shares are refreshed");
     assert!(done["warning"].as_str().is_some_and(|text| text.contains("sign alone")));
 
-    // Its children are what they were: the public key and the chain code are those of the wallet it came from.
+    // Derived keys are unchanged: the public key and chain code are those of the original wallet.
     let client = cluster.client("operator").await.expect("an operator");
     let info = client.key("old-1").await.expect("the key");
     assert!(info.imported && info.epoch == 1);
@@ -77,24 +77,24 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         account.derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)]).expect("a child");
     assert_eq!(hex::encode(child.public_key()), seventh.public_key.to_string());
 
-    // The consent is for one key of one name, once.
+    // The consent covers one key under one name, once.
     for name in ["old-1", "hot"] {
         assert!(!import(name, &[]).status.success());
     }
 
-    // As a Taproot key it has the addresses that BIP 86 gives it.
+    // Imported as a Taproot key, it has its BIP 86 addresses.
     for index in cluster.indexes() {
         cluster.crash_node(index).expect("it stops");
     }
     // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all are missed");
+    cluster.connected(0).await.expect("all nodes disconnect");
     for index in cluster.indexes() {
         let file = root.join(format!("node-{index}/node.toml"));
         let text = fs::read_to_string(&file).expect("a configuration");
         fs::write(&file, text.replacen("old-1 ", "tap ", 1)).expect("written");
         cluster.start_node(index).expect("it starts");
     }
-    cluster.connected(3).await.expect("all are back");
+    cluster.connected(3).await.expect("all nodes reconnect");
     let args = ["key", "import", "tap", "--scheme", "bip340", "--json"];
     let internal = account.public_key.x_only_public_key().0;
     let address = Address::p2tr(&curve, internal, None, KnownHrp::Mainnet).to_string();
@@ -106,7 +106,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(done["public_key"], public_key.as_str());
     let shown = ok(&quorate(&root, &["key", "address", "tap", "--json"]));
     assert_eq!(shown["addresses"][0]["address"], address.as_str());
-    // Other software watches it: the extended key of the old wallet, now the root of its paths.
+    // Watch-only descriptors use the original wallet's extended key as their root.
     let top = bitcoin::bip32::Xpub {
         depth: 0,
         parent_fingerprint: bitcoin::bip32::Fingerprint::default(),
@@ -120,7 +120,8 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         assert!(watched.is_some_and(|text| text.starts_with(&receive)), "{told}");
     }
 
-    // Wrong words, a wrong path and a seed where a scalar is wanted are refused before anything is dealt.
+    // A wrong mnemonic, a wrong path and a seed given in place of a scalar are refused before any
+    // share is dealt.
     fs::write(root.join("wrong.txt"), WORDS.replace("about", "above")).expect("a file");
     fs::write(root.join("scalar.txt"), "ff".repeat(32)).expect("a file");
     let wrong = root.join("wrong.txt");

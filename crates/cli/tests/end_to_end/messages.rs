@@ -1,4 +1,4 @@
-//! Messages from the command line, through the whole system, and what other libraries say of the signatures.
+//! Message signing from the command line, with signatures verified by independent libraries.
 
 use std::{fs, path::Path};
 
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::{
     verbs::{ok, quorate},
-    world::bare,
+    world::start_cluster,
 };
 
 const ETHER: u64 = 1_000_000_000_000_000_000;
@@ -34,7 +34,7 @@ fn wallet(id: &str, key_id: [u8; 32], path: &str, chain: &str, payee: &str) -> S
     }
 }
 
-/// Whose signature it is, by a library that the signing side does not use.
+/// Recovers the signer's address with a library that the signing side does not use.
 fn signer(digest: [u8; 32], printed: &str) -> String {
     let bytes = <[u8; 65]>::from_hex(printed).expect("65 bytes");
     let id = RecoveryId::from_i32(i32::from(bytes[64]) - 27).expect("27 or 28");
@@ -67,8 +67,8 @@ fn submit(dir: &Path, wallet: &str, what: [&str; 2]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
-    let (cluster, _dir) = bare().await;
+async fn safe_confirmations_and_text_messages_are_signed() {
+    let (cluster, _dir) = start_cluster().await;
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
     let ed25519 = cluster.create_key("solana").await.expect("a key");
     let mut sample = cluster.made().sample.clone();
@@ -90,7 +90,7 @@ async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
     let own = client.wallet("eth").await.expect("the wallet").address;
     let dir = cluster.layout().root();
 
-    // A confirmation of a Safe's transfer to a listed address, which ethers has hashed.
+    // A Safe confirmation of a transfer to a listed address; the digest comes from ethers.
     let vectors = include_str!("../../../policy/tests/data/messages.json");
     let vectors: Value = serde_json::from_str(vectors).expect("JSON");
     let safe = &vectors["typed"]["safe"];

@@ -14,9 +14,9 @@ use quorate_client::{Client, Order, Prepared, Released};
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";
 pub(crate) const PAYEE: [u8; 32] = [0xee; 32];
-pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
-pub(crate) struct World {
+pub(crate) struct TestCluster {
     pub(crate) cluster: LocalCluster,
     pub(crate) key: Key,
     pub(crate) client: Client,
@@ -26,12 +26,12 @@ pub(crate) struct World {
 }
 
 /// A running cluster without keys.
-pub(crate) async fn bare() -> (LocalCluster, tempfile::TempDir) {
-    bare_with("").await
+pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
+    start_cluster_with("").await
 }
 
 /// A running cluster without keys, with these tables in the coordinator's configuration.
-pub(crate) async fn bare_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
+pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster =
         LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
@@ -40,14 +40,15 @@ pub(crate) async fn bare_with(tables: &str) -> (LocalCluster, tempfile::TempDir)
     (cluster, dir)
 }
 
-impl World {
-    /// A wallet that may spend `daily` lamports in 24 hours, and up to `large` at a time without approvals.
+impl TestCluster {
+    /// A wallet that may spend `daily` lamports in 24 hours, and up to `large` at a time without
+    /// approvals.
     pub(crate) async fn new(daily: u64, large: u64) -> Self {
-        let (cluster, dir) = bare().await;
+        let (cluster, dir) = start_cluster().await;
         Self::of(cluster, dir, (daily, large)).await
     }
 
-    /// A running cluster without keys gets a wallet with these limits: see [`Self::new`].
+    /// Adds a wallet with these limits to a running cluster without keys; see [`Self::new`].
     pub(crate) async fn of(
         cluster: LocalCluster,
         dir: tempfile::TempDir,
@@ -60,14 +61,14 @@ impl World {
         Self::around(cluster, dir, key).await
     }
 
-    /// A running cluster whose policy has the wallet with this key.
+    /// Wraps a running cluster whose policy already has the wallet for this key.
     pub(crate) async fn around(cluster: LocalCluster, dir: tempfile::TempDir, key: Key) -> Self {
         let client = cluster.client("client").await.expect("a client");
         let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
         Self { cluster, key, client, initiator, payments: 0, _dir: dir }
     }
 
-    /// A transaction that no other payment of this world has.
+    /// Builds a transfer that differs from all earlier ones of this cluster.
     pub(crate) fn raw(&mut self, lamports: u64) -> Vec<u8> {
         self.payments += 1;
         let mut blockhash = [9; 32];
@@ -79,10 +80,10 @@ impl World {
     pub(crate) async fn order(&mut self, name: &str, lamports: u64) -> Prepared {
         let raw = self.raw(lamports);
         let order = Order::new(WALLET, raw, name, sample::INITIATOR);
-        self.client.prepare(&order, &self.initiator).await.expect("a good order")
+        self.client.prepare(&order, &self.initiator).await.expect("a valid request")
     }
 
-    /// Asserts with an independent call of the verifier that this is a signature of the wallet.
+    /// Verifies independently that the transaction is signed by the wallet.
     pub(crate) fn assert_signed(&self, end: &Released) {
         let tx = end.signed_tx();
         assert_eq!((tx[0], &tx[1..65]), (1, end.signature()), "one signature comes first");

@@ -1,4 +1,5 @@
-//! Node 3 with its real engine, store and identity, behind a connection of the test's own that spoils its readings.
+//! Node 3 with its real engine, store and identity, behind a test connection that corrupts its
+//! transaction summaries.
 
 use std::{process::Command, sync::Arc};
 
@@ -26,7 +27,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use zeroize::Zeroizing;
 
-/// Amounts in lamports, each of which brings out one fault.
+/// Amounts in lamports that each trigger one fault.
 pub(crate) const OTHER_RECIPIENT: u64 = 7_001;
 pub(super) const OTHER_POLICY: u64 = 7_002;
 pub(super) const BAD_SIGNATURE: u64 = 7_003;
@@ -49,9 +50,9 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     tasks.spawn(async move {
         while let Ok(Some(call)) = calls.message().await {
             let honest = engine.read(&call).expect("a reading");
-            if let Some(spoilt) = spoil(honest, &identity) {
+            if let Some(corrupted) = corrupt(honest, &identity) {
                 let answer =
-                    v1::ReadingAnswer { reading: Some(spoilt), all_coordinators_read: true };
+                    v1::ReadingAnswer { reading: Some(corrupted), all_coordinators_read: true };
                 answers.send(answer).await.expect("the stream");
             }
         }
@@ -69,7 +70,7 @@ pub(super) async fn dial(cluster: &LocalCluster, node: u16) -> Channel {
     connect(target).await.expect("a connection")
 }
 
-fn spoil(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
+fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
     let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
     let parse = |text: &str| Reading::parse(text.as_bytes()).expect("a reading");
     let mut text = honest.text.replace("to payee", "to another");
@@ -90,7 +91,8 @@ fn config(cluster: &LocalCluster, node: u16) -> Config {
     Config::load(&cluster.layout().node_config(node)).expect("a configuration")
 }
 
-/// Each opening has a copy of its own: the processes that other tests start inherit a store's lock for a moment.
+/// Copies node 3's store for each use, because processes spawned by other tests briefly inherit a
+/// store's lock.
 fn with_copied_store(cluster: &LocalCluster, name: &str) -> Config {
     let folder = cluster.layout().root().join(name);
     let mut copy = Command::new("cp");
@@ -123,7 +125,7 @@ async fn link(engine: Engine, channel: Channel) {
         boot_id: engine.boot().to_vec().into(),
         ..v1::Hello::default()
     });
-    frames.send(frame(hello)).await.expect("room");
+    frames.send(frame(hello)).await.expect("channel capacity");
     let mut client = NodeLinkClient::new(channel);
     let calls = client.link(ReceiverStream::new(outgoing)).await;
     let mut calls = calls.expect("a link").into_inner();
