@@ -133,7 +133,7 @@ async fn a75_a_caller_that_does_not_read_its_responses_gets_no_more() {
     }
     let refused = Failure::from(&refused.expect("no room is left"));
     assert_eq!(refused.code(), FailureCode::Limit);
-    assert!(refused.hint.starts_with("read the answers"), "{refused:?}");
+    assert!(refused.hint.starts_with("read the pending responses"), "{refused:?}");
     let mut other =
         v1::quorate_client::QuorateClient::new(cluster.channel(Role::Operator, &running).await);
     assert!(other.list_requests(query()).await.is_ok());

@@ -135,7 +135,7 @@ async fn an_approved_payment_waits_for_the_node_with_the_remaining_quota() {
         v1::ApproveRequest { request_id: status.request_id.clone(), signed_statement: vote };
     let waits = client.approve(request).await.expect("counts").into_inner();
     assert_eq!(waits.state(), RequestState::Announced, "{waits:?}");
-    assert!(waits.reasons[0].message.contains("node 3 is away"), "{waits:?}");
+    assert!(waits.reasons[0].message.contains("node 3 is offline"), "{waits:?}");
     nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
     let paid = until(&mut client, &status, "it is signed", |status| {
         status.state() == RequestState::Released

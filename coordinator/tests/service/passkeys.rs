@@ -130,7 +130,7 @@ async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
     refused(
         outcome(client.freeze(cloned_page).await),
         FailureCode::NotAuthorised,
-        "(client_data_json): it was made at an origin",
+        "(client_data_json): the assertion's origin is not listed",
     );
     let frozen =
         client.freeze(order(&phone, &stop, 1)).await.expect("a freeze always counts").into_inner();

@@ -410,6 +410,6 @@ mod tests {
             one.logged.entry.at_ms = ballot.request.signed.intent().expires_ms;
         }
         let late = evaluate_policy(&ballot, &wallet, &statements, &attested).expect_err("too late");
-        assert!(late.why.contains("the time to sign it ended"), "{late}");
+        assert!(late.why.contains("the request expired"), "{late}");
     }
 }

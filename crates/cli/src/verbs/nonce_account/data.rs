@@ -166,9 +166,9 @@ mod tests {
             (
                 account(&json!(["", "base64"])).to_string(),
                 Exit::CheckFailed,
-                "something else than a nonce",
+                "not a nonce account",
             ),
-            (BASE64_STANDARD.encode([0; 80]), Exit::CheckFailed, "no value yet"),
+            (BASE64_STANDARD.encode([0; 80]), Exit::CheckFailed, "not initialised"),
         ] {
             let fail = parse(file.as_bytes()).expect_err(&file);
             assert_eq!(fail.exit, exit, "{file}: {fail}");
