@@ -85,11 +85,11 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
             return Err(failure.hint("dial again").into());
         }
         let (calls, outgoing) = mpsc::channel(1);
-        let streams = self.clone();
+        let service = self.clone();
         self.tasks.spawn(async move {
             let passing = forward(questions, calls, request.into_inner());
-            streams.stopping.run_until_cancelled(passing).await;
-            streams.streams().remove(&connection);
+            service.stopping.run_until_cancelled(passing).await;
+            service.streams().remove(&connection);
         });
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }

@@ -372,7 +372,7 @@ impl PendingSetup {
         let mut reader = Reader::new(body);
         match message_type {
             MessageType::Reply if self.reply.is_none() => {
-                self.reply = Some(Reply::read(&mut reader)?)
+                self.reply = Some(Reply::read(&mut reader)?);
             }
             MessageType::TrialExtension if self.trial.is_none() => {
                 let name = PairId::from_bytes(reader.array("pid")?);

@@ -324,7 +324,7 @@ impl CeremonyTable {
                 }
             }
             Some(_) => {
-                tracing::debug!("dropped a dealer message for a session that is not an import")
+                tracing::debug!("dropped a dealer message for a session that is not an import");
             }
             None => self.keep_early(EarlyMessage { from: DEALER, request, attempt, envelope }),
         }

@@ -80,7 +80,7 @@ impl RiskGateClient {
     }
 
     pub(super) fn report(&self, scrape: &mut Scrape) {
-        for answer in [Some(Answer::SigningPlan), Some(Answer::Ask), Some(Answer::Refuse), None] {
+        for answer in [Some(Answer::Go), Some(Answer::Ask), Some(Answer::Refuse), None] {
             let word = answer.map_or("none", Answer::as_str);
             scrape.put(&ANSWERS, &[("answer", word)], self.answers.of(&answer));
         }

@@ -112,7 +112,7 @@ impl Start<'_> {
         let log = loop {
             match Log::open(&folder, Arc::clone(&self.key), Options::default()) {
                 Err(quorate_audit::Error::Locked(_)) if begun.elapsed() < LOCK_TIMEOUT => {
-                    thread::sleep(LOCK_POLL)
+                    thread::sleep(LOCK_POLL);
                 }
                 log => break log,
             }
