@@ -1,4 +1,4 @@
-//! Nodes that break a rule, to show that the checks notice: each rule, and what the check that is there for it says.
+//! Deliberate node bugs that test the checks, each with the violation that it must cause.
 
 use quorate_core::lineage::Refusal;
 
@@ -8,40 +8,41 @@ use crate::treasury::Merit;
 /// The rule that every node of a schedule breaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// None: nodes as they should be.
+    /// No bug: nodes behave correctly.
     #[default]
     None,
-    /// Messages of a ceremony leave before what they promise is on disk.
+    /// Ceremony messages are sent before the state that they commit to is on disk.
     SendsBeforeSync,
-    /// A share of a signature leaves before its debit is on disk.
+    /// A signature share is released before its debit is on disk.
     SignsBeforeSync,
-    /// Requests are decided by a policy that nobody has signed and that allows everything.
+    /// Requests are evaluated against a substitute policy that allows everything.
     SignsWithoutVerdict,
-    /// What was let go is not counted.
+    /// Released signature shares are not counted against the limit.
     ForgetsDebits,
-    /// Nonces are the same again after every start.
+    /// The same nonces are generated after every restart.
     RepeatsNonces,
-    /// The share of the sharing before is used for as long as the new one is not there.
+    /// The previous sharing's share stays in use after a new sharing is activated.
     KeepsOldShare,
-    /// A second sharing is signed for an epoch and attempt, or one for an epoch that is passed.
+    /// A second sharing is certified for one epoch and attempt, or one for a finished epoch.
     SignsTwoSharings,
-    /// A sharing of a lower attempt is signed after one of a higher.
+    /// A sharing of a lower attempt is certified after one of a higher attempt.
     TakesLowerAttempts,
-    /// A certificate of the past makes its sharing the active one again.
+    /// An old certificate reactivates its sharing.
     MovesDown,
-    /// Reshares are taken part in that no operator has approved.
+    /// Nodes take part in reshares that no operator has approved.
     IgnoresOrders,
     /// A share is erased as soon as a newer one is prepared, before that one has a certificate.
     ErasesEarly,
-    /// What comes out of a backup is used though nobody has confirmed it.
+    /// A share restored from a backup is used before peers have confirmed it.
     TrustsBackups,
-    /// After coming back from a backup limits begin anew.
+    /// Limits are reset by a restore from backup.
     ForgetsWindows,
-    /// A signer without enough room books what it has room for, and signs whether or not others have booked the rest.
+    /// A signer with insufficient quota reserves what it can, and signs whether or not others have
+    /// reserved the rest.
     SignsUnbooked,
-    /// A voucher leaves before its part is on disk.
+    /// A reservation proof is sent before its reservation is on disk.
     VouchesBeforeSync,
-    /// After its disk was lost a node joins sessions that it may have joined before.
+    /// After losing its disk, a node joins sessions that it may have joined before.
     JoinsAgain,
 }
 
@@ -66,32 +67,32 @@ impl Bug {
         Self::VouchesBeforeSync,
     ];
 
-    /// What the check that is there for this rule says; one of these.
+    /// Returns substrings of violation messages. The bug counts as detected if one of them matches.
     pub(crate) const fn findings(self) -> &'static [&'static str] {
         match self {
             Self::None => &[],
-            Self::SendsBeforeSync => &["is not on its disk", "that its disk does not know"],
-            Self::SignsBeforeSync => &["and its disk does not know"],
+            Self::SendsBeforeSync => &["is not on its disk", "that is not recorded on its disk"],
+            Self::SignsBeforeSync => &["without a ledger row on its disk"],
             Self::SignsWithoutVerdict => &[", which is "],
             Self::ForgetsDebits => &["within the window"],
             Self::RepeatsNonces => &["used a nonce twice"],
             Self::KeepsOldShare => &["was active"],
             Self::SignsTwoSharings => {
-                &["two sharings for one place", "a certificate for that epoch"]
+                &["two sharings for one epoch and attempt", "a certificate for that epoch"]
             }
             Self::TakesLowerAttempts => &["after a higher attempt"],
             Self::MovesDown => &["went back to"],
-            Self::IgnoresOrders => &["a reshare that nobody has ordered"],
+            Self::IgnoresOrders => &["an unapproved reshare"],
             Self::ErasesEarly => &["has lost its share", "erased its share"],
-            Self::TrustsBackups => &["out of a backup"],
-            Self::ForgetsWindows => &["when its limits count as used up"],
-            Self::SignsUnbooked => &["are booked of"],
-            Self::VouchesBeforeSync => &["vouched for more than its disk has"],
-            Self::JoinsAgain => &["is accused by"],
+            Self::TrustsBackups => &["from a backup"],
+            Self::ForgetsWindows => &["while its quota counts as exhausted"],
+            Self::SignsUnbooked => &["is reserved of"],
+            Self::VouchesBeforeSync => &["proved a larger reservation than its disk holds"],
+            Self::JoinsAgain => &["is blamed by"],
         }
     }
 
-    /// Gives a schedule what it needs for this rule to matter, where that would come together in few of them.
+    /// Adjusts a schedule to trigger this bug, where few random schedules would.
     pub(crate) fn favour(self, schedule: &mut Schedule) {
         let pay = Wish::Sign(Merit::Small);
         match self {
@@ -108,7 +109,7 @@ impl Bug {
         }
     }
 
-    /// Whether a node with this bug does what it should refuse for this reason.
+    /// Returns whether a node with this bug ignores the refusal.
     pub(crate) const fn overlooks(self, refusal: &Refusal) -> bool {
         match self {
             Self::SignsTwoSharings => true,

@@ -1,4 +1,4 @@
-//! What must be true at every moment, whatever has happened: looked at after every step, from outside of the nodes.
+//! Invariants, checked from outside the nodes after every step. `bug.rs` matches on the messages.
 
 mod limits;
 mod sharings;
@@ -25,10 +25,11 @@ use crate::schedule::Schedule;
 use crate::treasury::{Merit, Request};
 use crate::wire::{Body, RunKind, short};
 
-/// A promise that was broken.
+/// The description of a violated invariant.
 pub(crate) type Broken = String;
 
-/// A signature that may exist: all its honest signers have let their shares out.
+/// A signing attempt. Its signature may exist once all its honest signers have released their
+/// shares.
 #[derive(Debug)]
 struct Attempted {
     digest: [u8; 32],
@@ -36,7 +37,7 @@ struct Attempted {
     released: BTreeSet<usize>,
 }
 
-/// A key that was made or is in the making.
+/// A generated key, or a key generation in progress.
 #[derive(Debug, Default)]
 struct Made {
     members: Vec<usize>,
@@ -50,7 +51,7 @@ pub(crate) struct Checks {
     threshold: u64,
     requests: BTreeMap<[u8; 32], (Merit, u64)>,
     wanted: BTreeMap<[u8; 32], Request>,
-    /// What every nonce was used for.
+    /// The package digest for which each nonce commitment was used.
     nonces: BTreeMap<Vec<u8>, [u8; 32]>,
     attempted: BTreeMap<[u8; 32], Attempted>,
     limits: limits::Limits,
@@ -58,7 +59,7 @@ pub(crate) struct Checks {
     sharings: sharings::Sharings,
     /// Nodes that have lost a disk.
     lost: BTreeSet<usize>,
-    /// Sets of shares that were made to sign.
+    /// Subsets of shares whose ability to sign has been checked.
     signed: BTreeSet<([u8; 32], Vec<usize>)>,
     rng: ChaCha20Rng,
     pub(crate) figures: Figures,
@@ -84,19 +85,19 @@ impl Checks {
         }
     }
 
-    /// Nodes that have lost a disk.
+    /// Returns the nodes that have lost a disk.
     pub(crate) const fn lost(&self) -> &BTreeSet<usize> {
         &self.lost
     }
 
-    /// Somebody asks for something.
+    /// Records a submitted request.
     pub(crate) fn on_request(&mut self, request: &Request) {
         let known = (request.merit, request.amount);
         self.requests.insert(request.intent.digest(), known);
         self.wanted.insert(request.intent.digest(), request.clone());
     }
 
-    /// A message leaves an honest node.
+    /// Checks an outgoing message, if its sender is honest.
     pub(crate) fn on_send(
         &mut self,
         from: usize,
@@ -122,7 +123,7 @@ impl Checks {
                     let session = &envelope[2 + 6..2 + 6 + 32];
                     if !disk.has(Table::Replay, session) {
                         return Err(format!(
-                            "node {from} joined a session that its disk does not know"
+                            "node {from} joined a session that is not recorded on its disk"
                         ));
                     }
                 }
@@ -136,7 +137,7 @@ impl Checks {
         }
     }
 
-    /// A key that was made before.
+    /// Registers a pregenerated key.
     pub(crate) fn adopt(&mut self, request: [u8; 32], members: &[usize], parts: &[Vec<u8>]) {
         let made = Made {
             members: members.to_vec(),
@@ -146,7 +147,7 @@ impl Checks {
         self.keys.insert(request, made);
     }
 
-    /// Remembers who the members of a key are.
+    /// Records the members of a requested key.
     pub(crate) fn on_order(&mut self, request: [u8; 32], members: &[usize]) {
         self.keys
             .entry(request)
@@ -182,7 +183,7 @@ impl Checks {
         Ok(())
     }
 
-    /// The disk of an honest node has changed: no share that was promised may be missing.
+    /// Checks, after an honest node's disk has changed, that no certified share is missing.
     pub(crate) fn on_disk(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
         if self.traitors.contains(&node) {
             return Ok(());
@@ -197,7 +198,8 @@ impl Checks {
         self.on_sharings(node, disk)
     }
 
-    /// Every key that may be known to somebody signs with every set of members, from what is on their disks alone.
+    /// Checks that every key that may be complete signs with every quorum of its members, using
+    /// only their disks.
     pub(crate) fn check_keys(&mut self, disks: &[&Image]) -> Result<(), Broken> {
         let born: Vec<[u8; 32]> = self
             .keys
@@ -219,7 +221,7 @@ impl Checks {
         let made = &self.keys[request];
         let honest: Vec<usize> =
             made.members.iter().copied().filter(|node| !self.traitors.contains(node)).collect();
-        // The parts of liars are on their disks, whatever they have sent.
+        // Malicious nodes have their correct parts on disk, whatever they sent.
         let mut parts = Vec::new();
         for node in &made.members {
             let bytes = disks[*node].get(Table::Pending, request);
@@ -235,8 +237,8 @@ impl Checks {
         }
         let mut shares = BTreeMap::new();
         for node in honest {
-            let bytes = disks[node].get(Table::Pending, request).expect("looked at above");
-            let pending = Pending::dangerous_from_bytes(bytes).expect("looked at above");
+            let bytes = disks[node].get(Table::Pending, request).expect("checked above");
+            let pending = Pending::dangerous_from_bytes(bytes).expect("checked above");
             let output = pending.finish(&parts);
             let output = output.map_err(|error| format!("the share of node {node}: {error}"))?;
             shares.insert(node, Arc::new(output.share));
@@ -244,7 +246,7 @@ impl Checks {
         self.check_shares(request, &shares)
     }
 
-    /// Every subset of as many shares as are needed makes a signature under one and the same key.
+    /// Checks that every threshold subset of the shares signs under the same public key.
     fn check_shares(
         &mut self,
         name: &[u8; 32],
@@ -255,7 +257,7 @@ impl Checks {
         };
         let package = first.public().clone();
         if let Some((node, _)) = shares.iter().find(|(_, share)| *share.public() != package) {
-            return Err(format!("node {node} knows key {} as another one", short(name)));
+            return Err(format!("node {node} has a different public package for key {}", short(name)));
         }
         let holders: Vec<usize> = shares.keys().copied().collect();
         for subset in subsets(&holders, package.params().threshold().into()) {
@@ -266,13 +268,13 @@ impl Checks {
             self.figures.checks += 1;
             let chosen: Vec<&KeyShare> = subset.iter().map(|node| &*shares[node]).collect();
             sign_with(&chosen, &mut self.rng).map_err(|why| {
-                format!("nodes {subset:?} do not sign with key {}: {why}", short(name))
+                format!("nodes {subset:?} cannot sign with key {}: {why}", short(name))
             })?;
         }
         Ok(())
     }
 
-    /// Something that an honest node does on its own.
+    /// Checks an event that an honest node reports.
     pub(crate) fn on_note(
         &mut self,
         from: usize,
@@ -293,13 +295,13 @@ impl Checks {
                 let roster = self.cluster.roster(members);
                 match evidence::verify(&roster, bytes) {
                     Ok((culprit, _)) if culprits.contains(&culprit) => Ok(()),
-                    other => Err(format!("the evidence of node {from} says {other:?}")),
+                    other => Err(format!("the evidence of node {from} verifies as {other:?}")),
                 }
             }
         }
     }
 
-    /// A signature is out: it is one of what was asked for, under the key that there was from the beginning.
+    /// Checks that a signature belongs to a submitted request and verifies under the original key.
     pub(crate) fn on_signature(
         &mut self,
         digest: &[u8; 32],
@@ -308,7 +310,7 @@ impl Checks {
         self.figures.signatures += 1;
         self.figures.checks += 1;
         let Some(request) = self.wanted.get(digest) else {
-            return Err("a signature that nobody has asked for".to_owned());
+            return Err("a signature was produced for an unknown request".to_owned());
         };
         let package = &request.package;
         let chain = Chain::parse(&request.intent.intent().chain).expect("a chain");
@@ -318,15 +320,15 @@ impl Checks {
         if decoded.tasks[0].is_signed_by(&PackageKeys(package), signature) {
             Ok(())
         } else {
-            Err("a signature that does not verify under the key".to_owned())
+            Err("a signature does not verify under the key".to_owned())
         }
     }
 
-    /// No honest member is ever called a liar.
+    /// Checks that no honest member is blamed.
     pub(crate) fn on_accused(&self, culprits: &[NodeId], by: &str) -> Result<(), Broken> {
         for node in culprits.iter().filter_map(|node| self.cluster.place(node)) {
             if !self.traitors.contains(&node) {
-                return Err(format!("honest node {node} is accused by {by}"));
+                return Err(format!("honest node {node} is blamed by {by}"));
             }
         }
         Ok(())
@@ -342,17 +344,17 @@ impl Checks {
         self.figures.shares += 1;
         self.figures.checks += 1;
         let request = short(&released.digest);
-        // No signature without a verdict.
+        // Only requests that the policy allows are signed.
         let Some((merit, amount)) = self.requests.get(&released.digest).copied() else {
-            return Err(format!("node {from} signed {request}, which nobody has asked for"));
+            return Err(format!("node {from} signed unknown request {request}"));
         };
         if !merit.may_be_signed() {
             return Err(format!("node {from} signed {request}, which is {merit:?}"));
         }
         if !disk.has(Table::Ledger, &released.row) {
-            return Err(format!("node {from} signed {request} and its disk does not know"));
+            return Err(format!("node {from} signed {request} without a ledger row on its disk"));
         }
-        // Never with another sharing than the highest certified one that its disk knows.
+        // Only the highest certified sharing on the node's disk signs.
         let place = self.sharings.place(from, &released.key);
         if place != (released.epoch, released.attempt) {
             return Err(format!(
@@ -361,7 +363,7 @@ impl Checks {
             ));
         }
         self.check_floor(from, &released.key, place)?;
-        // No nonce twice.
+        // No nonce is used twice.
         let used = self.nonces.insert(released.commitment.clone(), released.package);
         if used.is_some() {
             return Err(format!("node {from} used a nonce twice, the second time for {request}"));
@@ -391,24 +393,24 @@ impl Made {
     }
 }
 
-/// The name of the kind of an envelope.
+/// Returns the kind label of an envelope.
 fn kind_of(envelope: &[u8]) -> &[u8] {
     &envelope[2..2 + usize::from(envelope[1])]
 }
 
-/// Who has signed it. A node also passes on what others have said.
+/// Returns the signer of an envelope. Nodes also relay the envelopes of others.
 fn author_of(envelope: &[u8]) -> NodeId {
     let at = 2 + usize::from(envelope[1]) + 32 + 1;
     NodeId::from_bytes(envelope[at..at + 32].try_into().expect("32 bytes"))
 }
 
-/// Whether a message of round 3 is part of a certificate and no complaint.
+/// Returns whether a round 3 message is a certificate part rather than a complaint.
 fn is_certificate(envelope: &[u8]) -> bool {
     let body = 2 + usize::from(envelope[1]) + 32 + 1 + 32 + 32 + 4;
     envelope.get(body) == Some(&1)
 }
 
-/// All subsets of this size.
+/// Returns all subsets of this size.
 pub(crate) fn subsets(of: &[usize], size: usize) -> Vec<Vec<usize>> {
     if size == 0 {
         return vec![Vec::new()];
@@ -423,7 +425,7 @@ pub(crate) fn subsets(of: &[usize], size: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Makes these shares sign; the signature is verified under the key.
+/// Signs with these shares and verifies the signature under the key.
 fn sign_with(shares: &[&KeyShare], rng: &mut ChaCha20Rng) -> Result<(), String> {
     let package = shares[0].public();
     let tweak = match package.purpose() {

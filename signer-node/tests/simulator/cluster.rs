@@ -1,4 +1,4 @@
-//! The nodes there are, as every node's `cluster.toml` names them.
+//! The simulated cluster's nodes, as `cluster.toml` would list them.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,14 +15,14 @@ use crate::dice::Dice;
 pub(crate) struct Cluster {
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) nodes: Vec<NodeId>,
-    /// How many of them agree on everything that is not about one key.
+    /// The cluster threshold, for decisions that do not concern a single key.
     pub(crate) threshold: u16,
     exchange: [u8; 32],
     rosters: RefCell<BTreeMap<Vec<usize>, Roster>>,
 }
 
 impl Cluster {
-    /// So many nodes; the first ones are these.
+    /// Creates `count` nodes, starting with the identities in `first`.
     pub(crate) fn new(
         first: &[Arc<IdentityKey>],
         (threshold, count): (u16, usize),
@@ -42,12 +42,12 @@ impl Cluster {
         }
     }
 
-    /// The number of a node.
+    /// Returns the number of a node.
     pub(crate) fn place(&self, node: &NodeId) -> Option<usize> {
         self.nodes.iter().position(|other| other == node)
     }
 
-    /// The roster of these nodes; the first has index 1.
+    /// Returns the roster of these nodes; the first has index 1.
     pub(crate) fn roster(&self, members: &[usize]) -> Roster {
         if let Some(roster) = self.rosters.borrow().get(members) {
             return roster.clone();
@@ -63,18 +63,18 @@ impl Cluster {
         roster
     }
 
-    /// The roster of a key.
+    /// Returns the roster of a key.
     pub(crate) fn roster_of(&self, package: &PublicKeyPackage) -> Roster {
         self.roster(&self.members_of(package))
     }
 
-    /// The members of a key in the order of their indices.
+    /// Returns the members of a key, ordered by index.
     pub(crate) fn members_of(&self, package: &PublicKeyPackage) -> Vec<usize> {
         let places = package.nodes().values().map(|node| self.place(node));
         places.map(Option::unwrap).collect()
     }
 
-    /// The numbers of these nodes.
+    /// Returns the numbers of these nodes.
     pub(crate) fn places(&self, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<usize> {
         nodes.into_iter().filter_map(|node| self.place(&node)).collect()
     }

@@ -1,6 +1,8 @@
-//! A coordinator: it collects, repeats and tries again. Nothing of what it does is needed for safety.
+//! A model of the coordinator: it collects messages, resends and retries. Safety does not depend on
+//! it.
 //!
-//! It keeps on disk what it was asked to do and what it has collected; what is under way is in memory and starts over after a crash.
+//! Its tasks and collected parts are durable. Work in progress is in memory and restarts after a
+//! crash.
 
 mod booking;
 pub(crate) mod reshare;
@@ -25,30 +27,30 @@ use crate::node::signing_request;
 use crate::treasury::Request;
 use crate::wire::{Address, Body, NewKey, RunKind, RunName, SignCall};
 
-/// How often it looks at what is under way.
+/// Interval between checks of work in progress.
 pub(crate) const PULSE_MS: u64 = 250;
-/// How long it waits for a share before it asks others.
+/// Time to wait for a signature share before asking other signers.
 const PATIENCE_MS: u64 = 1_000;
-/// How long it waits for a key before it tries with a fresh request.
+/// Time to wait for a key generation before retrying with a new request.
 const KEY_PATIENCE_MS: u64 = 6_000;
-/// How long it tries to get one signature.
+/// Time limit for one signature.
 const SIGN_PATIENCE_MS: u64 = 15_000;
 
-/// How many commitments an evil one keeps.
+/// Maximum number of commitments that a malicious coordinator keeps.
 const MAX_HOARD: usize = 32;
 
 /// A job for the coordinator.
 #[derive(Clone, Debug)]
 pub(crate) enum Task {
-    /// Make a key, whatever it takes.
+    /// Generate a key, retrying until it succeeds.
     MakeKey(NewKey),
-    /// Get a signature of this request.
+    /// Sign this request.
     Sign(Box<Request>),
     /// Replace the shares of the key.
     Reshare(reshare::Change),
 }
 
-/// How a job ended.
+/// The result of a job.
 #[derive(Clone, Debug)]
 pub(crate) enum Outcome {
     Key,
@@ -57,14 +59,14 @@ pub(crate) enum Outcome {
     Failed(String),
 }
 
-/// What it needs from the world.
+/// The coordinator's interface to the simulation.
 pub(crate) struct Context<'a> {
     pub(crate) now_ms: u64,
     pub(crate) dice: &'a mut Dice,
     pub(crate) out: &'a mut Vec<(Address, Body)>,
-    /// Reshares that operators have approved, and when they did.
+    /// Approved reshares, with their approval times.
     pub(crate) orders: &'a mut BTreeMap<[u8; 32], u64>,
-    /// Whom it takes for a liar.
+    /// Nodes that the coordinator blames.
     pub(crate) accused: &'a mut Vec<NodeId>,
 }
 
@@ -74,19 +76,19 @@ impl Context<'_> {
     }
 }
 
-/// A key in the making.
+/// A key generation in progress.
 #[derive(Clone, Debug)]
 struct Making {
     order: NewKey,
     since_ms: u64,
 }
 
-/// What it was told about one request for a key; durable.
+/// The nodes' reports about one key generation request; durable.
 #[derive(Clone, Debug, Default)]
 struct Collected {
     members: Vec<usize>,
     parts: BTreeMap<usize, Vec<u8>>,
-    /// Whether the parts were found to be a certificate.
+    /// The parts have been verified as a certificate.
     is_complete: bool,
     active: BTreeSet<usize>,
     package: Option<PublicKeyPackage>,
@@ -94,14 +96,14 @@ struct Collected {
 
 struct Signing {
     request: Request,
-    /// The sharing that is to sign.
+    /// The sharing to sign with.
     package: PublicKeyPackage,
     robust: robust::Coordinator,
     packages: BTreeMap<Attempt, Package>,
     envelopes: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Commitments that nobody has been asked to use.
+    /// Number of unused commitments, by node.
     spare: BTreeMap<usize, usize>,
-    /// Who will never sign this.
+    /// Nodes that have permanently refused this request.
     refused: BTreeSet<usize>,
     asked_ms: u64,
     since_ms: u64,
@@ -109,9 +111,10 @@ struct Signing {
 
 pub(crate) struct Coordinator {
     cluster: Rc<Cluster>,
-    /// It shows the commitments of one request to the signers of another, and uses those of sharings that are over.
+    /// A malicious coordinator shows one request's commitments to the signers of another, and uses
+    /// commitments of replaced sharings.
     is_evil: bool,
-    /// Commitments that an evil one keeps, by who made them.
+    /// Commitments that a malicious coordinator keeps, with their authors.
     hoard: Vec<(usize, Vec<u8>)>,
     // Durable.
     template: Option<NewKey>,
@@ -121,10 +124,10 @@ pub(crate) struct Coordinator {
     pub(crate) key: Option<PublicKeyPackage>,
     reshares: reshare::Reshares,
     outcomes: Vec<Outcome>,
-    // Lost with a crash.
+    // Lost in a crash.
     making: Option<Making>,
     signings: BTreeMap<[u8; 32], Signing>,
-    /// Requests whose signers had no room for their shares.
+    /// Requests whose signers had insufficient quota.
     bookings: BTreeMap<[u8; 32], booking::Booking>,
 }
 
@@ -146,7 +149,7 @@ impl Coordinator {
         }
     }
 
-    /// A key that was made before.
+    /// Registers a pregenerated key.
     pub(crate) fn adopt(
         &mut self,
         request: [u8; 32],
@@ -176,17 +179,17 @@ impl Coordinator {
         }
     }
 
-    /// What has ended since the last call.
+    /// Returns the outcomes since the last call.
     pub(crate) fn finished(&mut self) -> Vec<Outcome> {
         std::mem::take(&mut self.outcomes)
     }
 
-    /// Whether nothing is left to do.
+    /// Returns whether no work is left.
     pub(crate) fn is_idle(&self) -> bool {
         self.template.is_none() && self.wanted.is_empty() && self.reshares.is_idle()
     }
 
-    /// From here on it does what it should.
+    /// Makes the coordinator honest from now on.
     pub(crate) fn reform(&mut self) {
         self.is_evil = false;
         self.start_over();
@@ -199,7 +202,7 @@ impl Coordinator {
         self.reshares.crash();
     }
 
-    /// What was asked for has to be booked and signed anew.
+    /// Discards signing and reservation progress, so that open requests start again.
     fn start_over(&mut self) {
         self.signings.clear();
         self.bookings.clear();
@@ -218,7 +221,7 @@ impl Coordinator {
         self.reshare_pulse(context);
     }
 
-    /// Asks those for their part of a certificate, or for word that it arrived, who have not said.
+    /// Queries the members of keys that not all members have reported as active.
     fn ask_again(&self, context: &mut Context<'_>) {
         let mut silent = BTreeSet::new();
         for collected in self.requests.values() {
@@ -283,7 +286,8 @@ impl Coordinator {
         }
         let is_late = |making: &Making| making.since_ms + KEY_PATIENCE_MS <= context.now_ms;
         if self.making.as_ref().is_none_or(is_late) {
-            // A share of an older request may wait for its certificate for ever: a try has a request of its own.
+            // A share from an earlier attempt may wait for its certificate forever, so each attempt
+            // has its own request.
             let order = NewKey { request: context.dice.bytes(), ..template.clone() };
             self.requests.insert(
                 order.request,
@@ -301,7 +305,7 @@ impl Coordinator {
         }
     }
 
-    /// Hands complete certificates to those who have not said that they have them.
+    /// Sends complete certificates to the members that have not confirmed them.
     fn certify(&mut self, context: &mut Context<'_>) {
         for (request, collected) in &mut self.requests {
             if collected.members.is_empty() || collected.parts.len() < collected.members.len() {
@@ -351,7 +355,8 @@ impl Coordinator {
         }
     }
 
-    /// Whether every member of every complete key is said to hold it, but for those who have lost a disk.
+    /// Returns whether all members of every complete key have confirmed it, except those that lost
+    /// a disk.
     pub(crate) fn is_settled(&self, lost: &BTreeSet<usize>) -> bool {
         let is_known = |collected: &Collected| {
             let mut members = collected.members.iter();
@@ -370,7 +375,7 @@ impl Coordinator {
         };
         let now = context.now_ms;
         let Some(signing) = self.signings.get_mut(&digest) else {
-            // An evil one may ask for shares of a sharing of the past.
+            // A malicious coordinator may request signature shares from a replaced sharing.
             let past = self.past(context.dice);
             let is_past = past.is_some();
             let package = past.unwrap_or(newest);
@@ -383,7 +388,7 @@ impl Coordinator {
             let signing = start(package, request, &members, chosen.unwrap_or(&members), context);
             self.signings.insert(digest, signing);
             let hoard = if is_past { self.hoard.clone() } else { Vec::new() };
-            // One signer less than needed: who is fooled makes the last commitment.
+            // Replay one commitment fewer than the threshold: the targeted node supplies the last.
             let mut kept = BTreeSet::new();
             for (from, bytes) in hoard {
                 if kept.len() < spare && kept.insert(from) {
@@ -393,7 +398,7 @@ impl Coordinator {
             return;
         };
         if signing.since_ms + SIGN_PATIENCE_MS <= now {
-            self.end(digest, Outcome::Failed("no signature in time".to_owned()));
+            self.end(digest, Outcome::Failed("signing timed out".to_owned()));
             return;
         }
         if signing.asked_ms + PATIENCE_MS <= now {
@@ -406,7 +411,7 @@ impl Coordinator {
             }
             let key = package.key_id();
             for node in self.cluster.members_of(package) {
-                // Perhaps it holds a newer sharing, and its word of that was lost.
+                // The node may hold a newer sharing whose report was lost.
                 context.send(node, Body::Query);
                 if signing.spare.get(&node).is_none_or(|spare| *spare == 0) {
                     context.send(node, Body::Prepare { key, digest });
@@ -581,7 +586,7 @@ impl Coordinator {
     }
 }
 
-/// Announces a request to all members, and asks those who are to sign for commitments.
+/// Announces a request to all members and asks the signers for commitments.
 fn start(
     package: PublicKeyPackage,
     request: Request,

@@ -1,10 +1,10 @@
-//! Every choice of a schedule, drawn from its seed.
+//! The seeded source of every random choice in a schedule.
 
 use quorate_core::testing::rng;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
-/// The source of all choices.
+/// A seeded random number generator.
 pub(crate) struct Dice(ChaCha20Rng);
 
 impl Dice {
@@ -12,22 +12,22 @@ impl Dice {
         Self(rng(seed))
     }
 
-    /// A number below `end`, which is not 0.
+    /// Returns a number below `end`, which must not be 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.0.next_u64() % end
     }
 
-    /// A number from `first` to `last`.
+    /// Returns a number from `first` to `last`, inclusive.
     pub(crate) fn between(&mut self, first: u64, last: u64) -> u64 {
         first + self.below(last - first + 1)
     }
 
-    /// Yes, in so many of a thousand cases.
+    /// Returns true with probability `per_mille / 1000`.
     pub(crate) fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }
 
-    /// A place in something of this length, which is not 0.
+    /// Returns an index below `len`, which must not be 0.
     pub(crate) fn place(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
@@ -36,7 +36,7 @@ impl Dice {
         &of[self.place(of.len())]
     }
 
-    /// `count` of them in a random order; fewer if there are not so many.
+    /// Returns `count` of the items in random order, or all of them if there are fewer.
     pub(crate) fn some<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
         let mut rest = of.to_vec();
         let mut taken = Vec::new();
@@ -52,7 +52,7 @@ impl Dice {
         bytes
     }
 
-    /// A generator for one boot of one node: never the same twice.
+    /// Returns a new, independent generator, such as for one boot of one node.
     pub(crate) fn fork(&mut self) -> ChaCha20Rng {
         ChaCha20Rng::from_seed(self.bytes())
     }

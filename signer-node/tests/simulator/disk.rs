@@ -1,8 +1,9 @@
-//! A disk that forgets what was not synced.
+//! A simulated disk that can lose unsynced writes.
 //!
-//! The rules are those of the node's store: changes that belong together are one transaction; the transactions that wait are written
-//! as one group and synced once; only then is anybody told. A crash cuts what is written and not synced at any byte: a transaction
-//! of which a byte is missing is not there when the node comes back, one that is complete may be.
+//! It follows the rules of the node's store: related changes form one transaction, queued
+//! transactions are written as one group and synced once, and callers are answered only after the
+//! sync. A crash truncates unsynced data at any byte. An incomplete transaction is gone after the
+//! restart; a complete one may survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +12,10 @@ use quorate_core::transcript::body_digest;
 
 use crate::dice::Dice;
 
-/// What a row is about.
+/// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Table {
-    /// Names of sessions ever joined.
+    /// IDs of all sessions ever joined.
     Replay,
     /// Shares of a key generation that may not be certified yet, by request. Secret.
     Pending,
@@ -26,9 +27,9 @@ pub(crate) enum Table {
     Lineage,
     /// Debits and released shares, by intent and package.
     Ledger,
-    /// When an intent was first seen, by intent.
+    /// The first-seen time of each intent.
     Seen,
-    /// Entries of preprocessing that were spent.
+    /// Spent preprocessing entries.
     Entries,
 }
 
@@ -52,7 +53,7 @@ pub(crate) enum Change {
     Append(Table, Vec<u8>, Vec<u8>),
     /// A row that may replace an older one.
     Put(Table, Vec<u8>, Vec<u8>),
-    /// A row that goes.
+    /// A row to delete.
     Erase(Table, Vec<u8>),
 }
 
@@ -75,7 +76,7 @@ impl Image {
             .map(|((_, key), body)| (key.as_slice(), body.as_slice()))
     }
 
-    /// Puts a row into a content that is being put together.
+    /// Inserts a row directly, to build a disk image.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], body: &[u8]) {
         self.0.insert((table, key.to_vec()), body.to_vec());
     }
@@ -92,7 +93,7 @@ impl Image {
     }
 }
 
-/// Names a job of one boot.
+/// Identifies a write job within one boot.
 pub(crate) type Ticket = u64;
 
 struct Job {
@@ -101,13 +102,14 @@ struct Job {
     write: Option<Write>,
 }
 
-/// How a job ended.
+/// The result of a write job.
 pub(crate) enum Answer {
-    /// Its changes survive everything but the loss of the disk; with the receipt of the write that came along.
+    /// The changes survive everything but the loss of the disk. Holds the commit token if the job
+    /// had a protocol write.
     Durable(Option<Durable>),
-    /// A row that had to be new was there; nothing was written.
+    /// A row that had to be new already exists; nothing was written.
     Conflict,
-    /// No room; nothing was written.
+    /// The disk is full; nothing was written.
     Full,
 }
 
@@ -124,7 +126,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// What is there whatever happens.
+    /// Returns the durable rows.
     pub(crate) const fn synced(&self) -> &Image {
         &self.image
     }
@@ -136,12 +138,12 @@ impl Disk {
         self.next
     }
 
-    /// Whether there is something to write and nothing being written.
+    /// Returns whether jobs are queued and no write is in progress.
     pub(crate) fn is_due(&self) -> bool {
         self.group.is_empty() && !self.queue.is_empty()
     }
 
-    /// Writes all that waits, without syncing it.
+    /// Writes all queued jobs without syncing.
     pub(crate) fn write(&mut self) {
         let mut there: BTreeSet<(Table, Vec<u8>)> = BTreeSet::new();
         let mut payload = Vec::new();
@@ -169,7 +171,7 @@ impl Disk {
         self.tail.extend(payload);
     }
 
-    /// Syncs what was written and answers everybody.
+    /// Syncs the written jobs and returns their results.
     pub(crate) fn sync(&mut self) -> Vec<(Ticket, Answer)> {
         recover(&mut self.image, &std::mem::take(&mut self.tail));
         let group = std::mem::take(&mut self.group);
@@ -183,7 +185,8 @@ impl Disk {
             .collect()
     }
 
-    /// The power fails: what waits is gone, what was written is cut somewhere, or nowhere.
+    /// Simulates a power failure: queued jobs are lost, and unsynced data may be truncated at any
+    /// byte.
     pub(crate) fn crash(&mut self, dice: &mut Dice) {
         self.queue.clear();
         self.group.clear();
@@ -194,7 +197,7 @@ impl Disk {
             _ => dice.place(tail.len() + 1),
         };
         tail.truncate(kept);
-        // A block that was being written may hold anything.
+        // A partly written block may be corrupt.
         if kept > 0 && dice.chance(200) {
             let at = dice.place(kept);
             tail[at] ^= 1 << dice.below(8);
@@ -202,13 +205,13 @@ impl Disk {
         recover(&mut self.image, &tail);
     }
 
-    /// Puts another content on the disk. The node must be down.
+    /// Replaces the disk's contents. The node must be down.
     pub(crate) fn restore(&mut self, image: Image) {
         *self = Self { image, ..Self::default() };
     }
 }
 
-/// Applies the transaction in `tail` if every byte of it is there.
+/// Applies the transaction in `tail` if it is complete and intact.
 fn recover(image: &mut Image, tail: &[u8]) {
     let Some((len, rest)) = tail.split_first_chunk::<4>() else {
         return;

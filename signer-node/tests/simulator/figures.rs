@@ -1,10 +1,10 @@
-//! What schedules did, counted.
+//! Event counters of schedules.
 
 use core::fmt;
 
 macro_rules! figures {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// What a schedule did, or many of them.
+        /// The counters of one or more schedules.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub(crate) struct Figures {
             $($(#[$doc])* pub(crate) $name: u64,)*
@@ -30,7 +30,7 @@ macro_rules! figures {
 }
 
 figures! {
-    /// Events: a message that arrives, a disk that is done, a clock that ticks.
+    /// Events: message deliveries, completed disk writes and timer ticks.
     steps,
     crashes,
     /// Messages that never arrive.
@@ -38,23 +38,23 @@ figures! {
     duplicates,
     partitions,
     lost_disks,
-    /// Keys that were made in a schedule.
+    /// Keys generated during a schedule.
     dkgs,
     signatures,
     refreshes,
     reshares,
-    /// Nodes that came back from their backups.
+    /// Restores from backup.
     restores,
     /// Requests that a node refused.
     refusals,
-    /// Shares of signatures that left a node.
+    /// Signature shares released.
     shares,
-    /// Parts of requests that nodes booked for others to rely on.
+    /// Reservation proofs issued.
     vouchers,
-    /// Liars that somebody named.
+    /// Nodes blamed.
     accused,
-    /// Sets of shares that were read from disks and made to sign.
+    /// Subsets of shares read from disks and tested by signing.
     subsets,
-    /// Comparisons of what is there with what was promised.
+    /// Invariant checks.
     checks,
 }

@@ -1,5 +1,5 @@
-//! What one node lets through of the limits that it keeps with others. The sums are those of `policy`, asked as the ledger of the
-//! engine asks them; the nodes of schedules and those of the model of limits have one of these each.
+//! One node's quota under the limits that it shares with others. Uses the sums of `policy` as the
+//! engine's ledger does. Each node has one, both in schedules and in the limits model.
 
 use std::collections::BTreeMap;
 
@@ -11,36 +11,36 @@ use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_proto::link::Voucher;
 
-/// A node among those that keep the limits, or beside them. Times are those of its clock.
+/// The quota state of a node, whether or not it is a quota holder. Times are by its own clock.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keeper {
     /// Its number among the nodes.
     pub(crate) number: u16,
     pub(crate) bookings: Bookings,
     pub(crate) keepers: Keepers,
-    /// Before this moment it knows of nothing.
+    /// The node has no record of reservations before this time.
     pub(crate) blind_ms: u64,
 }
 
-/// One request on one meter.
+/// One request against one limit counter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked<'a> {
     pub(crate) request: &'a [u8; 32],
-    /// Names the requests of which the chain takes one.
+    /// Shared by requests that are mutually exclusive on chain.
     pub(crate) version: &'a [u8; 32],
     pub(crate) meter: &'a Meter,
     pub(crate) now_ms: u64,
 }
 
 impl Asked<'_> {
-    /// When the window began.
+    /// Returns the start of the window.
     pub(crate) fn since_ms(&self) -> u64 {
         window_start(self.now_ms, self.meter.window())
     }
 }
 
 impl Keeper {
-    /// How much of a limit this node lets through in the window that a request sees.
+    /// Returns this node's quota share of a limit in the request's window.
     pub(crate) fn share(&self, limit: Amount, asked: &Asked<'_>) -> Part {
         let since_ms = asked.since_ms();
         let kept = self.keepers.since(self.number, asked.now_ms);
@@ -51,13 +51,13 @@ impl Keeper {
         }
     }
 
-    /// Whether a part of a request fits into that share.
+    /// Returns whether a part of a request fits in that quota share.
     pub(crate) fn fits(&self, asked: &Asked<'_>, part: Part, share: Part) -> bool {
         let (used, versions) = self.used_beside(asked);
         part.max(versions).fits(used, share)
     }
 
-    /// What is left of that share for a request.
+    /// Returns the remaining quota for a request.
     pub(crate) fn room(&self, asked: &Asked<'_>, share: Part) -> Part {
         share.saturating_sub(self.used_beside(asked).0)
     }
@@ -67,14 +67,15 @@ impl Keeper {
         self.bookings.used_beside(asked.meter, request, version, asked.since_ms())
     }
 
-    /// What is booked for a request.
+    /// Returns the amount reserved for a request.
     pub(crate) fn booked(&self, asked: &Asked<'_>) -> Part {
         let booking = self.bookings.booking(asked.request);
         booking.map_or(Part::ZERO, |booking| booking.part(asked.meter))
     }
 }
 
-/// What vouchers say of a meter: of each node the largest part, and no more than `most` of any.
+/// Sums reservation proofs for one limit counter, taking each node's largest part, capped at
+/// `most`.
 pub(crate) fn told<'a>(
     vouchers: impl IntoIterator<Item = &'a Voucher>,
     meter: &[u8; 32],

@@ -1,8 +1,10 @@
-//! A model of the limits that nodes keep together. Here are no keys, disks or messages: only what nodes book, vouch for, sign, waive and
-//! give back, and a coordinator that has them do so in whatever order it likes, with liars among them. After every signature the
-//! promise is held against everything that was signed. See docs/internals/simulator.md.
+//! A model of the rolling limits that nodes enforce together, without cryptography, disks or
+//! messages. Nodes, some of them malicious, reserve, issue proofs, sign, commit not to sign and
+//! refund in any order that the coordinator chooses. After every signature the total signed is
+//! checked against the limit. See docs/internals/simulator.md.
 //!
-//! Seconds stand for minutes here, and a limit is twelve units, so that a run is short and still full of coincidences.
+//! Seconds stand for minutes and the limit is twelve units, so that short runs still hit many
+//! boundary cases.
 
 mod node;
 mod purse;
@@ -16,24 +18,24 @@ use rule::Rule;
 use world::{SETTINGS, Setting, World};
 
 const SECOND_MS: u64 = 1_000;
-/// When every run begins: later than any window is long.
+/// The start time of every run; greater than any window length.
 const START_MS: u64 = 36_000 * SECOND_MS;
 const WINDOW_MS: u64 = 60 * SECOND_MS;
-/// How long nonces are used after their commitment was given out.
+/// Lifetime of nonces after their commitment is issued.
 const NONCE_MS: u64 = 6 * SECOND_MS;
-/// How long a voucher counts.
+/// Lifetime of a reservation proof.
 const VOUCHER_MS: u64 = 4 * SECOND_MS;
-/// How far two clocks are apart at most.
+/// Maximum clock skew between two nodes.
 const SKEW_MS: u64 = 2 * SECOND_MS;
-/// How much older than a signature the bookings for it can be.
+/// Maximum age of a reservation when its request is signed.
 const SLACK_MS: u64 = NONCE_MS + VOUCHER_MS + SKEW_MS;
-/// How long after its end a request is remembered.
+/// Retention of a request after it expires.
 const KEEP_MS: u64 = 5 * SECOND_MS;
 const LIMIT: u64 = 12;
 
-/// Runs in each setting when nobody breaks a rule.
+/// Runs per setting with no rule broken.
 const RUNS: u64 = 60;
-/// Within so many runs every broken rule is found.
+/// Number of runs within which every broken rule must be detected.
 const WITHIN: u64 = 1_000;
 
 #[test]
@@ -61,7 +63,8 @@ fn every_broken_rule_of_limits_is_found() {
     }
 }
 
-/// Any payment up to what is left passes while all nodes are up, whatever was paid before and whoever has the key.
+/// With all nodes up, any payment up to the remaining limit passes, regardless of earlier payments
+/// and of the key's committee.
 #[test]
 fn whatever_is_left_can_be_paid() {
     let mut dice = Dice::new(FIRST);
@@ -96,7 +99,7 @@ fn whatever_is_left_can_be_paid() {
             divided += u64::from(vouched);
         }
     }
-    show(&format!("limits: {payments} payments, parts of {divided} booked before"));
+    show(&format!("limits: {payments} payments, {divided} of them with prior reservations"));
     assert!(0 < divided && divided < payments);
 }
 

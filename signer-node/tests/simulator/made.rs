@@ -1,4 +1,5 @@
-//! Keys that were made before a schedule begins, by the same key generation without any trouble: one for each shape of a committee.
+//! Pregenerated keys, one per committee shape, from the same key generation protocol run without
+//! faults.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use quorate_core::testing::Simulator;
 use crate::disk::{Image, Table};
 use crate::treasury::Treasury;
 
-/// A key, and what its members have on their disks.
+/// A key and its members' disk contents.
 pub(crate) struct MadeKey {
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) request: [u8; 32],
@@ -29,7 +30,7 @@ thread_local! {
     static KEYS: RefCell<BTreeMap<(u8, u16, u16), Rc<MadeKey>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// The key of this shape.
+/// Returns the key of this shape, generating it on first use.
 pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<MadeKey> {
     let kind = (purpose.as_str().len() as u8, threshold, parties);
     let known = KEYS.with_borrow(|keys| keys.get(&kind).cloned());

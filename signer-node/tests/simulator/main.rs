@@ -1,8 +1,9 @@
-//! A cluster in one thread that plays random schedules: nodes, a coordinator, clocks, disks and a network that fail in every way
-//! they may, and checks after every step. See docs/internals/simulator.md.
+//! Single-threaded, randomised fault simulation of a cluster: nodes, a coordinator, clocks, disks
+//! and a network, with invariants checked after every step. See docs/internals/simulator.md.
 //!
-//! `QUORATE_SIM_SEED=<seed>` plays one schedule and prints everything that happened; `QUORATE_SIM_SCHEDULES=<count>` plays another
-//! number of them, `QUORATE_SIM_FIRST=<seed>` begins elsewhere.
+//! `QUORATE_SIM_SEED=<seed>` runs one schedule and prints its trace.
+//! `QUORATE_SIM_SCHEDULES=<count>` sets the number of schedules, and `QUORATE_SIM_FIRST=<seed>` the
+//! first seed.
 
 #![expect(
     clippy::arithmetic_side_effects,
@@ -12,7 +13,7 @@
     clippy::panic,
     clippy::unwrap_in_result,
     clippy::unwrap_used,
-    reason = "helpers of tests stand outside test functions and fail the test just the same"
+    reason = "a panic in a test helper fails the test, as intended"
 )]
 
 mod bug;
@@ -46,13 +47,13 @@ use bug::Bug;
 use figures::Figures;
 use world::World;
 
-/// The first seed; the schedules of a run have this seed and those after it.
+/// The first seed; further schedules use consecutive seeds.
 const FIRST: u64 = 1;
-/// How many schedules are played unless the environment says otherwise.
+/// The default number of schedules.
 const SCHEDULES: u64 = 300;
-/// Within so many schedules every broken rule is found.
+/// Number of schedules within which every broken rule must be detected.
 const WITHIN: u64 = 2_000;
-/// Seeds that found something once, one to a line.
+/// Regression seeds, one per line.
 const FOUND: &str = include_str!("seeds.txt");
 
 fn number(name: &str) -> Option<u64> {
@@ -60,14 +61,14 @@ fn number(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-/// What a schedule says about itself: its figures, and what was broken.
+/// Runs one schedule. Returns its counters and the violation, if any.
 fn play(seed: u64, bug: Bug) -> (Figures, Option<String>) {
     let played = catch_unwind(AssertUnwindSafe(|| World::play(seed, bug, false)));
     let (figures, broken) = played.map_or_else(
         |_| (Figures::default(), Some("a panic".to_owned())),
         |report| (report.figures, report.broken),
     );
-    // Of a bug only what the check says that is there for it counts.
+    // With a deliberate bug, only the violation expected for that bug counts.
     let is_meant = |broken: &String| {
         let mut findings = bug.findings().iter();
         bug == Bug::None || findings.any(|finding| broken.contains(finding))
@@ -75,7 +76,7 @@ fn play(seed: u64, bug: Bug) -> (Figures, Option<String>) {
     (figures, broken.filter(is_meant))
 }
 
-/// Plays schedules on all cores until one breaks something: the first that did.
+/// Runs seeds on all cores until one causes a violation, and returns the lowest failing seed.
 fn first_broken(
     seeds: &[u64],
     play: impl Fn(u64) -> Option<String> + Sync,
@@ -101,7 +102,7 @@ fn first_broken(
     first.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The same with the figures of all.
+/// Like [`first_broken`], but also sums the counters of all schedules.
 fn play_all(seeds: &[u64], bug: Bug) -> (Figures, Option<(u64, String)>) {
     let total = Mutex::new(Figures::default());
     let broken = first_broken(seeds, |seed| {
@@ -114,7 +115,8 @@ fn play_all(seeds: &[u64], bug: Bug) -> (Figures, Option<(u64, String)>) {
     (total.unwrap_or_else(PoisonError::into_inner), broken)
 }
 
-/// The seeds that found something once, one to a line, and as many others as are usual, or more if the environment says so.
+/// Returns the regression seeds in `found`, followed by `usual` consecutive seeds, scaled by
+/// `QUORATE_SIM_SCHEDULES`.
 fn seeds(found: &str, usual: u64) -> Vec<u64> {
     let found = found.lines().filter(|line| !line.starts_with('#'));
     let found = found.map(|line| line.trim().parse().expect("a seed"));
@@ -123,27 +125,27 @@ fn seeds(found: &str, usual: u64) -> Vec<u64> {
     found.chain(first..first + usual * count / SCHEDULES).collect()
 }
 
-/// Fails and says how to see it again.
+/// Fails the test and prints the replay command.
 fn fail(test: &str, seed: u64, broken: &str) -> ! {
     panic!(
         "seed {seed}: {broken}\nreplay: QUORATE_SIM_SEED={seed} cargo test -p quorate-signer-node --test simulator {test} -- --nocapture"
     )
 }
 
-/// Prints past the test runner, which keeps what passing tests print to itself.
+/// Prints to stderr, bypassing the test runner's output capture.
 fn show(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// What a run of one of the smaller models says about itself.
+/// The result of one run of a smaller model.
 struct Report {
-    /// The promise that was broken.
+    /// The violated invariant.
     broken: Option<String>,
-    /// What happened.
+    /// The events of the run.
     trace: Vec<String>,
 }
 
-/// Plays the runs of a smaller model: as usual, or the one that the environment names, event by event.
+/// Runs a smaller model with its usual seeds, or with `QUORATE_SIM_SEED` alone, printing the trace.
 fn every_run(test: &str, found: &str, usual: u64, play: impl Fn(u64) -> Report + Sync) {
     if let Some(seed) = number("QUORATE_SIM_SEED") {
         let report = play(seed);
@@ -156,11 +158,11 @@ fn every_run(test: &str, found: &str, usual: u64, play: impl Fn(u64) -> Report +
     }
 }
 
-/// A broken rule of a smaller model must break a promise.
+/// Asserts that breaking a rule of a smaller model violates an invariant.
 fn is_found(rule: &str, play: impl Fn(u64) -> Report + Sync) {
     let seeds: Vec<u64> = (FIRST..FIRST + WITHIN).collect();
     let found = first_broken(&seeds, |seed| play(seed).broken);
-    let (seed, broken) = found.unwrap_or_else(|| panic!("{rule} is not found"));
+    let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule} was not detected"));
     show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
 }
 
@@ -186,18 +188,18 @@ fn every_schedule_keeps_every_promise() {
     ));
 }
 
-/// A seed that fails tomorrow can be looked at: it plays the same schedule again, event by event.
+/// Schedules are deterministic, so a failing seed can be replayed event by event.
 #[test]
 fn a_seed_plays_the_same_schedule_again() {
     for seed in [FIRST, FIRST + 1, FIRST + 2] {
         let (one, other) = (World::play(seed, Bug::None, true), World::play(seed, Bug::None, true));
-        assert!(one.trace.len() > 50, "seed {seed} does something");
+        assert!(one.trace.len() > 50, "the trace of seed {seed} is too short");
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_eq!(one.figures, other.figures, "seed {seed}");
     }
 }
 
-/// The checks are worth something only if they find what is wrong.
+/// Tests the checks themselves: each deliberate bug must be detected.
 #[test]
 fn every_broken_rule_is_found() {
     if number("QUORATE_SIM_SEED").is_some() {
@@ -206,7 +208,7 @@ fn every_broken_rule_is_found() {
     let seeds: Vec<u64> = (FIRST..FIRST + WITHIN).collect();
     for bug in Bug::ALL {
         let (_, broken) = play_all(&seeds, bug);
-        let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} is not found"));
+        let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} was not detected"));
         show(&format!("simulator: {bug:?} is found by schedule {seed}: {what}"));
     }
 }

@@ -1,5 +1,5 @@
-//! What was decoded once is not decoded again: a row or a message is shown to many, and what a decoder makes of bytes depends on nothing
-//! else. Without this most of the time would go into reading the same public records.
+//! Memoised decoders. The same row or message reaches many readers, and decoding depends only on
+//! the bytes. Without the cache, decoding the same public records would dominate the run time.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -19,7 +19,7 @@ pub(crate) type Asked = (Request, [u8; 32]);
 
 #[derive(Default)]
 struct Memos {
-    /// Lives longer than a schedule: many begin with the same keys.
+    /// Kept across schedules, because many start with the same keys.
     born: Memo<Arc<KeyShare>>,
     requests: Memo<Option<Rc<Asked>>>,
     certificates: Memo<Result<Certificate, String>>,
@@ -42,10 +42,10 @@ fn of<T: Clone>(memo: &Memo<T>, bytes: &[u8], read: impl FnOnce() -> T) -> T {
     made
 }
 
-/// The most entries that are kept from one schedule to the next.
+/// Maximum number of entries kept from one schedule to the next.
 const MAX_KEPT: usize = 2_000;
 
-/// Forgets what other schedules have no use for, at the beginning of each.
+/// Clears the per-schedule caches. Called at the start of each schedule.
 pub(crate) fn forget() {
     MEMOS.with(|memos| {
         if memos.born.borrow().len() > MAX_KEPT || memos.packages.borrow().len() > MAX_KEPT {
@@ -70,7 +70,7 @@ pub(crate) fn request(bytes: &[u8]) -> Option<Rc<Asked>> {
     })
 }
 
-/// A certificate, its signatures verified.
+/// Decodes a certificate and verifies its signatures.
 pub(crate) fn certificate(bytes: &[u8]) -> Result<Certificate, String> {
     MEMOS.with(|memos| {
         of(&memos.certificates, bytes, || {
@@ -83,47 +83,48 @@ pub(crate) fn package(bytes: &[u8]) -> Option<PublicKeyPackage> {
     MEMOS.with(|memos| of(&memos.packages, bytes, || PublicKeyPackage::decode(bytes).ok()))
 }
 
-/// The row of a lineage: the request that made the key, whether peers must confirm it first, and the lineage.
+/// Decodes a lineage row: the key generation request, whether peers must still confirm it, and the
+/// lineage.
 pub(crate) fn lineage(row: &[u8]) -> Rc<Row> {
     MEMOS.with(|memos| {
         of(&memos.lineages, row, || {
             let (request, rest) = row.split_first_chunk().expect("a request");
             let (flag, bytes) = rest.split_first().expect("a flag");
-            let lineage = Lineage::decode(bytes).expect("what was written");
+            let lineage = Lineage::decode(bytes).expect("a stored row decodes");
             Rc::new((*request, *flag == 1, lineage))
         })
     })
 }
 
-/// The share of a key that was made, once its certificate is there.
+/// Returns the share of a generated key, given its certificate.
 pub(crate) fn born(pending: &[u8], certificate: &[u8]) -> Arc<KeyShare> {
     let name = [pending, certificate].concat();
     MEMOS.with(|memos| {
         of(&memos.born, &name, || {
-            let pending = Pending::dangerous_from_bytes(pending).expect("what was written");
+            let pending = Pending::dangerous_from_bytes(pending).expect("a stored row decodes");
             let certificate =
-                DkgCertificate::decode(pending.roster(), certificate).expect("what was written");
+                DkgCertificate::decode(pending.roster(), certificate).expect("a stored row decodes");
             let output = pending.finish(certificate.parts().values());
             Arc::new(output.expect("a certificate of this share").share)
         })
     })
 }
 
-/// What was prepared for a sharing.
+/// Decodes the prepared state of a sharing.
 pub(crate) fn prepared(bytes: &[u8]) -> Rc<Prepared> {
     MEMOS.with(|memos| {
         of(&memos.prepared, bytes, || {
-            Rc::new(Prepared::dangerous_from_bytes(bytes).expect("what was written"))
+            Rc::new(Prepared::dangerous_from_bytes(bytes).expect("a stored row decodes"))
         })
     })
 }
 
-/// The share that was prepared, once its certificate is there.
+/// Returns a prepared share, activated by its certificate.
 pub(crate) fn share(bytes: &[u8], certificate: &Certificate) -> Option<Arc<KeyShare>> {
     let name = [bytes, certificate.sharing().id.as_bytes()].concat();
     MEMOS.with(|memos| {
         of(&memos.shares, &name, || {
-            let prepared = Prepared::dangerous_from_bytes(bytes).expect("what was written");
+            let prepared = Prepared::dangerous_from_bytes(bytes).expect("a stored row decodes");
             prepared.activate(certificate).ok()?.share.map(Arc::new)
         })
     })

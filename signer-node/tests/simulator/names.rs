@@ -1,4 +1,5 @@
-//! A model of names: an idempotency key stands for one request, whatever a coordinator has forgotten or withholds. See docs/internals/simulator.md.
+//! A model of idempotency keys: each identifies one request, whatever a coordinator forgets or
+//! withholds. See docs/internals/simulator.md.
 
 mod node;
 mod rule;
@@ -9,18 +10,18 @@ use world::World;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// When every run begins.
+/// The start time of every run.
 const START_MS: u64 = 1_000 * DAY_MS;
-/// How long a name is remembered: longer than any request lives.
+/// Retention of an idempotency key; longer than any request's lifetime.
 const NAMES_MS: u64 = 40 * DAY_MS;
 
-/// Runs when nobody breaks a rule.
+/// Number of runs with no rule broken.
 const RUNS: u64 = 1_500;
 
 #[test]
 fn no_name_is_signed_twice() {
     let found = include_str!("names/seeds.txt");
-    crate::every_run("no_name_is", found, RUNS, |seed| World::play(seed, None));
+    crate::every_run("no_idempotency_key_is", found, RUNS, |seed| World::play(seed, None));
 }
 
 #[test]

@@ -1,28 +1,29 @@
-//! Who can reach whom, and how reliably. Channels are authenticated, so nobody can speak for another; everything else may happen.
+//! The simulated network. Channels are authenticated, so senders cannot be impersonated; any other
+//! fault can occur.
 
 use std::collections::BTreeSet;
 
 use crate::dice::Dice;
 use crate::wire::Address;
 
-/// How bad the network of a schedule is, per thousand messages.
+/// The network fault rates of a schedule, per thousand messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Weather {
     pub(crate) drop: u64,
     pub(crate) duplicate: u64,
-    /// A message that takes seconds, so that it comes after its successors.
+    /// Messages delayed by seconds, and so reordered.
     pub(crate) delay: u64,
-    /// Changes of the links, per pulse of the weather.
+    /// Link changes, per thousand fault ticks.
     pub(crate) partition: u64,
 }
 
-/// The links of this moment.
+/// The current state of the links.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     pub(crate) weather: Weather,
-    /// Those who are cut off from everybody else but each other.
+    /// Parties that can reach only each other.
     island: BTreeSet<Address>,
-    /// Links that are down on their own.
+    /// Individual links that are down, in one direction.
     cut: BTreeSet<(Address, Address)>,
 }
 
@@ -31,7 +32,8 @@ impl Network {
         Self { weather, ..Self::default() }
     }
 
-    /// When copies of a message arrive: after so many milliseconds each. Mostly one, perhaps none.
+    /// Returns the delay in milliseconds of each delivered copy of a message: usually one, possibly
+    /// none or two.
     pub(crate) fn arrivals(&self, from: Address, to: Address, dice: &mut Dice) -> Vec<u64> {
         let is_apart = self.island.contains(&from) != self.island.contains(&to);
         if is_apart || self.cut.contains(&(from, to)) || dice.chance(self.weather.drop) {
@@ -48,7 +50,7 @@ impl Network {
         if dice.chance(self.weather.delay) { dice.between(300, 6_000) } else { dice.between(1, 30) }
     }
 
-    /// The links change. Says whether somebody is cut off now who was not before.
+    /// Changes the links at random. Returns whether a partition was created.
     pub(crate) fn change(&mut self, nodes: usize, dice: &mut Dice) -> bool {
         if !dice.chance(self.weather.partition) {
             return false;

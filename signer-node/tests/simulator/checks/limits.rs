@@ -1,4 +1,4 @@
-//! Limits: what nodes have booked, from their disks, and what was signed because of it.
+//! Limit invariants: compares the reservations on the nodes' disks with what was signed.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +14,19 @@ use crate::node::booked;
 use crate::treasury::{LIFETIME, LIMIT, WINDOW, meter};
 use crate::wire::short;
 
-/// What honest nodes have booked of a signature at least is counted in these parts: every threshold divides them.
+/// Denominator of the minimum fraction of a payment that honest nodes reserve. Every threshold
+/// divides it.
 const PARTS: u64 = 6;
 
-/// What was seen of limits.
+/// Observed reservations and signatures.
 #[derive(Default)]
 pub(super) struct Limits {
-    /// What every honest node has booked, where something that relies on it has left: when, of which request, how much.
+    /// Reservations behind a released share or proof, by honest node and request: time and amount.
     booked: BTreeMap<usize, BTreeMap<[u8; 32], (u64, Part)>>,
-    /// Requests that may have a signature: when, what leaves, and how much of it honest nodes have booked at least.
+    /// Requests that may have a signature: time, amount, and the minimum fraction that honest nodes
+    /// have reserved.
     signable: BTreeMap<[u8; 32], (u64, u64, u64)>,
-    /// When nodes last came back with another disk.
+    /// The time of each node's last disk replacement.
     lost: BTreeMap<usize, u64>,
 }
 
@@ -34,14 +36,14 @@ impl Limits {
     }
 }
 
-/// Whether something counts in every window that ends now. All that is booked for a request is booked within its life: sums are over
-/// windows that are shorter by that.
+/// Returns whether a time falls in every window that ends now. A request's reservations are all
+/// made within its lifetime, so sums use a window shortened by that lifetime.
 fn is_recent(at_ms: u64, now_ms: u64) -> bool {
     at_ms > window_start(now_ms, Period::from_ms(WINDOW - LIFETIME))
 }
 
 impl Checks {
-    /// A node says what it has booked.
+    /// Checks a reservation proof against the sender's disk.
     pub(super) fn on_voucher(
         &mut self,
         from: usize,
@@ -50,15 +52,15 @@ impl Checks {
         (disk, now_ms): (&Image, u64),
     ) -> Result<(), Broken> {
         self.figures.vouchers += 1;
-        let voucher = Voucher::decode(voucher).expect("of an honest node");
+        let voucher = Voucher::decode(voucher).expect("an honest node's proof decodes");
         if voucher.part(&meter().digest()) > booked(disk, digest, &meter()) {
-            return Err(format!("node {from} vouched for more than its disk has"));
+            return Err(format!("node {from} proved a larger reservation than its disk holds"));
         }
         self.on_booked(from, digest, disk, now_ms)
     }
 
-    /// Something leaves that relies on what a node has booked: together with all else that is its part of the limit at most, and nothing
-    /// where it cannot know what it has let through before.
+    /// Checks the reservation behind a released share or proof. The node's total must stay within
+    /// its quota share, and it may reserve nothing for one window after losing its disk.
     pub(super) fn on_booked(
         &mut self,
         from: usize,
@@ -71,7 +73,7 @@ impl Checks {
         let lost = self.limits.lost.get(&from);
         if !part.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
             return Err(format!(
-                "node {from} booked {} when its limits count as used up",
+                "node {from} reserved for {} while its quota counts as exhausted",
                 short(digest)
             ));
         }
@@ -81,12 +83,13 @@ impl Checks {
         let sum = recent.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
         let nodes = self.cluster.nodes.len() as u16;
         if sum.times(nodes) > Part::of(Amount::from_u64(LIMIT), 1) {
-            return Err(format!("node {from} let {sum} go within the window"));
+            return Err(format!("node {from} reserved {sum} within the window, more than its quota share"));
         }
         Ok(())
     }
 
-    /// All honest signers of a package have let their shares out: what leaves is booked, and all that left is within the limit.
+    /// Checks a request whose honest signers have all released their shares: its amount is
+    /// reserved, and the total signed is within the limit.
     pub(super) fn on_signable(
         &mut self,
         digest: &[u8; 32],
@@ -99,7 +102,7 @@ impl Checks {
         let sum = parts.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
         if sum.times(PARTS as u16) < Part::of(Amount::from_u64(amount), 1).times(least as u16) {
             return Err(format!(
-                "{sum} are booked of {amount} for {}, which may be signed",
+                "{sum} is reserved of {amount} for {}, which may be signed",
                 short(digest)
             ));
         }
@@ -109,13 +112,14 @@ impl Checks {
         let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
         let nodes = self.cluster.nodes.len() as u64;
         if sum * nodes > PARTS * LIMIT * (nodes - self.traitors.len() as u64) {
-            return Err(format!("{sum} sixths left within the window of a limit of {LIMIT}"));
+            return Err(format!("{sum} sixths were signed within the window, with a limit of {LIMIT}"));
         }
         Ok(())
     }
 
-    /// Who relies on vouchers believes each liar one part of the higher threshold; where nobody does, the honest ones among the signers
-    /// have booked their shares.
+    /// Returns the minimum fraction of a payment that honest nodes have reserved, out of [`PARTS`].
+    /// A signer that relies on proofs credits each malicious node with `1 / h` of it, where `h` is
+    /// the higher threshold. Without proofs, each honest signer has reserved its own part.
     fn least(&self, threshold: u64) -> u64 {
         let liars = self.traitors.len() as u64;
         let highest = threshold.max(self.threshold);

@@ -1,4 +1,4 @@
-//! Sharings that replace each other: who must hold which share, and who may let one go.
+//! Reshare invariants: the shares that each node must hold, and those that it may erase.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -15,32 +15,34 @@ use crate::memo::{self, Asked};
 use crate::node::reshare::{active_share, prepared, row_of};
 use crate::wire::Body;
 
-/// Where a sharing stands in the order.
+/// The position of a sharing in its lineage.
 type Place = (Epoch, Attempt);
 
-/// The place of the first sharing.
+/// The position of the first sharing.
 const ORIGIN: Place = (Epoch(0), Attempt(0));
 
-/// What was seen of reshares.
+/// Observed reshares.
 #[derive(Default)]
 pub(super) struct Sharings {
     requests: BTreeMap<[u8; 32], Rc<Asked>>,
-    /// Parts that honest nodes let out, by sharing and node.
+    /// Certificate parts that honest nodes have sent, by sharing and node.
     parts: BTreeMap<Vec<u8>, BTreeMap<usize, Vec<u8>>>,
     of: BTreeMap<Vec<u8>, (Sharing, [u8; 32])>,
-    /// The public key of every key, from when it was first seen.
+    /// The public key of every key, as first observed.
     public: BTreeMap<KeyId, Vec<u8>>,
-    /// What a node has signed for a place of a key.
+    /// The sharing that each node has certified for a key and position.
     signed: BTreeMap<(usize, KeyId, Place), Sharing>,
-    /// The rows with shares on each disk, when it was last looked at.
+    /// The share rows on each disk at the last check.
     rows: BTreeMap<usize, BTreeSet<Vec<u8>>>,
-    /// The lineages on each disk: the row, and what it says.
+    /// The lineages on each disk, encoded and decoded.
     lineages: BTreeMap<usize, BTreeMap<KeyId, (Vec<u8>, Lineage)>>,
-    /// Nodes whose disk was lost after they had a share of a sharing (by the row of the sharing, or the request that made the key).
+    /// Nodes that lost their disk after holding a share, with the row of the sharing or the request
+    /// that generated the key.
     excused: BTreeSet<(usize, Vec<u8>)>,
-    /// What a node that came back must at least know before it signs: what all others knew by then.
+    /// The lowest sharing that a restored node may sign with: the one that all others had reached
+    /// at the restore.
     floors: BTreeMap<(usize, KeyId), Place>,
-    /// Keys whose newest sharing has to be looked at.
+    /// Keys whose newest sharing must be checked.
     dirty: BTreeSet<KeyId>,
 }
 
@@ -49,7 +51,7 @@ impl Sharings {
         self.excused.contains(&(node, name.to_vec()))
     }
 
-    /// The active sharing of a key at a node, as its disk has it.
+    /// Returns the lineage of a key on a node's disk.
     fn lineage(&self, node: usize, key: &KeyId) -> Option<&Lineage> {
         let (_, lineage) = self.lineages.get(&node)?.get(key)?;
         Some(lineage)
@@ -62,9 +64,9 @@ impl Sharings {
 }
 
 impl Checks {
-    /// The coordinator asks for a reshare, perhaps for one that operators have approved.
+    /// Records a reshare that the coordinator requests, if operators have approved it.
     pub(crate) fn on_reshare_order(&mut self, request: &[u8], approved: &BTreeMap<[u8; 32], u64>) {
-        let asked = memo::request(request).expect("of the coordinator");
+        let asked = memo::request(request).expect("the coordinator's request decodes");
         if approved.contains_key(&asked.1) {
             self.sharings.requests.entry(asked.1).or_insert(asked);
         }
@@ -87,7 +89,8 @@ impl Checks {
         }
     }
 
-    /// A node lets its signature over a sharing out: what it promises must be on its disk, and it promises one thing only.
+    /// Checks a certificate part that a node sends: the prepared share is on its disk, and the node
+    /// certifies only one sharing per position.
     fn on_reshare_part(
         &mut self,
         from: usize,
@@ -98,7 +101,7 @@ impl Checks {
         self.figures.checks += 1;
         let sharings = &mut self.sharings;
         let Some((request, _)) = sharings.requests.get(&digest).map(|asked| &**asked) else {
-            return Err(format!("node {from} takes part in a reshare that nobody has ordered"));
+            return Err(format!("node {from} takes part in an unapproved reshare"));
         };
         let sharing = sharing_of(request, part).expect("a certificate's part");
         let key = request.key_id();
@@ -114,12 +117,13 @@ impl Checks {
         sharings.of.insert(row, (sharing, digest));
         let before = sharings.signed.insert((from, key, sharing.place()), sharing);
         if before.is_some_and(|before| before != sharing) {
-            return Err(format!("node {from} certified two sharings for one place: {sharing}"));
+            return Err(format!("node {from} certified two sharings for one epoch and attempt: {sharing}"));
         }
         Ok(())
     }
 
-    /// A disk has changed: no share may be gone for which no certificate of a higher sharing is there.
+    /// Checks a changed disk: a share may be erased only if the disk has a certificate of a higher
+    /// sharing.
     pub(super) fn on_sharings(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
         let sharings = &mut self.sharings;
         let known = sharings.lineages.entry(node).or_default();
@@ -139,7 +143,7 @@ impl Checks {
             }
             let public = lineage.active().public_key();
             if *sharings.public.entry(key).or_insert_with(|| public.clone()) != public {
-                return Err(format!("node {node} knows another public key"));
+                return Err(format!("node {node} has a different public key"));
             }
             known.insert(key, (row.to_vec(), lineage));
             sharings.dirty.insert(key);
@@ -148,7 +152,8 @@ impl Checks {
             disk.rows(Table::Shares).map(|(row, _)| row.to_vec()).collect();
         let before = sharings.rows.insert(node, rows.clone()).unwrap_or_default();
         for new in rows.difference(&before) {
-            // A node that holds a certificate for an epoch promises nothing else for it. What it has promised before may leave later.
+            // A node that holds a certificate for an epoch prepares nothing else for it. A part
+            // that it prepared earlier may still be sent.
             let key = KeyId::from_bytes(new[..32].try_into().expect("32 bytes"));
             let epoch = be32(&new[32..36]);
             if epochs.get(&key).is_some_and(|active| *active >= epoch) {
@@ -178,7 +183,7 @@ impl Checks {
         Ok(())
     }
 
-    /// Whether the first share of a key may be gone from a disk.
+    /// Returns whether the first share of a key may be missing from a disk.
     pub(super) fn first_share_may_go(&self, node: usize, request: &[u8; 32], disk: &Image) -> bool {
         let mut rows = disk
             .rows(Table::Lineage)
@@ -187,7 +192,8 @@ impl Checks {
         rows.any(|row| row.2.sharing().place() > ORIGIN) || self.sharings.is_excused(node, request)
     }
 
-    /// The newest sharing that any honest node holds a certificate of: every subset of its members signs.
+    /// Checks that every quorum can sign with the newest sharing for which an honest node holds a
+    /// certificate.
     pub(super) fn check_newest(&mut self, disks: &[&Image]) -> Result<(), Broken> {
         for key in std::mem::take(&mut self.sharings.dirty) {
             let Some((lineage, _)) = self.newest(&key) else {
@@ -215,7 +221,7 @@ impl Checks {
         Ok(())
     }
 
-    /// The lineage that has come furthest at an honest node.
+    /// Returns the most advanced lineage at any honest node.
     fn newest(&self, key: &KeyId) -> Option<(&Lineage, usize)> {
         let honest =
             self.sharings.lineages.iter().filter(|(node, _)| !self.traitors.contains(node));
@@ -223,7 +229,8 @@ impl Checks {
         all.max_by_key(|(lineage, _)| lineage.sharing().place())
     }
 
-    /// Whether the key still signs, now and after every certificate that may turn up, when this node's disk is gone.
+    /// Returns whether the key can still sign without this node's disk, now and after any
+    /// certificate that may still appear.
     pub(crate) fn may_lose(&self, node: usize, disks: &[&Image]) -> bool {
         for (request, made) in &self.keys {
             let holders = made.members.iter().filter(|other| {
@@ -254,7 +261,7 @@ impl Checks {
         true
     }
 
-    /// Whether enough honest nodes hold shares of this sharing.
+    /// Returns whether enough honest nodes hold shares of this sharing.
     pub(crate) fn may_sign(&self, active: &PublicKeyPackage) -> bool {
         let row = row_of(&active.key_id(), &Sharing::of(active));
         let first = |node: usize| {
@@ -269,8 +276,8 @@ impl Checks {
         able.count() >= usize::from(active.params().threshold())
     }
 
-    /// A node has come back, from a backup or with nothing: from now on every peer that it asks knows at least what it knows now.
-    /// Its limits count as used up from `lost_ms` on.
+    /// Records that a node has returned from a backup or with an empty disk. Peers that it asks
+    /// later know at least what they know now. Its quota counts as exhausted from `lost_ms` on.
     pub(crate) fn on_restored(&mut self, node: usize, lost_ms: Option<u64>) {
         if let Some(lost_ms) = lost_ms {
             self.limits.on_lost(node, lost_ms);
@@ -294,7 +301,8 @@ impl Checks {
         self.sharings.floors.extend(floors);
     }
 
-    /// A node signs with a sharing: not with one that everybody else had left when it came back from its backup.
+    /// Checks that a restored node does not sign with a sharing that all others had replaced by the
+    /// time of the restore.
     pub(super) fn check_floor(
         &self,
         node: usize,
@@ -304,13 +312,13 @@ impl Checks {
         let floor = self.sharings.floors.get(&(node, *key));
         match floor {
             Some((epoch, attempt)) if place < (epoch.0, attempt.0) => Err(format!(
-                "node {node} signed with the share of {place:?} out of a backup, when all others had {epoch}.{attempt}"
+                "node {node} signed with the share of {place:?} from a backup, when all others had {epoch}.{attempt}"
             )),
             _ => Ok(()),
         }
     }
 
-    /// A disk is gone, with everything on it.
+    /// Records the loss of a disk and all its contents.
     pub(crate) fn on_lost(&mut self, node: usize) {
         let sharings = &mut self.sharings;
         sharings.rows.remove(&node);

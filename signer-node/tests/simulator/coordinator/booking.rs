@@ -1,5 +1,6 @@
-//! How a request is booked before anybody signs it, where signers have no room for their shares: the coordinator asks all nodes what they
-//! have left, divides the request among them, and shows their vouchers to those who sign.
+//! Quota reservation before signing, for signers with insufficient quota. The coordinator asks all
+//! nodes for their remaining quota, divides the request among them, and shows their reservation
+//! proofs to the signers.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use quorate_policy::part::Part;
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
 use crate::wire::{Body, VouchCall};
 
-/// How long it waits for the rooms of all nodes.
+/// Time to wait for all nodes to report their remaining quota.
 const ROOMS_MS: u64 = 500;
 
-/// What is known of the booking of one request. Nodes go by their places.
+/// The reservation state of one request. Nodes are identified by number.
 pub(super) struct Booking {
     since_ms: u64,
     asked_ms: u64,
@@ -21,10 +22,10 @@ pub(super) struct Booking {
     division: Option<Division>,
 }
 
-/// Who is to book what.
+/// The part that each node is to reserve.
 struct Division {
     at_ms: u64,
-    /// Who is to sign.
+    /// The chosen signers.
     signers: Vec<usize>,
     parts: BTreeMap<usize, Part>,
     vouchers: BTreeMap<usize, Vec<u8>>,
@@ -36,12 +37,12 @@ impl Booking {
         division.is_some_and(|division| division.vouchers.len() == division.parts.len())
     }
 
-    /// Who is to sign, if that was chosen.
+    /// Returns the signers, if they have been chosen.
     pub(super) fn signers(&self) -> Option<&[usize]> {
         self.division.as_ref().map(|division| division.signers.as_slice())
     }
 
-    /// The vouchers of all others than this node.
+    /// Returns the reservation proofs of all other nodes.
     pub(super) fn vouchers_for(&self, node: usize) -> Vec<Vec<u8>> {
         let all = self.division.iter().flat_map(|division| &division.vouchers);
         let others = all.filter(|(other, _)| **other != node);
@@ -50,7 +51,7 @@ impl Booking {
 }
 
 impl Coordinator {
-    /// A signer has no room for its share.
+    /// Starts a reservation after a signer has reported insufficient quota.
     pub(super) fn book(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         self.signings.remove(&digest);
         let booking = Booking {
@@ -69,7 +70,7 @@ impl Coordinator {
         }
     }
 
-    /// Whether a request can be signed as far as its booking goes; if not, something is done about that.
+    /// Returns whether a request's reservation allows signing; if not, advances the reservation.
     pub(super) fn is_booked(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
         let Some(booking) = self.bookings.get_mut(&digest) else {
             return true;
@@ -89,7 +90,7 @@ impl Coordinator {
                 return false;
             }
             if has_all {
-                self.end(digest, Outcome::Failed("no room under the limit".to_owned()));
+                self.end(digest, Outcome::Failed("insufficient quota".to_owned()));
                 return false;
             }
         }
@@ -97,10 +98,10 @@ impl Coordinator {
             return false;
         };
         if booking.since_ms + SIGN_PATIENCE_MS <= now_ms {
-            self.end(digest, Outcome::Failed("not booked in time".to_owned()));
+            self.end(digest, Outcome::Failed("reservation timed out".to_owned()));
             return false;
         }
-        // Somebody did not answer, or has less room than it had.
+        // A node did not answer, or its remaining quota has decreased.
         if booking.division.take().is_some() || booking.asked_ms + ROOMS_MS <= now_ms {
             booking.asked_ms = now_ms;
             booking.rooms.clear();
@@ -109,7 +110,7 @@ impl Coordinator {
         false
     }
 
-    /// Asks nodes to book parts, if those that answered have room for the request.
+    /// Asks nodes to reserve parts, if those that answered have enough quota for the request.
     fn choose(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
         let (Some(package), Some(request)) = (&self.key, self.wanted.get(&digest)) else {
             return false;

@@ -1,4 +1,5 @@
-//! The coordinator's part in reshares: attempts, collected parts, and everybody brought to the same sharing.
+//! The coordinator's side of reshares: starts attempts, collects certificate parts, and brings all
+//! nodes to the same sharing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,20 +13,20 @@ use crate::dice::Dice;
 use crate::memo;
 use crate::wire::{Body, ReshareCall, RunName};
 
-/// How long an attempt may take before the next one.
+/// Time limit of one attempt.
 const ATTEMPT_MS: u64 = 5_000;
-/// How many attempts are made.
+/// Maximum number of attempts.
 const ATTEMPTS: u32 = 6;
 
-/// New shares that somebody wants.
+/// A requested reshare.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     /// The new committee; the first has index 1.
     pub(crate) members: Vec<usize>,
     pub(crate) threshold: u16,
-    /// Who does not deal, if others can.
+    /// Nodes that deal only if there are too few other dealers.
     pub(crate) absent: BTreeSet<usize>,
-    /// When operators approved it.
+    /// The time of approval by operators.
     pub(crate) issued_ms: u64,
 }
 
@@ -33,12 +34,12 @@ pub(crate) struct Change {
 #[derive(Clone, Debug)]
 struct Attempted {
     request: Request,
-    /// What its participants are told.
+    /// The call sent to its participants.
     call: ReshareCall,
     parts: BTreeMap<usize, Vec<u8>>,
 }
 
-/// What is known of the history of the key, and of attempts to continue it.
+/// The key's lineage, and the attempts to extend it.
 #[derive(Default)]
 pub(super) struct Reshares {
     lineage: Option<Lineage>,
@@ -47,11 +48,11 @@ pub(super) struct Reshares {
     current: Option<([u8; 32], u64)>,
     count: u32,
     failures: u32,
-    /// The attempts of each epoch, counted up for ever.
+    /// The next attempt number of each epoch; it never decreases.
     next: BTreeMap<u32, u32>,
-    /// What each node is known to have.
+    /// The epoch and attempt that each node last reported.
     standing: BTreeMap<usize, Option<(u32, u32)>>,
-    /// Who has said that it holds no share of the active sharing.
+    /// Nodes that have reported holding no share of the active sharing.
     without: BTreeSet<usize>,
 }
 
@@ -75,12 +76,12 @@ impl Reshares {
 }
 
 impl Coordinator {
-    /// The active sharing as far as it is known here.
+    /// Returns the active sharing, as far as the coordinator knows.
     pub(crate) fn active(&self) -> Option<&PublicKeyPackage> {
         self.reshares.lineage.as_ref().map(Lineage::active)
     }
 
-    /// Sometimes a sharing that is over, if the coordinator is evil.
+    /// Returns a replaced sharing at random, if the coordinator is malicious.
     pub(super) fn past(&self, dice: &mut Dice) -> Option<PublicKeyPackage> {
         let chain = self.reshares.lineage.as_ref()?.chain();
         if !self.is_evil || chain.is_empty() || !dice.chance(500) {
@@ -89,7 +90,7 @@ impl Coordinator {
         Some(dice.pick(chain).request().active().clone())
     }
 
-    /// Whether the last change left the committee and its threshold as they were.
+    /// Returns whether the last reshare kept the committee and its threshold.
     pub(crate) fn was_refresh(&self) -> bool {
         let lineage = self.reshares.lineage.as_ref();
         let last = lineage.and_then(|lineage| lineage.chain().last());
@@ -101,7 +102,7 @@ impl Coordinator {
         })
     }
 
-    /// The record of the key from when it was made.
+    /// Returns the public package of the key's first sharing.
     pub(crate) fn first_key(&self) -> Option<&PublicKeyPackage> {
         self.reshares.lineage.as_ref().map(Lineage::base)
     }
@@ -119,7 +120,7 @@ impl Coordinator {
         if late || self.reshares.failures > 0 {
             if self.reshares.count >= ATTEMPTS {
                 self.reshares.wanted = None;
-                self.outcomes.push(Outcome::Failed("no reshare in time".to_owned()));
+                self.outcomes.push(Outcome::Failed("reshare timed out".to_owned()));
                 return;
             }
             self.propose(&change, context);
@@ -154,14 +155,14 @@ impl Coordinator {
         let dealers = context.dice.some(from, count);
         let epoch = active.epoch().0 + 1;
         let next = reshares.next.entry(epoch).or_insert(0);
-        // An evil one uses a number for several requests, or one that is over.
+        // A malicious coordinator reuses an attempt number or picks an old one.
         let attempt = if self.is_evil && context.dice.chance(400) {
             Attempt(context.dice.below(u64::from(*next) + 1) as u32)
         } else {
             *next += 1;
             Attempt(*next - 1)
         };
-        // A second attempt may be for fewer members.
+        // A later attempt may have fewer members.
         let mut members = change.members.clone();
         if reshares.count > 1
             && members.len() > usize::from(change.threshold)
@@ -179,12 +180,12 @@ impl Coordinator {
             fresh_pairs: false,
             request_id: RequestId::from_bytes(context.dice.bytes()),
         });
-        let request = request.expect("a request that can be");
+        let request = request.expect("a valid request");
         // Half of the keys start without proofs of possession, as they do before an upgrade.
         let is_upgraded = epoch > 1 || request.key_id().as_bytes()[0].is_multiple_of(2);
         let request = if is_upgraded { request.with_possession_proofs() } else { request };
         let digest = request.digest();
-        // An evil one asks for what no operator has approved, too.
+        // A malicious coordinator also requests unapproved reshares.
         if !self.is_evil || context.dice.chance(750) {
             context.orders.insert(digest, change.issued_ms);
         }
@@ -200,7 +201,7 @@ impl Coordinator {
         reshares.attempts.insert(digest, attempted);
     }
 
-    /// Calls those to the current attempt who have not handed in their part.
+    /// Sends the current attempt to the participants that have not returned their part.
     fn call(&self, context: &mut Context<'_>) {
         let reshares = &self.reshares;
         let Some((digest, _)) = reshares.current else {
@@ -216,7 +217,8 @@ impl Coordinator {
         }
     }
 
-    /// Complete parts go to all participants: whoever has its share finishes with them.
+    /// Sends complete sets of parts to all participants, so that those with a prepared share can
+    /// finish.
     fn hand_out_parts(&self, context: &mut Context<'_>) {
         let Some(active) = self.active() else { return };
         for attempted in self.reshares.attempts.values() {
@@ -237,7 +239,7 @@ impl Coordinator {
         }
     }
 
-    /// Whom the active sharing concerns: holders before and after.
+    /// Returns the holders of the active sharing and of its predecessor.
     fn concerned(&self) -> BTreeSet<usize> {
         let last = self.reshares.lineage.as_ref().and_then(|lineage| lineage.chain().last());
         last.map(|last| {
@@ -248,7 +250,7 @@ impl Coordinator {
         .unwrap_or_default()
     }
 
-    /// Brings everybody to the active sharing.
+    /// Sends the certificates to nodes that have not reached the active sharing.
     fn chase(&self, context: &mut Context<'_>) {
         let Some(lineage) = &self.reshares.lineage else {
             return;
@@ -333,7 +335,7 @@ impl Coordinator {
                 self.outcomes.push(Outcome::Reshared);
             }
             self.reshares.current = None;
-            // What was asked for under the old sharing starts over.
+            // Requests begun under the old sharing start again.
             self.start_over();
         }
     }
@@ -346,14 +348,14 @@ impl Coordinator {
 }
 
 impl Attempted {
-    /// The sharing that the parts are about.
+    /// Returns the sharing that the parts certify.
     fn sharing(&self) -> Option<Sharing> {
         let part = self.parts.values().next()?;
         sharing_of(&self.request, part)
     }
 }
 
-/// The sharing that a part of a certificate of this request is about.
+/// Returns the sharing that a certificate part of this request certifies.
 pub(crate) fn sharing_of(request: &Request, part: &[u8]) -> Option<Sharing> {
     let body = body_of(part)?;
     let id: [u8; 32] = body.get(33..65)?.try_into().ok()?;
@@ -364,7 +366,7 @@ pub(crate) fn sharing_of(request: &Request, part: &[u8]) -> Option<Sharing> {
     })
 }
 
-/// The body of an envelope.
+/// Returns the body of an envelope.
 fn body_of(envelope: &[u8]) -> Option<&[u8]> {
     let at = 2 + usize::from(*envelope.get(1)?) + 32 + 1 + 32 + 32 + 4;
     let end = envelope.len().checked_sub(64)?;

@@ -1,4 +1,4 @@
-//! One node of the model: what it books, vouches for, signs, waives and gives back.
+//! A node of the limits model: reservations, proofs, signing, non-signing commitments and refunds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,12 @@ use super::rule::Rule;
 use super::{KEEP_MS, NONCE_MS, SKEW_MS, VOUCHER_MS};
 use crate::keeper::{Asked, Keeper, told};
 
-/// A key, and who has shares of it.
+/// A key and its committees.
 #[derive(Clone, Debug)]
 pub(super) struct Key {
     pub(super) number: u8,
     pub(super) threshold: u16,
-    /// The members of every sharing there was; the last one is active.
+    /// The members of every sharing so far; the last one is active.
     pub(super) sharings: Vec<Vec<usize>>,
 }
 
@@ -36,21 +36,21 @@ impl Key {
 #[derive(Clone, Debug)]
 pub(super) struct Request {
     pub(super) name: [u8; 32],
-    /// Names the requests of which the chain takes one.
+    /// Shared by requests that are mutually exclusive on chain.
     pub(super) version: [u8; 32],
     pub(super) key: usize,
-    /// What it asks on each meter.
+    /// The amount requested on each limit counter.
     pub(super) asked: Vec<Amount>,
     pub(super) made_ms: u64,
     pub(super) expires_ms: u64,
 }
 
-/// A request, and all that is the same for every node that is asked about it now.
+/// A request with the context that is the same for every node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Case<'a> {
     pub(super) request: &'a Request,
     pub(super) key: &'a Key,
-    /// How many nodes there are.
+    /// The number of nodes.
     pub(super) nodes: usize,
     /// The threshold of the cluster.
     pub(super) threshold: u16,
@@ -61,27 +61,27 @@ pub(super) struct Case<'a> {
 }
 
 impl Case<'_> {
-    /// The higher threshold of key and cluster.
+    /// Returns the higher of the key's and the cluster's threshold.
     pub(super) fn highest(&self) -> u16 {
         self.key.threshold.max(self.threshold)
     }
 }
 
-/// What a node remembers of a request until it has expired.
+/// A node's state for a request, kept until after it expires.
 #[derive(Clone, Debug, Default)]
 struct Note {
     expires_ms: u64,
-    /// A share of its signature may have left.
+    /// A signature share may have been released.
     is_signed: bool,
     is_waived: bool,
-    /// The sharings that were vouched for.
+    /// The sharings for which reservation proofs were issued.
     vouched: BTreeSet<usize>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) keeper: Keeper,
-    /// How far its clock is ahead of the true time.
+    /// Offset of its clock ahead of the true time.
     ahead_ms: u64,
     notes: BTreeMap<[u8; 32], Note>,
     broken: Option<Rule>,
@@ -97,12 +97,12 @@ impl Node {
         self.broken != Some(rule)
     }
 
-    /// Another policy names these nodes.
+    /// Applies a policy that names these quota holders.
     pub(super) fn name_keepers(&mut self, nodes: &BTreeSet<u16>, now_ms: u64) {
         self.keeper.keepers.change(now_ms + self.ahead_ms, nodes.clone());
     }
 
-    /// The disk was lost; what a backup had is of no use for limits.
+    /// Simulates a restore after disk loss. A backup holds no reservations.
     pub(super) fn restore(&mut self, now_ms: u64) {
         self.notes.clear();
         self.keeper.bookings = quorate_policy::bookings::Bookings::default();
@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Until when something may have happened that this node does not know of.
+    /// Returns the time up to which this node may have forgotten events.
     fn returned_ms(&self) -> u64 {
         match self.keeper.blind_ms {
             0 => 0,
@@ -119,7 +119,7 @@ impl Node {
         }
     }
 
-    /// What can no longer be signed needs no note; what is booked for it stays.
+    /// Drops the state of requests that can no longer be signed. Their reservations remain.
     fn forget(&mut self, now_ms: u64) {
         let bookings = &mut self.keeper.bookings;
         self.notes.retain(|name, note| {
@@ -131,20 +131,20 @@ impl Node {
         });
     }
 
-    /// Whether a request may be signed at all. Its time, by this node's clock.
+    /// Returns this node's current time if the request may be signed at all.
     fn judge(&mut self, case: &Case<'_>) -> Option<u64> {
         let now_ms = case.now_ms + self.ahead_ms;
         self.forget(now_ms);
         let note = self.notes.get(&case.request.name);
         let is_waived = note.is_some_and(|note| note.is_waived);
-        // It may have waived what is older than its return.
+        // The node may have committed not to sign a request that predates its restore.
         let is_forgotten =
             case.request.made_ms <= self.keeper.blind_ms && self.keeps(Rule::ForgottenWaivers);
         let is_live = now_ms < case.request.expires_ms;
         (!is_waived && !is_forgotten && is_live).then_some(now_ms)
     }
 
-    /// How much this node lets through.
+    /// Returns this node's quota share.
     fn share(&self, case: &Case<'_>, asked: &Asked<'_>) -> Part {
         let share = self.keeper.share(case.limit, asked);
         let now = self.keeper.keepers.at(asked.now_ms);
@@ -163,7 +163,7 @@ impl Node {
         }
     }
 
-    /// What it has left for a request on each meter.
+    /// Returns the remaining quota for a request on each limit counter.
     pub(super) fn rooms(&mut self, case: &Case<'_>) -> Vec<Part> {
         let now_ms = case.now_ms + self.ahead_ms;
         self.forget(now_ms);
@@ -174,7 +174,7 @@ impl Node {
         case.meters.iter().map(room).collect()
     }
 
-    /// The most that one node is believed to have booked.
+    /// Returns the largest reservation credited to any one node.
     fn most(&self, case: &Case<'_>, asked: Amount) -> Part {
         match self.broken {
             Some(Rule::OnePartEach) => Part::of(asked, 1),
@@ -183,7 +183,7 @@ impl Node {
         }
     }
 
-    /// Books these parts, or what was booked before where that is more, if there is room.
+    /// Reserves these parts, or the earlier reservation where that is larger, if the quota allows.
     fn book(&mut self, case: &Case<'_>, parts: &[Part], now_ms: u64) -> Option<&mut Note> {
         let request = case.request;
         let mut booked = BTreeMap::new();
@@ -210,7 +210,7 @@ impl Node {
         Some(note)
     }
 
-    /// Books parts of a request for others to rely on.
+    /// Reserves parts of a request and returns the proof.
     pub(super) fn vouch(&mut self, case: &Case<'_>, parts: &[Part]) -> Option<Voucher> {
         let now_ms = self.judge(case)?;
         let most = case.request.asked.iter().map(|one| self.most(case, *one));
@@ -223,7 +223,8 @@ impl Node {
         Some(voucher(self.keeper.number, case, parts, now_ms))
     }
 
-    /// Lets a share of a signature out, if that is right. Its nonces were made at `committed_ms`, for the sharing of that epoch.
+    /// Releases a signature share if the rules allow it. The nonces were generated at
+    /// `committed_ms` for the sharing of `epoch`.
     pub(super) fn sign(
         &mut self,
         case: &Case<'_>,
@@ -245,7 +246,7 @@ impl Node {
             let most = self.most(case, *asked);
             let mut told = told(believed.iter().copied(), &meter.digest(), most);
             if !self.keeps(Rule::AllTheRest) {
-                // As if the other signers were sure to book their shares.
+                // Wrongly assume that the other signers will reserve their parts.
                 let others = Part::of(*asked, threshold).times(threshold - 1);
                 told = told.saturating_add(others);
             }
@@ -259,7 +260,7 @@ impl Node {
         })
     }
 
-    /// Whether a voucher counts for this request, here and now.
+    /// Returns whether this node now accepts a reservation proof for this request.
     fn believes(&self, case: &Case<'_>, voucher: &Voucher, now_ms: u64) -> bool {
         let given_ms = voucher.given_ms;
         let is_fresh = now_ms <= given_ms + VOUCHER_MS && given_ms <= now_ms + SKEW_MS;
@@ -273,7 +274,7 @@ impl Node {
             && keepers.is_some_and(|keepers| keepers.iter().any(is_keeper))
     }
 
-    /// Whether this node has signed no part of a request and never will.
+    /// Commits never to sign a request. Returns false if the node may already have signed it.
     pub(super) fn waive(&mut self, case: &Case<'_>) -> bool {
         let (request, now_ms) = (case.request, case.now_ms + self.ahead_ms);
         self.forget(now_ms);
@@ -290,7 +291,8 @@ impl Node {
         true
     }
 
-    /// These nodes have waived a request for a sharing. If nobody is left who could sign it, what was booked for it is of no use any more.
+    /// Handles the non-signing commitments of these nodes for a sharing. Refunds the reservation if
+    /// no node is left that could sign the request.
     pub(super) fn give_back(&mut self, case: &Case<'_>, epoch: usize, waived: &BTreeSet<usize>) {
         let members = &case.key.sharings[epoch];
         let left = |all: &[usize]| all.iter().filter(|node| !waived.contains(node)).count();
@@ -298,12 +300,12 @@ impl Node {
         let me = usize::from(self.keeper.number);
         let is_member = members.contains(&me);
         let is_over = match self.broken {
-            // Those who are left are too few to sign, if nobody lies.
+            // The remaining members are too few to sign, but only if no node lies.
             Some(Rule::AllWaive) => left(members) < threshold,
-            // The coordinator has named those as members who waive.
+            // The coordinator claims that the committing nodes are the members.
             Some(Rule::WhoeverItIs) if !is_member => waived.len() >= threshold,
             _ if is_member => left(members) == 0,
-            // All others, whoever they are.
+            // A non-member requires commitments from all other nodes.
             _ => (0..case.nodes).all(|node| node == me || waived.contains(&node)),
         };
         let signed_stay = self.keeps(Rule::SignedIsSigned);
@@ -324,7 +326,7 @@ fn asked<'a>(case: &Case<'a>, meter: &'a Meter, now_ms: u64) -> Asked<'a> {
     Asked { request: &case.request.name, version: &case.request.version, meter, now_ms }
 }
 
-/// What a node says it has booked on each meter.
+/// Builds a node's reservation proof, with one part per limit counter.
 pub(super) fn voucher(node: u16, case: &Case<'_>, parts: Vec<Part>, given_ms: u64) -> Voucher {
     let names = case.meters.iter().map(Meter::digest);
     let mut parts: Vec<([u8; 32], Part)> = names.zip(parts).collect();

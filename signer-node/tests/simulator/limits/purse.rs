@@ -1,4 +1,5 @@
-//! A coordinator as it should be: it looks at the room that every node has, and divides each payment so that it passes.
+//! An honest coordinator: it reads every node's remaining quota and divides each payment so that it
+//! passes.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use quorate_proto::link::Voucher;
 use super::node::{Case, Key, Node, Request};
 use super::{START_MS, WINDOW_MS};
 
-/// How many limits there are.
+/// The number of limits.
 const METERS: usize = 2;
 
 pub(super) struct Purse {
@@ -22,12 +23,12 @@ pub(super) struct Purse {
     threshold: u16,
     limit: u64,
     now_ms: u64,
-    /// What was paid, and when.
+    /// The time and amounts of each payment.
     paid: Vec<(u64, [u64; METERS])>,
 }
 
 impl Purse {
-    /// Keys of the same threshold, one for each committee.
+    /// Creates one key per committee, all with the same threshold.
     pub(super) fn new(nodes: usize, threshold: u16, committees: &[Vec<usize>], limit: u64) -> Self {
         let key = |(number, members): (u8, &Vec<usize>)| Key {
             number,
@@ -59,14 +60,15 @@ impl Purse {
         self.now_ms += ms;
     }
 
-    /// What is left of each limit, from the list of what was paid.
+    /// Returns the remainder of each limit, computed from the list of payments.
     pub(super) fn left(&self) -> [u64; METERS] {
         let is_recent = |at_ms: u64| at_ms + WINDOW_MS >= self.now_ms;
         let recent = self.paid.iter().filter(|(at_ms, _)| is_recent(*at_ms));
         recent.fold([self.limit; METERS], |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
     }
 
-    /// Has a payment signed while these nodes are up. Says whether parts of it had to be booked before; `None` if it does not pass.
+    /// Signs a payment with only the nodes in `up`. Returns whether prior reservations were needed,
+    /// or `None` if the payment does not pass.
     pub(super) fn pay(&mut self, key: usize, amounts: [u64; METERS], up: &[usize]) -> Option<bool> {
         let mut name = [0; 32];
         name[..8].copy_from_slice(&(self.paid.len() as u64).to_be_bytes());
@@ -105,7 +107,7 @@ impl Purse {
         let rooms = rooms.into_iter().zip(&request.asked);
         let rooms = rooms.map(|(rooms, asked)| Rooms { asked: *asked, rooms });
         let division = divide(&quorum, &rooms.collect::<Vec<_>>());
-        assert_eq!(division.is_some(), fits, "what is said to pass does");
+        assert_eq!(division.is_some(), fits, "`passes` and `divide` must agree");
         let division = division?;
         let has_parts = division.parts.is_some();
         let parts = division.parts.unwrap_or_default();
@@ -114,13 +116,13 @@ impl Purse {
             let part = |parts: &BTreeMap<u16, Part>| parts.get(&(*node as u16)).copied();
             let parts: Vec<Part> = parts.iter().map(|one| part(one).unwrap_or_default()).collect();
             let voucher = self.nodes[*node].vouch(&case, &parts);
-            vouchers.push(voucher.expect("a node has the room that it says it has"));
+            vouchers.push(voucher.expect("a node can reserve the quota that it reported"));
         }
         let vouchers: Vec<&Voucher> = vouchers.iter().collect();
         for signer in division.signers.iter().take(case.key.threshold.into()) {
             let committed = (self.now_ms, case.key.epoch());
             let is_signed = self.nodes[usize::from(*signer)].sign(&case, committed, &vouchers);
-            assert!(is_signed, "a signer refuses what was divided for it");
+            assert!(is_signed, "a signer refused its assigned part");
         }
         self.paid.push((self.now_ms, amounts));
         Some(has_parts)

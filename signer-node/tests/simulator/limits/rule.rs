@@ -1,42 +1,43 @@
-//! The rules that nodes go by, each of which can be broken on purpose.
+//! The limit rules that nodes follow. Each can be broken deliberately.
 
 use super::world::Move;
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// A voucher counts only while it is fresh.
+    /// A reservation proof is valid only while it is fresh.
     FreshVouchers,
     /// Nonces are used only while their commitment is fresh.
     FreshNonces,
-    /// A limit is divided by the nodes that keep it, not by the members of the key.
+    /// A limit is divided among the quota holders, not among the members of the key.
     DividedByKeepers,
-    /// Nobody is believed to have booked more than one part of `h`.
+    /// No node is credited with reserving more than `1 / h` of a request.
     OnePartEach,
     /// `h` is the higher threshold of key and cluster.
     HigherThreshold,
-    /// Who books less than the share of a signer has seen that others have booked all the rest.
+    /// A signer reserves less than its own part only with proof that others have reserved all the
+    /// rest.
     AllTheRest,
-    /// Every share of a signature and every voucher books as of now.
+    /// Every signature share and every proof renews the time of the reservation.
     BookedNow,
-    /// Who has let a share out gives no waiver.
+    /// A node that has released a signature share issues no non-signing commitment.
     SignedIsSigned,
-    /// Parts are given back with the waivers of all members.
+    /// A refund needs the non-signing commitments of all members.
     AllWaive,
-    /// Who has no share of a key takes nobody's word for who its members are: it waits for the waivers of all
-    /// others.
+    /// A node without a share of the key trusts no claim about its members: it requires commitments
+    /// from all other nodes.
     WhoeverItIs,
-    /// A voucher counts for one sharing.
+    /// A reservation proof is valid for one sharing.
     OneSharing,
-    /// A part that was vouched for with two sharings is not given back.
+    /// A reservation that was proved for two sharings is not refunded.
     TwoSharingsStay,
-    /// Who came back from a backup has no room for a window, and goes by nothing that is from before.
+    /// A restored node has no quota for one window and accepts no proof from before the restore.
     Return,
-    /// Who came back from a backup signs nothing that it may have waived before.
+    /// A restored node signs no request that it may have committed not to sign.
     ForgottenWaivers,
-    /// When the keepers change, a limit is divided by the most that the window has seen.
+    /// When quota holders change, the limit is divided by their largest number within the window.
     MostKeepers,
-    /// Who is newly named as a keeper has no room for a window.
+    /// A new quota holder has no quota for one window.
     Newcomers,
 }
 
@@ -60,8 +61,8 @@ impl Rule {
         Self::Newcomers,
     ];
 
-    /// In which of the settings the rule matters most, and what a coordinator does there to make use of it: without that, some would
-    /// take thousands of runs.
+    /// Returns the setting in which the rule matters most, and the coordinator moves that exploit
+    /// its absence. Without this bias some rules would need thousands of runs.
     pub(super) const fn favour(self) -> (usize, &'static [Move]) {
         match self {
             Self::FreshVouchers => (1, &[Move::Late]),

@@ -1,4 +1,4 @@
-//! Nodes, keys with committees of their own, and a coordinator that does whatever it likes.
+//! The limits model's cluster: nodes, keys with separate committees, and an arbitrary coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -16,25 +16,26 @@ use super::{
 };
 use crate::dice::Dice;
 
-/// How many things the coordinator does in one run.
+/// Coordinator moves per run.
 const MOVES: usize = 60;
-/// How many requests, and packages, it goes on with.
+/// Number of recent requests, and of packages, that the coordinator keeps using.
 const KEPT: usize = 6;
-/// Everything that thresholds and numbers of nodes are divided by here: what honest nodes book of a signature is counted in these parts.
+/// Denominator of the fraction of a payment that honest nodes reserve. Every threshold and node
+/// count divides it.
 const PARTS: u64 = 12;
 
-/// Who there is.
+/// The cluster configuration of a run.
 #[derive(Debug)]
 pub(super) struct Setting {
     pub(super) nodes: usize,
     /// The threshold of the cluster.
     pub(super) threshold: u16,
-    /// The members of each key, and how many of them sign.
+    /// The members and threshold of each key.
     pub(super) keys: &'static [(&'static [usize], u16)],
     pub(super) meters: usize,
-    /// How many nodes are with the coordinator.
+    /// Number of nodes that collude with the coordinator.
     pub(super) hostile: usize,
-    /// The policy names other keepers now and then.
+    /// The policy occasionally changes the quota holders.
     pub(super) renames: bool,
 }
 
@@ -65,35 +66,37 @@ pub(super) static SETTINGS: [Setting; 8] = [
     Setting { nodes: 4, renames: true, ..ONE_KEY },
 ];
 
-/// Something that the coordinator does.
+/// An action of the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Move {
-    /// Somebody asks for something.
+    /// Submit a new request.
     Ask,
-    /// One node is to book a part.
+    /// Ask one node to reserve a part.
     Vouch,
-    /// It puts commitments together.
+    /// Assemble a package of commitments.
     Commit,
-    /// One signer is asked for its share.
+    /// Ask one signer for its share.
     Sign,
-    /// As it should be, at least at first: parts from everybody, then shares.
+    /// Follow the normal flow, at least at first: reservations from all nodes, then signature
+    /// shares.
     Push,
     Wait,
-    /// Members are asked to waive, and everybody to give back.
+    /// Ask members for non-signing commitments, then all nodes for a refund.
     GiveBack,
     Restore,
     Reshare,
-    /// Another policy names other keepers.
+    /// Change the quota holders.
     Keepers,
-    /// Everybody vouches, and it is signed when all else has left the window.
+    /// Collect proofs from all nodes, then sign once everything else has left the window.
     Late,
-    /// A node waives what it has just been asked, loses its disk and is asked again.
+    /// Have a node commit not to sign new requests, lose its disk, and be asked to sign them.
     Forget,
-    /// A key goes to others between vouchers and signature, and those who had it waive.
+    /// Move the key to other members between proofs and signing; the old members commit not to
+    /// sign.
     Handover,
 }
 
-/// What is done how often.
+/// The default weight of each move.
 const USUAL: [(Move, u64); 13] = [
     (Move::Ask, 30),
     (Move::Vouch, 60),
@@ -116,7 +119,7 @@ struct Package {
     made_ms: u64,
     epoch: usize,
     signers: Vec<usize>,
-    /// Whose shares are there.
+    /// Signers that have released their shares.
     given: BTreeSet<usize>,
     request: Rc<Request>,
 }
@@ -128,22 +131,22 @@ pub(super) struct World {
     nodes: Vec<Node>,
     keys: Vec<Key>,
     hostile: BTreeSet<usize>,
-    /// The most hostile members that any sharing of a key has had.
+    /// The largest number of hostile members in any sharing of each key.
     worst: Vec<u64>,
-    /// Every run has habits of its own: what is done often, seldom or never.
+    /// This run's move weights: each move is frequent, rare or absent.
     habits: Vec<(Move, u64)>,
     meters: Vec<Meter>,
     requests: Vec<Rc<Request>>,
     made: u64,
     vouchers: Vec<Voucher>,
     packages: Vec<Package>,
-    /// Who has ever waived which request, for good.
+    /// The nodes that have ever committed not to sign each request.
     waived: BTreeMap<[u8; 32], BTreeSet<usize>>,
     signed: Vec<(u64, Rc<Request>)>,
 }
 
 impl World {
-    /// One run: how many signatures were made, and the promise that was broken.
+    /// Performs one run. Returns the number of signatures and the violation, if any.
     pub(super) fn play(
         seed: u64,
         setting: &'static Setting,
@@ -160,7 +163,7 @@ impl World {
             let often = match one {
                 Move::Ask => 2,
                 _ if favoured.contains(&one) => 4,
-                // They are made for single rules, and in the way of all others.
+                // These moves target single rules and would hide violations of the others.
                 Move::Late | Move::Forget | Move::Handover if broken.is_some() => 0,
                 _ => *dice.pick(&[0, 1, 2, 6]),
             };
@@ -220,7 +223,7 @@ impl World {
         all.filter(|node| !self.hostile.contains(node)).collect()
     }
 
-    /// A node, and the case of a request.
+    /// Returns a node and the context of a request.
     fn at<'a>(&'a mut self, node: usize, request: &'a Request) -> (&'a mut Node, Case<'a>) {
         let case = Case {
             request,
@@ -335,7 +338,7 @@ impl World {
         let mut asked: Vec<Amount> = Vec::new();
         for _ in &self.meters {
             let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
-            // With one meter there is always something to count.
+            // With a single limit counter the amount is never zero.
             let sizes = &sizes[..3 + self.meters.len()];
             asked.push(Amount::from_u64(*self.dice.pick(sizes)));
         }
@@ -351,7 +354,7 @@ impl World {
         keep_last(&mut self.requests);
     }
 
-    /// A node books as much as it has room for, or less.
+    /// Has a node reserve all or a fraction of its remaining quota.
     fn vouch(&mut self, node: usize, request: &Request) {
         let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
         let (me, case) = self.at(node, request);
@@ -374,7 +377,8 @@ impl World {
         keep_last(&mut self.packages);
     }
 
-    /// An honest signer is shown all there is, and what helps most of those who lie.
+    /// Asks an honest signer for its share, showing it all existing proofs and maximal ones from
+    /// hostile nodes.
     fn sign(&mut self, package: usize, signer: usize) -> Result<(), String> {
         if self.hostile.contains(&signer) {
             return Ok(());
@@ -417,7 +421,7 @@ impl World {
         }
     }
 
-    /// Signers are asked for their shares, mostly all of them.
+    /// Asks the signers for their shares, usually all of them.
     fn sign_all(&mut self, request: &Rc<Request>) -> Result<(), String> {
         self.commit(request);
         let last = self.packages.len() - 1;
@@ -435,7 +439,7 @@ impl World {
             self.ask_to_waive(node, request);
         }
         self.nodes[node].restore(self.now_ms);
-        // It believes no voucher before.
+        // Until the clock skew has passed, the restored node accepts no proof.
         self.now_ms += 3 * SKEW_MS;
         for request in &requests {
             self.push(request)?;
@@ -467,7 +471,8 @@ impl World {
         self.push(&other)
     }
 
-    /// Whoever lies waives, whatever it has done. What was once said can be shown for ever.
+    /// Requests a non-signing commitment. A hostile node always gives one, and a commitment can be
+    /// replayed forever.
     fn ask_to_waive(&mut self, node: usize, request: &Request) {
         let is_hostile = self.hostile.contains(&node);
         let (me, case) = self.at(node, request);
@@ -476,7 +481,7 @@ impl World {
         }
     }
 
-    /// Shows all waivers of a request to everybody.
+    /// Shows all non-signing commitments for a request to every honest node.
     fn spread(&mut self, request: &Request, epoch: usize) {
         let waived = self.waived.get(&request.name).cloned().unwrap_or_default();
         for node in self.honest() {
@@ -485,7 +490,8 @@ impl World {
         }
     }
 
-    /// The members of some sharing are asked to waive, or everybody.
+    /// Requests non-signing commitments from the members of some sharing or from all nodes, then
+    /// refunds.
     fn give_back(&mut self, request: &Request) {
         let key = &self.keys[request.key];
         let epoch = self.dice.place(key.sharings.len());
@@ -502,7 +508,7 @@ impl World {
         self.spread(request, epoch);
     }
 
-    /// Other members, mostly; never so many hostile ones that they hold the key.
+    /// Reshares to random members, unless a threshold of them would be hostile.
     fn reshare(&mut self, key: usize) {
         let everybody: Vec<usize> = (0..self.nodes.len()).collect();
         let key_now = &self.keys[key];
@@ -517,8 +523,9 @@ impl World {
         }
     }
 
-    /// Of everything that was signed in a window, less what bookings may be older than signatures, honest nodes have booked their part,
-    /// and each of them lets its part of the limit through. Of versions that exclude each other the largest counts.
+    /// Checks the total signed within the window, shortened by the maximum age of a reservation.
+    /// Honest nodes have reserved their fraction of it, and each stays within its quota share. Of
+    /// mutually exclusive requests only the largest counts.
     fn check(&self) -> Result<(), String> {
         let (nodes, hostile) = (self.nodes.len() as u64, self.hostile.len() as u64);
         for meter in 0..self.meters.len() {
@@ -531,7 +538,8 @@ impl World {
                 }
             }
             let booked = largest.values().map(|(asked, key)| asked * self.least(*key));
-            // Where nobody lies, all of it is booked by those who keep the limits, however many they are.
+            // Without hostile nodes the quota holders have reserved all of it, whatever their
+            // number.
             if booked.sum::<u64>() * nodes > PARTS * LIMIT * (nodes - hostile) {
                 let signed: u64 = largest.values().map(|(asked, _)| asked).sum();
                 return Err(format!("{signed} of {LIMIT} signed with {hostile} hostile nodes"));
@@ -540,8 +548,9 @@ impl World {
         Ok(())
     }
 
-    /// How much of each signature of a key honest nodes have booked at least, of [`PARTS`]: who relied on vouchers has believed each
-    /// liar one part of `h`, and where nobody did, the honest signers have booked their shares.
+    /// Returns the minimum fraction of each payment of a key that honest nodes have reserved, out
+    /// of [`PARTS`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
+    /// proofs, each honest signer has reserved its own part.
     fn least(&self, key: usize) -> u64 {
         let threshold = u64::from(self.keys[key].threshold);
         let highest = threshold.max(self.setting.threshold.into());
@@ -551,7 +560,7 @@ impl World {
     }
 }
 
-/// The last ones are gone on with.
+/// Drops the oldest item when there are more than [`KEPT`].
 fn keep_last<T>(all: &mut Vec<T>) {
     if all.len() > KEPT {
         all.remove(0);
@@ -563,7 +572,7 @@ fn liars(hostile: &BTreeSet<usize>, members: &[usize]) -> u64 {
     liars.count() as u64
 }
 
-/// Nobody who holds a whole key asks for signatures.
+/// Returns whether the hostile members are below the threshold; otherwise they could sign alone.
 fn is_safe(hostile: &BTreeSet<usize>, members: &[usize], threshold: u16) -> bool {
     liars(hostile, members) < u64::from(threshold)
 }

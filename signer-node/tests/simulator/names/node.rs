@@ -1,4 +1,5 @@
-//! One node of the model: what it notes of names, says about them, copies and signs. The steps are those of the engine's `state/requests/`.
+//! A node of the idempotency model: it records, acknowledges and copies idempotency keys, and
+//! signs. The steps follow the engine's `state/requests/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +13,26 @@ use super::rule::Rule;
 pub(super) struct Request {
     /// Its idempotency key.
     pub(super) name: u64,
-    /// What tells it from others under that key.
+    /// Distinguishes requests with the same idempotency key.
     pub(super) number: u64,
     pub(super) made_ms: u64,
     pub(super) expires_ms: u64,
 }
 
-/// What a name stands for.
+/// The binding of an idempotency key to a request.
 #[derive(Clone, Copy, Debug)]
 struct Note {
-    /// The request; `None` for nobody.
+    /// The request; `None` blocks the key for all requests.
     request: Option<u64>,
     expires_ms: u64,
     noted_ms: u64,
 }
 
-/// What one node has said to another that copies the names of before.
+/// A node's answer to a peer that copies earlier idempotency keys.
 #[derive(Clone, Debug)]
 pub(super) struct Told {
     names: BTreeMap<u64, Note>,
-    /// Whether the teller knows all names.
+    /// The sender's set of keys is complete.
     knows: bool,
 }
 
@@ -40,11 +41,12 @@ pub(super) struct Node {
     number: u16,
     keepers: Keepers,
     names: BTreeMap<u64, Note>,
-    /// When its store was new; zero if it is as old as the cluster.
+    /// The creation time of its store; zero if that is as old as the cluster.
     blind_ms: u64,
-    /// Up to when it has copied the names of before.
+    /// The time up to which it has copied earlier keys.
     copied_ms: Option<u64>,
-    /// Of each that has told all it has, whether it knows all names; and up to when names were asked for.
+    /// For each peer that has sent all its keys, whether its set was complete. `asked_ms` is the
+    /// time up to which keys were requested.
     told: BTreeMap<u16, bool>,
     asked_ms: u64,
     broken: Option<Rule>,
@@ -70,12 +72,12 @@ impl Node {
         self.broken != Some(rule)
     }
 
-    /// It takes in the next policy, which names these keepers.
+    /// Applies the next policy, which names these quota holders.
     pub(super) fn follow(&mut self, keepers: &BTreeSet<u16>, now_ms: u64) {
         self.keepers.change(now_ms, keepers.clone());
     }
 
-    /// Its store was lost. What people have decided came back from the others.
+    /// Simulates the loss of its store. Governance records are recovered from peers.
     pub(super) fn restore(&mut self, now_ms: u64) {
         self.names.clear();
         self.told.clear();
@@ -90,7 +92,7 @@ impl Node {
         });
     }
 
-    /// Notes the name of a request, unless another one has it.
+    /// Binds a request's idempotency key, unless it is bound to another request.
     pub(super) fn note(&mut self, request: &Request, now_ms: u64) -> bool {
         self.forget(now_ms);
         if now_ms >= request.expires_ms {
@@ -105,13 +107,13 @@ impl Node {
         note.request == Some(request.number)
     }
 
-    /// From when on it was told of every request itself.
+    /// Returns the time since which every request was announced to this node directly.
     fn told_since(&self, now_ms: u64) -> u64 {
         let kept = self.keepers.since(self.number, now_ms);
         kept.unwrap_or_default().max(self.blind_ms)
     }
 
-    /// Whether it knows all names that are remembered.
+    /// Returns whether it knows all retained idempotency keys.
     pub(super) fn knows_names(&self, now_ms: u64) -> bool {
         let since_ms = self.told_since(now_ms);
         since_ms == 0
@@ -120,7 +122,8 @@ impl Node {
             || !self.keeps(Rule::CopiedFirst)
     }
 
-    /// Whether it gives its share of a signature, when it is shown who else signs and who has said to have noted the name.
+    /// Returns whether it releases a signature share, given the signers and the nodes that have
+    /// acknowledged the key.
     pub(super) fn sign(
         &mut self,
         request: &Request,
@@ -132,7 +135,7 @@ impl Node {
         if !self.knows_names(now_ms) {
             known.remove(&self.number);
         }
-        let keepers = self.keepers.at(now_ms).expect("there always are some");
+        let keepers = self.keepers.at(now_ms).expect("there are always quota holders");
         let count = known.intersection(keepers).count();
         let is_enough = if self.keeps(Rule::MoreThanHalf) {
             count * 2 > keepers.len()
@@ -142,7 +145,7 @@ impl Node {
         is_enough && self.note(request, now_ms)
     }
 
-    /// Those that it asks for the names of before.
+    /// Returns the peers from which it copies earlier keys.
     pub(super) fn asks(&self, now_ms: u64) -> BTreeSet<u16> {
         if self.knows_names(now_ms) {
             return BTreeSet::new();
@@ -154,13 +157,13 @@ impl Node {
         others
     }
 
-    /// What it tells another one that asks.
+    /// Answers a peer that copies earlier keys.
     pub(super) fn tell(&mut self, now_ms: u64) -> Told {
         self.forget(now_ms);
         Told { names: self.names.clone(), knows: self.knows_names(now_ms) }
     }
 
-    /// Copies what another one has told.
+    /// Merges the keys received from a peer.
     pub(super) fn hear(&mut self, from: u16, told: Told, now_ms: u64) {
         let asked = self.asks(now_ms);
         if !asked.contains(&from) {

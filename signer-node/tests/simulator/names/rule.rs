@@ -1,17 +1,19 @@
-//! The rules about names that nodes go by, each of which can be broken on purpose.
+//! The idempotency rules that nodes follow. Each can be broken deliberately.
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// A share leaves only if more than half of the keepers are known to have noted the name.
+    /// A signature share is released only if a majority of quota holders is known to have recorded
+    /// the key.
     MoreThanHalf,
-    /// A name stays bound when its request has expired.
+    /// A key stays bound after its request has expired.
     Outlives,
-    /// Who begins to keep the limits, or has lost its store, counts for nobody until it has copied the names of before.
+    /// A new quota holder, or one that lost its store, does not count until it has copied the
+    /// earlier keys.
     CopiedFirst,
-    /// It copies them from more than half of those that kept the limits before.
+    /// It copies them from a majority of the previous quota holders.
     FromMoreThanHalf,
-    /// A name on which those differ stands for nobody.
+    /// A key on which those holders disagree is blocked for all requests.
     DifferingNames,
 }
 

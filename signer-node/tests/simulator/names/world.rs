@@ -1,4 +1,5 @@
-//! Nodes, an initiator that uses its names again, and a coordinator that shows and withholds whatever it likes.
+//! The idempotency model's cluster: nodes, an initiator that reuses keys, and a coordinator that
+//! forwards or withholds anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,23 +9,23 @@ use super::{DAY_MS, HOUR_MS, NAMES_MS, START_MS};
 use crate::Report;
 use crate::dice::Dice;
 
-/// How many things happen in one run.
+/// Steps per run.
 const MOVES: usize = 120;
-/// How many requests the coordinator goes on with.
+/// Number of recent requests that the coordinator keeps using.
 const KEPT: usize = 6;
 
-/// Who there is.
+/// The cluster configuration of a run.
 #[derive(Debug)]
 struct Setting {
-    /// All have shares of the key.
+    /// Number of nodes; all hold key shares.
     nodes: u16,
-    /// How many of them sign.
+    /// The signing threshold.
     threshold: usize,
-    /// The first so many keep the limits.
+    /// Number of initial quota holders, counted from the first node.
     keepers: u16,
-    /// How many nodes are with the coordinator.
+    /// Number of nodes that collude with the coordinator.
     hostile: usize,
-    /// The policy names other keepers now and then, one at a time, and every node hears of it at once.
+    /// The policy occasionally replaces one quota holder, and all nodes learn of it at once.
     renames: bool,
     /// Nodes lose their stores.
     losses: bool,
@@ -36,7 +37,7 @@ const USUAL: Setting =
 static SETTINGS: [Setting; 5] = [
     USUAL,
     Setting { nodes: 4, keepers: 4, ..USUAL },
-    // Two sets of more than half share two nodes here, so one of them may lie.
+    // Two majorities have two nodes in common here, so one node may be malicious.
     Setting { nodes: 4, keepers: 4, hostile: 1, losses: false, ..USUAL },
     Setting { nodes: 4, renames: true, losses: false, ..USUAL },
     Setting { nodes: 5, threshold: 3, renames: true, losses: false, ..USUAL },
@@ -48,18 +49,18 @@ pub(super) struct World {
     now_ms: u64,
     nodes: Vec<Node>,
     hostile: BTreeSet<u16>,
-    /// Those that the policy names.
+    /// The quota holders that the policy names.
     keepers: BTreeSet<u16>,
     requests: Vec<Request>,
     made: u64,
-    /// Who has said to have noted the name of which request.
+    /// The nodes that have acknowledged each request's idempotency key.
     receipts: BTreeMap<u64, BTreeSet<u16>>,
     signed: Vec<Request>,
     trace: Vec<String>,
 }
 
 impl World {
-    /// One run. Its seed also says who there is.
+    /// Performs one run. The seed also selects the setting.
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
         let setting = &SETTINGS[seed as usize % SETTINGS.len()];
         let mut world = Self::new(Dice::new(seed), setting, broken);
@@ -109,7 +110,7 @@ impl World {
         Ok(())
     }
 
-    /// A request, often under a name that there was before.
+    /// Creates a request, often with a reused idempotency key.
     fn ask(&mut self) {
         self.made += 1;
         let life_ms = *self.dice.pick(&[HOUR_MS, DAY_MS, 30 * DAY_MS]);
@@ -132,11 +133,11 @@ impl World {
         let me = self.node(node);
         if me.note(&request, now_ms) && me.knows_names(now_ms) {
             self.receipts.entry(request.number).or_default().insert(node);
-            self.say(&format!("{node} gives a receipt for {request:?}"));
+            self.say(&format!("{node} acknowledges {request:?}"));
         }
     }
 
-    /// Signers are asked one after the other, with everything that helps.
+    /// Asks the signers in turn, showing them every acknowledgement.
     fn sign(&mut self) -> Result<(), String> {
         if self.requests.is_empty() {
             return Ok(());
@@ -155,7 +156,7 @@ impl World {
                 return Ok(());
             }
         }
-        self.say(&format!("{signers:?} sign {request:?}, noted by {noted:?} too"));
+        self.say(&format!("{signers:?} sign {request:?}, acknowledged by {noted:?}"));
         let mut others = self.signed.iter();
         let other = others.find(|other| {
             other.name == request.name
@@ -174,7 +175,7 @@ impl World {
         self.now_ms += *self.dice.pick(&times);
     }
 
-    /// People name another keeper in the place of one, once the last one knows the names.
+    /// Replaces one quota holder, once the previous newcomer has copied the keys.
     fn rename(&mut self) {
         if !self.setting.renames || !self.all_know() {
             return;
@@ -187,7 +188,7 @@ impl World {
             for node in &mut self.nodes {
                 node.follow(&self.keepers, self.now_ms);
             }
-            self.say(&format!("people name {:?}", self.keepers));
+            self.say(&format!("the quota holders are now {:?}", self.keepers));
         }
     }
 
@@ -196,7 +197,7 @@ impl World {
         nodes.all(|node| node.knows_names(self.now_ms))
     }
 
-    /// One at a time: what most have lost is lost.
+    /// Loses one store at a time: keys that a majority has lost cannot be recovered.
     fn lose(&mut self, node: u16) {
         let now_ms = self.now_ms;
         if self.setting.losses && self.all_know() {
@@ -214,6 +215,6 @@ impl World {
         let from = *self.dice.pick(&asked);
         let told = self.node(from).tell(now_ms);
         self.node(node).hear(from, told, now_ms);
-        self.say(&format!("{node} copies names from {from}"));
+        self.say(&format!("{node} copies idempotency keys from {from}"));
     }
 }
