@@ -1,7 +1,8 @@
-//! A signer node without sockets: what the node's engine does, on a disk and a clock that a schedule controls.
+//! A model of a signer node, without sockets, on a disk and a clock that the schedule controls.
 //!
-//! Key generation, signing, verdicts and the rule "write before you send" are the real ones, from `mpc-core` and `policy`. What is
-//! written here is the order in which a node asks them, as in the engine of `signer-node`.
+//! Key generation, signing, policy evaluation and the write-before-send rule are the real code of
+//! `mpc-core` and `policy`. This module calls them in the same order as the engine of
+//! `signer-node`, but does not use that engine.
 
 mod generate;
 mod ledger;
@@ -38,47 +39,47 @@ use crate::keeper::Keeper;
 use crate::treasury::Treasury;
 use crate::wire::{Address, Body, NewKey, RunKind, RunName};
 
-/// How long a round of a protocol may take.
+/// Time limit of a protocol round.
 pub(crate) const ROUND_MS: u64 = 1_500;
-/// How often a node looks at its deadlines and says again what may have been lost.
+/// Interval at which a node checks its deadlines and resends messages that may have been lost.
 const PULSE_MS: u64 = 200;
-/// So often a node asks its peers at every pulse about what came out of a backup.
+/// Number of pulses during which a restored node asks its peers for confirmation on every pulse.
 const ASKS: u32 = 30;
-/// After that it asks once in this time.
+/// Interval between confirmation requests after that.
 pub(crate) const PATIENT_MS: u64 = 30_000;
-/// After so many of them a run says everything again.
+/// Number of silent pulses after which a run resends all its messages.
 const PULSES_TO_REPEAT: u32 = 3;
-/// How many messages of runs that have not started are kept.
+/// Maximum number of buffered messages for runs that have not started.
 const MAX_EARLY: usize = 64;
 
-/// What a node asks of the world around it.
+/// An effect that a node requests from the simulation.
 pub(crate) enum Out {
     Send(Address, Body),
-    /// Wake me after so many milliseconds.
+    /// Wake the node after this many milliseconds.
     Wake(u64),
     Note(Note),
-    /// The process ends itself and is started again.
+    /// The process exits and is restarted.
     Die,
 }
 
-/// What a node does that the checks must know.
+/// A node event that is reported to the checks.
 pub(crate) enum Note {
-    /// It lets a share of a signature out.
+    /// The node releases a signature share.
     Released(Released),
-    /// It accuses somebody.
+    /// The node blames other nodes.
     Accused { culprits: Vec<NodeId>, fault: Fault, evidence: Option<Vec<u8>>, members: Vec<usize> },
     /// A line for the trace.
     Said(String),
 }
 
-/// A share of a signature that leaves a node.
+/// A released signature share.
 pub(crate) struct Released {
     pub(crate) key: KeyId,
     /// The intent that it is for.
     pub(crate) digest: [u8; 32],
     /// The row that must be durable.
     pub(crate) row: Vec<u8>,
-    /// Everything that is signed, commitments included.
+    /// The digest of the signing package, including its commitments.
     pub(crate) package: [u8; 32],
     pub(crate) commitment: Vec<u8>,
     pub(crate) signers: BTreeSet<NodeId>,
@@ -87,12 +88,12 @@ pub(crate) struct Released {
     pub(crate) threshold: u64,
 }
 
-/// What a node is given with every input.
+/// The context passed to a node with every input.
 pub(crate) struct Context<'a> {
     /// The true time; a node's own clock differs from it.
     pub(crate) now_ms: u64,
     pub(crate) treasury: Option<&'a Treasury>,
-    /// Digests of the reshares that operators have approved, and when they did.
+    /// Digests of approved reshares, with their approval times.
     pub(crate) orders: &'a BTreeMap<[u8; 32], u64>,
     pub(crate) out: &'a mut Vec<Out>,
 }
@@ -107,29 +108,29 @@ impl Context<'_> {
     }
 }
 
-/// One node: what survives a crash, and what does not.
+/// One node, with its durable and volatile state.
 pub(crate) struct Node {
     pub(crate) place: usize,
     pub(crate) id: NodeId,
     identity: Arc<IdentityKey>,
     cluster: Rc<Cluster>,
     pub(crate) disk: Disk,
-    /// How far its clock is ahead of the true time.
+    /// Offset of its clock ahead of the true time.
     ahead_ms: u64,
-    /// What it said when this node last did something.
+    /// Its clock reading at the last input.
     now_ms: u64,
-    /// When its disk was last lost, by its clock.
+    /// The time of its last disk loss, by its own clock.
     lost_ms: u64,
     bug: Bug,
     pairs: pairs::Pairs,
     pub(crate) memory: Option<Memory>,
 }
 
-/// What a running node knows.
+/// The volatile state of a running node.
 pub(crate) struct Memory {
     boot: [u8; 16],
     rng: ChaCha20Rng,
-    /// Where nonces come from.
+    /// The random number generator for nonces.
     nonces: ChaCha20Rng,
     runs: BTreeMap<RunName, Run>,
     early: VecDeque<(usize, RunName, Vec<u8>)>,
@@ -140,25 +141,25 @@ pub(crate) struct Memory {
     released: BTreeSet<Vec<u8>>,
     seen: BTreeMap<[u8; 32], u64>,
     waiting: BTreeMap<Ticket, Then>,
-    /// How often peers were asked about what came out of a backup.
+    /// Number of times that peers were asked to confirm restored keys.
     asked: u32,
-    /// When the next pulse is due, 0 for never.
+    /// The time of the next pulse; 0 if none is scheduled.
     wakes_ms: u64,
 }
 
 /// A key at this node.
 pub(crate) struct Key {
-    /// The request that made it; zero at a node that had no part in that.
+    /// The key generation request; zero at a node that did not take part in it.
     request: [u8; 32],
     lineage: Lineage,
     /// The share of the active sharing, once that is durable.
     share: Option<Arc<KeyShare>>,
     pool: Pool,
-    /// This node's parts of certificates that it has not seen complete, by digest of the request.
+    /// This node's parts of certificates that are still incomplete here, by request digest.
     prepared: BTreeMap<[u8; 32], (Sharing, Vec<u8>)>,
-    /// It came out of a backup, and peers have not confirmed it.
+    /// The key was restored from a backup, and peers have not confirmed it.
     unconfirmed: bool,
-    /// What they say.
+    /// The sharing that each peer reports as active.
     said: BTreeMap<NodeId, Sharing>,
 }
 
@@ -195,33 +196,33 @@ impl Session {
 struct Run {
     session: Session,
     members: Vec<usize>,
-    /// The place of the sharing that a reshare makes.
+    /// The position of the sharing that a reshare creates.
     place: Option<(KeyId, (Epoch, Attempt))>,
     said: Vec<Outbound>,
-    /// Pulses since it said something new.
+    /// Pulses since it last sent a new message.
     silent_pulses: u32,
-    /// A step waits for the disk; what arrives meanwhile waits here.
+    /// A step is waiting for the disk; incoming messages are queued until it completes.
     is_writing: bool,
     inbox: VecDeque<Inbound>,
 }
 
-/// What happens once a job of the disk is done.
+/// The action to take when a disk write completes.
 enum Then {
     Generate(RunName, Box<Held<Effects<DkgOutput>>>),
     Reshare(RunName, Box<Held<Effects<Reshared>>>),
     Certified([u8; 32], Box<Held<Effects<DkgOutput>>>),
     Moved(Box<Held<Effects<KeyId>>>),
     Release(sign::Waiting, Box<Held<Effects<sign::Ready>>>),
-    /// Something that the coordinator may hear then.
+    /// Send this message to the coordinator.
     Tell(Box<Body>),
     Nothing,
 }
 
-/// What a protocol makes.
+/// The output of a protocol.
 trait Made: Sized {
-    /// What waits for the disk.
+    /// Wraps the effects that wait for a disk write.
     fn wait(name: RunName, held: Held<Effects<Self>>) -> Then;
-    /// It is there, and durable.
+    /// Handles the output once it is durable.
     fn arrive(self, node: &mut Node, name: RunName, context: &mut Context<'_>);
 }
 
@@ -242,12 +243,12 @@ impl Node {
         }
     }
 
-    /// The node's own clock.
+    /// Returns the time by the node's own clock.
     fn clock(&self, context: &Context<'_>) -> u64 {
         context.now_ms + self.ahead_ms
     }
 
-    /// Starts the process: everything it knows is read from the disk.
+    /// Starts the process, loading all state from the disk.
     pub(crate) fn start(&mut self, mut rng: ChaCha20Rng) {
         let mut boot = [0; 16];
         rand_core::Rng::fill_bytes(&mut rng, &mut boot);
@@ -277,12 +278,14 @@ impl Node {
         self.memory = Some(memory);
     }
 
-    /// Whether it takes a backup for all that it knew, its bookings included.
+    /// Returns whether the node wrongly treats a backup as its complete state, reservations
+    /// included.
     pub(crate) fn trusts_backups(&self) -> bool {
         self.bug == Bug::TrustsBackups
     }
 
-    /// All nodes keep the limits. Who has lost a disk does not know what it has let through in the windows of that moment.
+    /// Returns the initial quota state. All nodes are quota holders. A node that lost its disk does
+    /// not know its reservations in the windows that include the loss.
     fn keeper(&self) -> Keeper {
         let mut keepers = Keepers::default();
         keepers.change(0, (0..self.cluster.nodes.len() as u16).collect());
@@ -297,18 +300,18 @@ impl Node {
         }
     }
 
-    /// The disk is lost; another content is there instead.
+    /// Replaces a lost disk with one that has these contents.
     pub(crate) fn replace_disk(&mut self, content: Image, now_ms: u64) {
         self.disk.restore(content);
         self.lost_ms = now_ms + self.ahead_ms;
     }
 
-    /// The process dies, in the middle of whatever it was doing.
+    /// Kills the process, discarding its volatile state.
     pub(crate) fn stop(&mut self) {
         self.memory = None;
     }
 
-    /// Takes a message. The node is running.
+    /// Handles a message. The node must be running.
     pub(crate) fn receive(&mut self, from: Address, body: Body, context: &mut Context<'_>) {
         self.now_ms = self.clock(context);
         match body {
@@ -354,7 +357,7 @@ impl Node {
         self.keep_awake(context);
     }
 
-    /// Jobs of the disk are done.
+    /// Handles completed disk writes.
     pub(crate) fn on_synced(&mut self, done: Vec<(Ticket, Answer)>, context: &mut Context<'_>) {
         self.now_ms = self.clock(context);
         for (ticket, answer) in done {
@@ -371,12 +374,13 @@ impl Node {
                     Err(why) => self.give_up(run, why, context),
                 },
                 Then::Reshare(run, held) => match released(answer, *held) {
-                    // A higher sharing has become active meanwhile: what was prepared is gone, and nothing is said of it.
+                    // A higher sharing has become active meanwhile: the prepared share is gone, so
+                    // its messages are not sent.
                     Ok(effects) if effects.output.is_none() && self.is_over(&run) => {
                         self.give_up(run, "a higher sharing is active".to_owned(), context);
                     }
                     Ok(effects) => self.carry_out(run, effects, context),
-                    // What is in memory of the lineage is not on disk: start over from the disk.
+                    // The lineage in memory is ahead of the disk: restart and reload it.
                     Err(_) => context.out.push(Out::Die),
                 },
                 Then::Moved(held) => match released(answer, *held).map(|effects| effects.output) {
@@ -401,11 +405,11 @@ impl Node {
         self.keep_awake(context);
     }
 
-    /// Some time has passed.
+    /// Handles a timer tick.
     pub(crate) fn on_pulse(&mut self, context: &mut Context<'_>) {
         let now = self.clock(context);
         self.now_ms = now;
-        // An earlier one is due instead of this one.
+        // This pulse was superseded by an earlier one.
         if now < self.memory().wakes_ms {
             return;
         }
@@ -423,18 +427,18 @@ impl Node {
         self.keep_awake(context);
     }
 
-    /// Whether a protocol run is under way.
+    /// Returns whether a protocol run is in progress.
     pub(crate) fn has_runs(&self) -> bool {
         let memory = self.memory.as_ref();
         memory.is_some_and(|memory| !memory.runs.is_empty())
     }
 
-    /// Whether peers have yet to confirm what came out of a backup.
+    /// Returns whether peers have yet to confirm a restored key.
     pub(crate) fn is_catching_up(&self) -> bool {
         self.memory.as_ref().is_some_and(Memory::is_catching_up)
     }
 
-    /// Whether a sharing as high as the one that a run makes is active.
+    /// Returns whether the active sharing is at least as high as the one that a run creates.
     fn is_over(&mut self, run: &RunName) -> bool {
         let memory = self.memory();
         let place = memory.runs.get(run).and_then(|run| run.place);
@@ -489,7 +493,7 @@ impl Node {
         }
     }
 
-    /// Works on what has arrived for a run.
+    /// Processes the queued messages of a run.
     fn drain(&mut self, name: RunName, context: &mut Context<'_>) {
         let now = self.clock(context);
         loop {
@@ -513,7 +517,7 @@ impl Node {
         self.drain(name, context);
     }
 
-    /// One step of a run: a message, or the time.
+    /// Advances a run by one message or, without one, by a tick.
     fn advance(&mut self, name: RunName, inbound: Option<Inbound>, context: &mut Context<'_>) {
         fn step<S: quorate_core::session::Session>(
             session: &mut S,
@@ -541,7 +545,7 @@ impl Node {
         }
     }
 
-    /// Opens a run, with what has arrived for it before.
+    /// Opens a run and queues the messages that arrived for it early.
     fn enter(
         &mut self,
         name: RunName,
@@ -569,7 +573,7 @@ impl Node {
         memory.runs.insert(name, run);
     }
 
-    /// Says again what running sessions have said, as on every new connection to a peer.
+    /// Resends the messages of running sessions, as the engine does on every new peer connection.
     fn repeat(&mut self, context: &mut Context<'_>) {
         let me = self.id;
         for (name, run) in &mut self.memory.as_mut().expect("a running node").runs {
@@ -583,7 +587,7 @@ impl Node {
         }
     }
 
-    /// A run has ended without a result. What it has stored stays.
+    /// Ends a run without a result. Its stored rows remain.
     fn give_up(&mut self, name: RunName, why: String, context: &mut Context<'_>) {
         self.memory().runs.remove(&name);
         context.tell(Body::Failed { run: name, why });
@@ -601,7 +605,7 @@ impl Node {
     }
 }
 
-/// Sends one message of a run to whom it is for.
+/// Sends one message of a run to its recipients.
 fn post(
     cluster: &Cluster,
     me: NodeId,
@@ -620,12 +624,12 @@ fn post(
     }
 }
 
-/// Opens what has waited for the disk, if the disk took it.
+/// Releases effects that waited for a disk write, if the write succeeded.
 fn released<T>(answer: Answer, held: Held<T>) -> Result<T, String> {
     match answer {
         Answer::Durable(Some(receipt)) => held.release(receipt).map_err(|error| error.to_string()),
-        Answer::Durable(None) => Err("no write came along".to_owned()),
-        Answer::Conflict => Err("a row of this name is there".to_owned()),
+        Answer::Durable(None) => Err("the job had no protocol write".to_owned()),
+        Answer::Conflict => Err("the row already exists".to_owned()),
         Answer::Full => Err("the disk is full".to_owned()),
     }
 }

@@ -1,4 +1,4 @@
-//! A model of what people decide, and of how it is handed on. See docs/internals/simulator.md.
+//! A model of governance records and their replication. See docs/internals/simulator.md.
 
 mod checks;
 mod end;
@@ -14,20 +14,20 @@ use world::World;
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// 2026-12-01T00:00:00Z: when every run begins.
+/// The start time of every run: 2026-12-01T00:00:00Z.
 const START_MS: u64 = 1_796_083_200_000;
-/// How long people's signatures are in force.
+/// Lifetime of a signed statement.
 const LIFE_MS: u64 = 24 * HOUR_MS;
-/// How far right clocks, and what is signed by them, are apart at most.
+/// Maximum skew between correct clocks, and between the times that they put in statements.
 const SKEW_MS: u64 = 10 * MINUTE_MS;
 
-/// Runs when nobody breaks a rule.
+/// Number of runs with no rule broken.
 const RUNS: u64 = 8;
 
 #[test]
 fn what_people_decide_holds_at_every_node() {
     let found = include_str!("records/seeds.txt");
-    crate::every_run("what_people_decide", found, RUNS, |seed| World::play(seed, None));
+    crate::every_run("governance_actions_hold", found, RUNS, |seed| World::play(seed, None));
 }
 
 #[test]

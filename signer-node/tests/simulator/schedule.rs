@@ -1,4 +1,4 @@
-//! What happens in one schedule, drawn from its seed: who there is, what is asked for, what goes wrong.
+//! The plan of one schedule, drawn from its seed: nodes, operations and fault rates.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::dice::Dice;
 use crate::network::Weather;
 use crate::treasury::Merit;
 
-/// One thing that is asked for.
+/// One operation of a schedule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wish {
     /// A signature.
@@ -17,15 +17,15 @@ pub(crate) enum Wish {
     Burst(u64),
     /// New shares for the same committee.
     Refresh,
-    /// New shares for another committee: how many members, how many of them sign.
+    /// New shares for another committee: its size and threshold.
     Reshare(usize, u16),
     /// A disk is lost.
     LoseDisk,
-    /// A backup of a node is made.
+    /// A node is backed up.
     BackUp,
-    /// A disk is lost and what the last backup had is put in its place.
+    /// A disk is lost and restored from the last backup.
     Restore,
-    /// Nothing, for so many milliseconds.
+    /// Idle for this many milliseconds.
     Wait(u64),
 }
 
@@ -36,16 +36,16 @@ pub(crate) struct Schedule {
     pub(crate) nodes: usize,
     pub(crate) threshold: u16,
     pub(crate) members: Vec<usize>,
-    /// The key is there from the beginning.
+    /// The key exists from the start.
     pub(crate) has_key: bool,
     pub(crate) weather: Weather,
     /// Crashes per thousand writes.
     pub(crate) crashes: u64,
     /// Crashes at any other moment, per ten thousand events.
     pub(crate) accidents: u64,
-    /// Disks that fill up, per thousand pulses of the weather.
+    /// Disks that fill up or are freed, per thousand fault ticks.
     pub(crate) full_disks: u64,
-    /// Nodes that lie.
+    /// Malicious nodes.
     pub(crate) traitors: BTreeSet<usize>,
     pub(crate) evil_coordinator: bool,
     pub(crate) wishes: Vec<Wish>,
@@ -74,7 +74,7 @@ impl Schedule {
             let count = 1 + dice.place(most);
             traitors.extend(dice.some(&members, count));
         }
-        // Most lives are short, some are long.
+        // Most schedules are short; some are long.
         let length = if dice.chance(850) { dice.between(1, 3) } else { dice.between(4, 8) };
         let wishes = (0..length).map(|_| Wish::draw(dice)).collect();
         Self {

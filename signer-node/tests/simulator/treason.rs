@@ -1,4 +1,4 @@
-//! Members that lie: what an honest member would send is changed on its way out and signed again.
+//! Malicious members: their outgoing messages are modified and signed again.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,20 @@ use crate::dice::Dice;
 use crate::treasury::CLUSTER;
 use crate::wire::{Address, Body, RunName};
 
-/// What a traitor does in one protocol run.
+/// The behaviour of a malicious node in one protocol run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Plan {
-    /// What it should.
+    /// It follows the protocol.
     Honest,
-    /// It says nothing from this round on.
+    /// It sends nothing from this round on.
     Silent(u8),
-    /// It changes one message of this round, the same for everybody.
+    /// It corrupts its message of this round, identically for all recipients.
     Wrong(u8),
-    /// It tells some something else than others in this round.
+    /// It sends different messages to different recipients in this round.
     Equivocate(u8),
 }
 
-/// The lies of one node.
+/// The misbehaviour of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Treason {
     plans: BTreeMap<RunName, Plan>,
@@ -32,7 +32,7 @@ pub(crate) struct Treason {
 }
 
 impl Treason {
-    /// What leaves instead of `body`.
+    /// Returns the message to send instead of `body`, if any.
     pub(crate) fn twist(
         &mut self,
         cluster: &Cluster,
@@ -89,7 +89,7 @@ impl Plan {
     }
 }
 
-/// Says that more was booked than there is.
+/// Inflates a reservation proof to claim more than was reserved.
 fn inflate(cluster: &Cluster, place: usize, bytes: &[u8]) -> Vec<u8> {
     let Some(mut voucher) = Voucher::decode(bytes) else {
         return bytes.to_vec();
@@ -101,13 +101,13 @@ fn inflate(cluster: &Cluster, place: usize, bytes: &[u8]) -> Vec<u8> {
     voucher.encode()
 }
 
-/// The round in the header of an envelope.
+/// Returns the round in the header of an envelope.
 fn round_of(bytes: &[u8]) -> u8 {
     let kind = usize::from(bytes[1]);
     bytes[2 + kind + 32]
 }
 
-/// Flips a bit of the body, mostly in its last part where shares are, and signs again.
+/// Flips a bit of the body, usually near the end where the shares are, and signs again.
 fn change(cluster: &Cluster, place: usize, bytes: &[u8], dice: &mut Dice) -> Vec<u8> {
     let all: Vec<usize> = (0..cluster.nodes.len()).collect();
     let Ok(envelope) = Envelope::open(&cluster.roster(&all), bytes) else {

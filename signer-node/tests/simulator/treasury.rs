@@ -1,4 +1,4 @@
-//! The policy that every node holds, and requests that it allows or not.
+//! The policy that every node holds, and requests that it allows or denies.
 
 use ed25519_dalek::SigningKey;
 use quorate_core::id::{KeyId, Purpose};
@@ -21,18 +21,18 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::dice::Dice;
 
-/// 2026-12-01T00:00:00Z: when every schedule begins.
+/// The start time of every schedule: 2026-12-01T00:00:00Z.
 pub(crate) const NOW: u64 = 1_796_083_200_000;
 const MINUTE: u64 = 60_000;
 /// The unit that amounts are drawn in.
 pub(crate) const COIN: u64 = 1_000_000_000;
 /// The window of the limit.
 pub(crate) const WINDOW: u64 = 60 * MINUTE;
-/// What may leave the wallet within the window, fees included.
+/// Maximum outflow of the wallet within the window, fees included.
 pub(crate) const LIMIT: u64 = 30 * COIN;
 /// The name of the cluster.
 pub(crate) const CLUSTER: &str = "c-01";
-/// How long an intent may be signed.
+/// Lifetime of an intent.
 pub(crate) const LIFETIME: u64 = 10 * MINUTE;
 
 const GOVERNANCE: &str = r#"[governance]
@@ -66,15 +66,16 @@ fn key(name: &str) -> SigningKey {
     SigningKey::from_bytes(&seed)
 }
 
-/// A policy in force, and what is needed to ask for something under it.
+/// The policy in force, and a builder of requests under it.
 pub(crate) struct Treasury {
     installed: Installed,
     hash: PolicyHash,
-    /// What nodes hold that were given another policy: it allows everything.
+    /// A policy that allows everything, for nodes with a deliberate bug.
     lax: Installed,
 }
 
-/// How a purpose's chain is called and counts: name, allowed destination, units per coin, allowed fee.
+/// Chain parameters for a key purpose: name, allowed and unlisted destinations, units per coin, and
+/// allowed fee.
 struct Coin {
     chain: &'static str,
     friend: String,
@@ -111,22 +112,23 @@ impl Coin {
     }
 }
 
-/// What a request is, and so whether any share of its signature may ever leave an honest node.
+/// The kind of a request, which determines whether an honest node may ever release a signature
+/// share for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merit {
-    /// A payment that one service may ask for.
+    /// A payment that a service may request without approvals.
     Small,
     /// A payment with the approvals that it needs.
     Approved,
     /// The same with one approval missing.
     Unapproved,
-    /// More than one transaction may move.
+    /// A payment above the per-transaction limit.
     TooLarge,
-    /// To somebody who is not on the list.
+    /// A payment to an address that is not on the allowlist.
     Stranger,
-    /// Signed by somebody else than it says.
+    /// A request that its claimed initiator did not sign.
     Forged,
-    /// Its time was over before it was asked.
+    /// A request that expired before it was submitted.
     Expired,
 }
 
@@ -136,20 +138,20 @@ impl Merit {
     }
 }
 
-/// A request as the outside world makes it.
+/// A request as a client submits it.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) intent: SignedIntent,
     pub(crate) approvals: Vec<SignedStatement>,
     pub(crate) merit: Merit,
-    /// The record of the key from when it was made.
+    /// The public package of the key's first sharing.
     pub(crate) package: PublicKeyPackage,
-    /// What leaves, fee included.
+    /// The total outflow, fee included.
     pub(crate) amount: u64,
 }
 
 impl Treasury {
-    /// The policy for one key, as governors have signed it.
+    /// Creates the signed policy for one key.
     pub(crate) fn new(key_id: &KeyId, purpose: Purpose) -> Self {
         let strict = document(key_id, purpose, TAIL);
         let installed = put_in_force(&strict);
@@ -168,7 +170,7 @@ impl Treasury {
         &self.installed
     }
 
-    /// Some request to this key at this moment.
+    /// Builds a random request of this kind for the key at this time.
     pub(crate) fn request(
         &self,
         package: &PublicKeyPackage,
@@ -236,14 +238,14 @@ impl Treasury {
     }
 }
 
-/// What the limit of the wallet adds up.
+/// Returns the wallet's limit counter.
 pub(crate) fn meter() -> Meter {
     let scope =
         ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Meter::new(&scope, Period::from_ms(WINDOW), Counted::Amounts)
 }
 
-/// A document as governors have signed it, in force.
+/// Signs a policy document as the governors and installs it.
 fn put_in_force(text: &str) -> Installed {
     let governors = ["erin", "frank"];
     let sign = |name: &&str| {
@@ -343,7 +345,7 @@ fn bitcoin_place(number: u8) -> Address {
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
 
-/// A partially signed transaction, version 2, that spends one output of the wallet.
+/// Builds a version 2 PSBT that spends one output of the wallet.
 fn bitcoin(
     package: &PublicKeyPackage,
     number: u64,
@@ -354,7 +356,7 @@ fn bitcoin(
     let field = |kind: u8, value: &[u8]| [&[1, kind, value.len() as u8][..], value].concat();
     let script = |address: &Address| match address {
         Address::Bitcoin(place) => place.script().to_script().to_bytes(),
-        _ => panic!("a place on another chain"),
+        _ => panic!("not a Bitcoin address"),
     };
     let chain = Chain::Bitcoin(Network::Regtest);
     let own = quorate_policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
@@ -394,7 +396,7 @@ fn rlp_number(value: u64) -> Vec<u8> {
     rlp(&bytes[zeros..])
 }
 
-/// The signing payload of a transfer (EIP-1559).
+/// Builds the signing payload of an EIP-1559 transfer.
 fn ethereum(number: u64, amount: u64, stranger: bool) -> Vec<u8> {
     let items = [
         rlp_number(1),

@@ -1,4 +1,4 @@
-//! One schedule from beginning to end: everything that happens is an event with a time, and nothing else happens.
+//! The discrete-event loop that runs one schedule. Everything that happens is a timed event.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -22,13 +22,13 @@ use crate::treason::Treason;
 use crate::treasury::{Merit, NOW, Treasury};
 use crate::wire::{Address, Body, NewKey, short};
 
-/// How long a schedule waits for what it asked for.
+/// Time that a schedule waits for an operation.
 const PATIENCE_MS: u64 = 30_000;
-/// How long everything may take to come to rest once nothing goes wrong any more.
+/// Time allowed for all work to complete after faults stop.
 const REST_MS: u64 = 120_000;
-/// In this time a node that came back from a backup has asked its peers at least once.
+/// Time within which a restored node has asked its peers at least once.
 const ASK_AGAIN_MS: u64 = 2 * node::PATIENT_MS;
-/// The most events of one schedule.
+/// Maximum number of events in one schedule.
 const MAX_EVENTS: u64 = 60_000;
 
 enum Event {
@@ -37,7 +37,7 @@ enum Event {
         to: Address,
         body: Body,
     },
-    /// The disk of a node is done; for one life of it.
+    /// A disk write completes: the node, and the boot in which it began.
     Synced(usize, u64),
     Pulse(usize, u64),
     CoordinatorPulse(u64),
@@ -45,15 +45,15 @@ enum Event {
     Weather,
 }
 
-/// What becomes of a write.
+/// The planned outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Synced,
-    /// The node dies once it is synced, before anything follows from it.
+    /// The node crashes after the sync, before acting on it.
     Crash,
 }
 
-/// The end of a schedule.
+/// The result of a schedule.
 pub(crate) struct Report {
     pub(crate) figures: Figures,
     pub(crate) broken: Option<Broken>,
@@ -76,7 +76,7 @@ pub(crate) struct World {
     coordinator_is_up: bool,
     network: Network,
     treasury: Option<(KeyId, Rc<Treasury>)>,
-    /// Reshares that operators have approved, and when they did.
+    /// Approved reshares, with their approval times.
     orders: BTreeMap<[u8; 32], u64>,
     backups: BTreeMap<usize, Image>,
     checks: Checks,
@@ -85,13 +85,13 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Plays the schedule of a seed.
+    /// Runs the schedule of a seed.
     pub(crate) fn play(seed: u64, bug: Bug, wants_trace: bool) -> Report {
         memo::forget();
         let mut world = Self::new(seed, bug, wants_trace);
         let broken = world.run().err();
         if let Some(broken) = &broken {
-            world.note(|| format!("BROKEN: {broken}"));
+            world.note(|| format!("VIOLATION: {broken}"));
         }
         Report { figures: world.checks.figures, broken, trace: world.trace.unwrap_or_default() }
     }
@@ -173,9 +173,9 @@ impl World {
         self.rest()
     }
 
-    /// Nothing goes wrong any more: whatever was begun must come to its end, and the key must sign.
+    /// Stops all faults and checks liveness: all started work must complete, and the key must sign.
     fn rest(&mut self) -> Result<(), Broken> {
-        self.note(|| "from here on nothing goes wrong".to_owned());
+        self.note(|| "all faults stop".to_owned());
         self.network.weather = Weather::default();
         self.network.heal();
         self.coordinator.reform();
@@ -191,16 +191,17 @@ impl World {
         if !self.coordinator.is_settled(self.checks.lost()) {
             return Err("a complete key does not reach all of its members".to_owned());
         }
-        // Whoever came back from a backup and can be confirmed is, before the hours that its limits need.
+        // Let restored nodes get confirmed before skipping the hours that their quota needs to
+        // recover.
         let until = self.now_ms + ASK_AGAIN_MS;
         while self.now_ms < until && self.nodes.iter().any(Node::is_catching_up) {
             self.step()?;
         }
-        // Limits of the past are over.
+        // Let all earlier payments leave the window.
         self.pass(2 * 3_600_000)?;
         let has_key = self.treasury.is_some();
         if !has_key && self.schedule.traitors.is_empty() {
-            return Err("no key, though nobody lies and nothing goes wrong".to_owned());
+            return Err("key generation fails without faults or malicious nodes".to_owned());
         }
         let able = self.coordinator.active().is_some_and(|active| self.checks.may_sign(active));
         if has_key && able {
@@ -208,14 +209,14 @@ impl World {
             self.ask(Merit::Small);
             self.go_on(REST_MS)?;
             if self.checks.figures.signatures == before {
-                return Err("the key does not sign, though nothing goes wrong".to_owned());
+                return Err("signing fails without faults".to_owned());
             }
             if self.schedule.traitors.is_empty() && self.dice.chance(300) {
                 let before = self.checks.figures.refreshes;
                 self.grant(Wish::Refresh)?;
                 self.go_on(REST_MS)?;
                 if self.checks.figures.refreshes == before {
-                    return Err("the key is not refreshed, though nothing goes wrong".to_owned());
+                    return Err("refresh fails without faults".to_owned());
                 }
             }
         }
@@ -238,7 +239,7 @@ impl World {
                 let honest =
                     members.iter().filter(|node| !self.schedule.traitors.contains(node)).count();
                 let liars = members.len() - honest;
-                // More liars than a committee bears are not what is played here.
+                // Committees with more malicious members than they tolerate are out of scope.
                 if honest >= usize::from(threshold)
                     && liars < usize::from(threshold)
                     && members.len() == count
@@ -267,7 +268,7 @@ impl World {
             Wish::Sign(merit) => self.ask(merit),
             Wish::Burst(count) => (0..count).for_each(|_| self.ask(Merit::Small)),
         }
-        // Often the next wish comes in the midst of this one.
+        // The next operation often overlaps this one.
         let patience = if self.dice.chance(400) { self.dice.below(500) } else { PATIENCE_MS };
         self.go_on(patience)
     }
@@ -280,7 +281,7 @@ impl World {
         self.coordinator.begin(Task::Reshare(change));
     }
 
-    /// A disk breaks, unless that would be one more than the key bears.
+    /// Loses a disk, unless the key could not survive that.
     fn lose_disk(&mut self, node: usize, instead: Image) -> Result<(), Broken> {
         let disks: Vec<&Image> = self.nodes.iter().map(|node| node.disk.synced()).collect();
         if !self.checks.may_lose(node, &disks) {
@@ -291,13 +292,14 @@ impl World {
             self.note(|| format!("node {node} loses its disk"));
         } else {
             self.checks.figures.restores += 1;
-            self.note(|| format!("node {node} comes back from its backup"));
+            self.note(|| format!("node {node} is restored from its backup"));
         }
         self.crash(node)?;
         self.nodes[node].replace_disk(instead, self.now_ms);
         self.checks.on_lost(node);
         self.checks.on_disk(node, self.nodes[node].disk.synced())?;
-        // What it books at once would be found before the share that it signs with.
+        // With `TrustsBackups`, the quota check would otherwise fail before the check for the stale
+        // share.
         let lost_ms = (!self.nodes[node].trusts_backups()).then_some(self.now_ms);
         self.checks.on_restored(node, lost_ms);
         Ok(())
@@ -318,11 +320,11 @@ impl World {
         let number = self.requests;
         let request = treasury.request(package, self.now_ms, number, merit, &mut self.dice);
         self.checks.on_request(&request);
-        self.note(|| format!("asked for {}, {merit:?}", short(&request.intent.digest())));
+        self.note(|| format!("submitted {}, {merit:?}", short(&request.intent.digest())));
         self.coordinator.begin(Task::Sign(Box::new(request)));
     }
 
-    /// Until the coordinator has nothing to do, or has tried long enough.
+    /// Runs until the coordinator is idle or the time limit is reached.
     fn go_on(&mut self, patience_ms: u64) -> Result<(), Broken> {
         let deadline = self.now_ms + patience_ms;
         while !self.coordinator.is_idle() && self.now_ms < deadline {
@@ -331,10 +333,10 @@ impl World {
         Ok(())
     }
 
-    /// Lets time pass.
+    /// Advances time.
     fn pass(&mut self, ms: u64) -> Result<(), Broken> {
         let deadline = self.now_ms + ms;
-        // Long waits are not played pulse by pulse.
+        // Long waits skip their pulses.
         while self
             .queue
             .first_key_value()
@@ -349,7 +351,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether nothing but pulses is under way.
+    /// Returns whether only idle timer events are queued.
     fn is_quiet(&self) -> bool {
         self.queue.values().all(|event| match event {
             Event::Weather | Event::CoordinatorPulse(_) => true,
@@ -360,12 +362,12 @@ impl World {
 
     fn step(&mut self) -> Result<(), Broken> {
         let Some(((at, _), event)) = self.queue.pop_first() else {
-            return Err("nothing is under way any more".to_owned());
+            return Err("the event queue is empty".to_owned());
         };
         self.now_ms = self.now_ms.max(at);
         self.checks.figures.steps += 1;
         if self.checks.figures.steps > MAX_EVENTS {
-            return Err("the schedule does not end".to_owned());
+            return Err("the schedule exceeded the event limit".to_owned());
         }
         match event {
             Event::Deliver { from, to, body } => self.deliver(from, to, body)?,
@@ -430,7 +432,7 @@ impl World {
         let done = self.nodes[node].disk.sync();
         self.checks.on_disk(node, self.nodes[node].disk.synced())?;
         if self.fates[node] == Fate::Crash {
-            self.note(|| format!("node {node} dies after a write"));
+            self.note(|| format!("node {node} crashes after a write"));
             return self.crash(node);
         }
         self.with_node(node, |node, context| node.on_synced(done, context))
@@ -452,7 +454,7 @@ impl World {
         for effect in out {
             match effect {
                 Out::Die => {
-                    self.note(|| format!("node {place} starts over"));
+                    self.note(|| format!("node {place} exits to restart"));
                     return self.crash(place);
                 }
                 Out::Send(to, body) => self.send_from_node(place, to, body)?,
@@ -482,7 +484,7 @@ impl World {
         Ok(())
     }
 
-    /// The disk of a node begins to write; here is where nodes die.
+    /// Starts a node's queued disk write, and injects crashes before, during or after it.
     fn start_writing(&mut self, place: usize) -> Result<(), Broken> {
         if !self.nodes[place].disk.is_due() {
             return Ok(());
@@ -490,12 +492,12 @@ impl World {
         let crashes = self.dice.chance(self.schedule.crashes);
         let moment = self.dice.below(3);
         if crashes && moment == 0 {
-            self.note(|| format!("node {place} dies before a write"));
+            self.note(|| format!("node {place} crashes before a write"));
             return self.crash(place);
         }
         self.nodes[place].disk.write();
         if crashes && moment == 1 {
-            self.note(|| format!("node {place} dies within a write"));
+            self.note(|| format!("node {place} crashes during a write"));
             return self.crash(place);
         }
         self.fates[place] = if crashes { Fate::Crash } else { Fate::Synced };
@@ -577,7 +579,7 @@ impl World {
                     self.checks.on_signature(&digest, signature.as_bytes())?;
                     self.note(|| format!("signed {}", short(&digest)));
                 }
-                Outcome::Failed(why) => self.note(|| format!("given up: {why}")),
+                Outcome::Failed(why) => self.note(|| format!("failed: {why}")),
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Key generation at a node: from the order to the share that signs.
+//! Key generation at a node, from the request to the active share.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::disk::{Change, Image, Table};
 use crate::memo;
 use crate::wire::{Body, NewKey, RunKind, RunName, short};
 
-/// The keys on a disk that are certified.
+/// Loads the certified keys from a disk.
 pub(super) fn load(image: &Image) -> BTreeMap<KeyId, Key> {
     let mut keys = BTreeMap::new();
     for (request, bytes) in image.rows(Table::Pending) {
@@ -71,7 +71,7 @@ impl Node {
         self.drain(name, context);
     }
 
-    /// Does what a session's step asks for; what must be durable first waits for the disk.
+    /// Applies a session step. Effects that depend on a write wait for the disk.
     pub(super) fn take<O: Made>(
         &mut self,
         name: RunName,
@@ -106,7 +106,7 @@ impl Node {
                     Err(why) => return self.give_up(name, why, context),
                 };
                 if self.bug == Bug::SendsBeforeSync {
-                    let effects = held.release(write.stored()).expect("its own receipt");
+                    let effects = held.release(write.stored()).expect("the write's own commit token");
                     self.submit(changes, None, Then::Nothing);
                     return self.carry_out(name, effects, context);
                 }
@@ -141,14 +141,14 @@ impl Node {
         }
     }
 
-    /// Tells the coordinator this node's part of the certificate of a key whose share is on disk.
+    /// Sends the coordinator this node's certificate part for a key whose share is on disk.
     pub(super) fn report_part(&mut self, request: &[u8; 32], context: &mut Context<'_>) {
         let Some(bytes) = self.disk.synced().get(Table::Pending, request) else {
             return;
         };
         let memory = self.memory.as_mut().expect("a running node");
         let part = memory.parts.entry(*request).or_insert_with(|| {
-            let pending = Pending::dangerous_from_bytes(bytes).expect("what was written");
+            let pending = Pending::dangerous_from_bytes(bytes).expect("a stored row decodes");
             pending.own_part().to_vec()
         });
         context.tell(Body::Part { request: *request, part: part.clone() });
@@ -169,7 +169,7 @@ impl Node {
         context.tell(Body::Active { request, package });
     }
 
-    /// The parts of a certificate, from the coordinator: finishes a share that waits for it.
+    /// Completes a pending share with the certificate parts from the coordinator.
     pub(super) fn on_certify(
         &mut self,
         request: [u8; 32],
@@ -182,7 +182,7 @@ impl Node {
         let Some(bytes) = self.disk.synced().get(Table::Pending, &request) else {
             return;
         };
-        let pending = Pending::dangerous_from_bytes(bytes).expect("what was written");
+        let pending = Pending::dangerous_from_bytes(bytes).expect("a stored row decodes");
         match pending.finish(parts) {
             Ok(output) => {
                 let bytes = output.certificate.encode();
@@ -210,7 +210,7 @@ impl Node {
         found.is_some()
     }
 
-    /// Tells the coordinator everything again.
+    /// Reports all keys and certificate parts to the coordinator again.
     pub(super) fn on_query(&mut self, context: &mut Context<'_>) {
         let image = self.disk.synced();
         let requests: Vec<[u8; 32]> = image
@@ -228,7 +228,7 @@ impl Node {
     }
 }
 
-/// Where a session's write goes.
+/// Maps a session's write to disk changes.
 fn changes(name: &RunName, write: &Write) -> Vec<Change> {
     let bytes = write.bytes().to_vec();
     match write.kind() {

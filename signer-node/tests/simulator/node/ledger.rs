@@ -1,4 +1,4 @@
-//! What this node has booked of the limits that all nodes keep, and first-seen times: in memory, and on disk.
+//! This node's quota reservations and first-seen times, in memory and on disk.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -18,17 +18,17 @@ use crate::bug::Bug;
 use crate::disk::{Change, Image, Table};
 use crate::keeper::{Asked, Keeper, told};
 
-/// What is booked of a request from here on, in the place of what was booked before.
+/// A request's reservation, which replaces any earlier one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) at_ms: u64,
-    /// The how manieth row of the request this is.
+    /// The sequence number of this row among the request's rows.
     pub(super) number: u32,
     pub(super) raw_digest: [u8; 32],
     pub(super) parts: BTreeMap<Meter, Part>,
 }
 
-/// All that this node has booked.
+/// All reservations of this node.
 pub(super) struct Ledger {
     pub(super) keeper: Keeper,
     by_raw: BTreeMap<[u8; 32], [u8; 32]>,
@@ -44,7 +44,7 @@ impl Ledger {
         self.rows.insert(digest, entry.number + 1);
         self.by_raw.entry(entry.raw_digest).or_insert(digest);
         let booking = Booking { at_ms: entry.at_ms, parts: entry.parts, ..Booking::default() };
-        // No two requests here exclude each other.
+        // No two simulated requests are mutually exclusive.
         self.keeper.bookings.book(digest, digest, booking);
     }
 
@@ -53,12 +53,12 @@ impl Ledger {
     }
 }
 
-/// What this node is to a request.
+/// This node's role in a request.
 #[derive(Clone, Copy)]
 pub(super) enum Role<'a> {
-    /// A signer, who is shown what others have booked.
+    /// A signer, with the reservation proofs of other nodes.
     Signer(&'a [Voucher]),
-    /// One that others will rely on, for this part.
+    /// A node that reserves this part for the signers to rely on.
     Voucher(Part),
 }
 
@@ -67,13 +67,13 @@ pub(super) struct View<'a> {
     pub(super) ledger: &'a Ledger,
     pub(super) digest: [u8; 32],
     pub(super) now_ms: u64,
-    /// How many sign with the key.
+    /// The key's signing threshold.
     pub(super) threshold: u16,
     /// The higher threshold of key and cluster.
     pub(super) highest: u16,
     pub(super) role: Role<'a>,
     pub(super) bug: Bug,
-    /// Whether there was too little room.
+    /// Set if the remaining quota was insufficient.
     pub(super) lacks_room: Cell<bool>,
 }
 
@@ -82,7 +82,7 @@ impl View<'_> {
         Asked { request: &self.digest, version: &self.digest, meter, now_ms: self.now_ms }
     }
 
-    /// What this node has to book, or had booked before if that is more.
+    /// Returns the part that this node must reserve, or its earlier reservation if that is larger.
     fn part(&self, metered: &Metered) -> Part {
         let (keeper, asked) = (&self.ledger.keeper, self.asked(&metered.meter));
         let most = most_believed(metered.asked, self.highest);
@@ -105,7 +105,7 @@ impl View<'_> {
         self.ledger.keeper.share(metered.limit, &asked)
     }
 
-    /// What is to be written down.
+    /// Returns the ledger entry to write.
     pub(super) fn entry(&self, raw_digest: &[u8; 32], metered: &[Metered]) -> Entry {
         let parts = metered.iter().map(|one| (one.meter.clone(), self.part(one)));
         Entry {
@@ -119,11 +119,11 @@ impl View<'_> {
 
 impl LedgerView for View<'_> {
     fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> Amount {
-        panic!("this node keeps limits with others")
+        panic!("shared limits are checked with `weigh`")
     }
 
     fn count(&self, _scope: &ScopeKey, _since_ms: u64) -> u64 {
-        panic!("this node keeps limits with others")
+        panic!("shared limits are checked with `weigh`")
     }
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
@@ -143,24 +143,24 @@ impl LedgerView for View<'_> {
         }
         self.lacks_room.set(true);
         Some(Weighed::Exceeds {
-            message: format!("{}: no room for {part}", metered.name),
+            message: format!("{}: insufficient quota for {part}", metered.name),
             remedy: None,
         })
     }
 }
 
-/// The name of the row that permits one share.
+/// Returns the key of the row that permits one signature share.
 pub(super) fn row_key(digest: &[u8; 32], package: &[u8; 32]) -> Vec<u8> {
     [digest.as_slice(), package].concat()
 }
 
-/// The row of a part that was booked for others to rely on.
+/// Returns the row for a reservation that backs a proof.
 pub(super) fn vouched(digest: &[u8; 32], entry: &Entry) -> Change {
     let key = [digest.as_slice(), &entry.number.to_be_bytes()].concat();
     Change::Append(Table::Ledger, key, encode(entry))
 }
 
-/// Reads bookings and times back after a start.
+/// Loads reservations and first-seen times at startup.
 pub(super) fn load(image: &Image, memory: &mut Memory) {
     let mut booked = Vec::new();
     for (row, body) in image.rows(Table::Ledger) {
@@ -178,7 +178,7 @@ pub(super) fn load(image: &Image, memory: &mut Memory) {
     }
 }
 
-/// What a disk has booked for a request on a meter.
+/// Returns a request's reservation on a limit counter, as stored on a disk.
 pub(crate) fn booked(disk: &Image, digest: &[u8; 32], meter: &Meter) -> Part {
     let rows = disk.rows(Table::Ledger);
     let rows = rows.filter(|(row, _)| row.starts_with(digest));
@@ -187,7 +187,7 @@ pub(crate) fn booked(disk: &Image, digest: &[u8; 32], meter: &Meter) -> Part {
     part.unwrap_or_default()
 }
 
-/// A line of text for the request, and one for every meter.
+/// Encodes an entry as text: one line for the request and one per limit counter.
 pub(super) fn encode(entry: &Entry) -> Vec<u8> {
     let raw = hex::encode(entry.raw_digest);
     let mut text = format!("{} {} {raw}\n", entry.at_ms, entry.number);

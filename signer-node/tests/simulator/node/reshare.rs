@@ -1,4 +1,4 @@
-//! Reshares at a node: what it takes part in, what it signs, and how a certificate moves it up.
+//! Reshares at a node: admission, certification, and activation of a new sharing.
 
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -20,7 +20,7 @@ use crate::disk::{Change, Image, Table};
 use crate::memo;
 use crate::wire::{Address, Body, ReshareCall, RunKind, RunName, short};
 
-/// The row of what is prepared or active for a sharing.
+/// Returns the row key of a prepared or active sharing.
 pub(crate) fn row_of(key: &KeyId, sharing: &Sharing) -> Vec<u8> {
     let mut row = key.as_bytes().to_vec();
     row.extend(sharing.epoch.0.to_be_bytes());
@@ -29,7 +29,8 @@ pub(crate) fn row_of(key: &KeyId, sharing: &Sharing) -> Vec<u8> {
     row
 }
 
-/// The row of a lineage: the request that made the key, whether peers must confirm it first, and the lineage.
+/// Encodes a lineage row: the key generation request, whether peers must still confirm it, and the
+/// lineage.
 pub(crate) fn encode_lineage(key: &Key) -> Vec<u8> {
     let mut row = key.request.to_vec();
     row.push(u8::from(key.unconfirmed));
@@ -37,13 +38,13 @@ pub(crate) fn encode_lineage(key: &Key) -> Vec<u8> {
     row
 }
 
-/// What is prepared on a disk for a sharing.
+/// Reads the prepared state of a sharing from a disk.
 pub(crate) fn prepared(image: &Image, key: &KeyId, sharing: &Sharing) -> Option<Rc<Prepared>> {
     let bytes = image.get(Table::Shares, &row_of(key, sharing))?;
     Some(memo::prepared(bytes))
 }
 
-/// The share of the active sharing of a lineage, if it is one that a reshare made.
+/// Returns the share of a lineage's active sharing, if a reshare created that sharing.
 pub(crate) fn active_share(image: &Image, lineage: &Lineage) -> Option<Arc<KeyShare>> {
     let certificate = lineage.chain().last()?;
     let row = row_of(&lineage.key_id(), &lineage.sharing());
@@ -72,7 +73,8 @@ impl Node {
         match context.orders.get(&name.request) {
             None if self.bug == Bug::IgnoresOrders => {}
             None => return Err("no operator has approved it".to_owned()),
-            // The names of the sessions that this node has joined are lost: it may have joined this one.
+            // The IDs of the sessions that this node joined were lost, so it may already have
+            // joined this one.
             Some(issued) if *issued <= self.lost_ms && self.bug != Bug::JoinsAgain => {
                 return Err("this was approved before the disk was lost".to_owned());
             }
@@ -83,7 +85,7 @@ impl Node {
         }
         let me = self.id;
         if let Entry::Vacant(place) = self.memory().keys.entry(key_id) {
-            let base = memo::package(&call.base).ok_or("no record of the key")?;
+            let base = memo::package(&call.base).ok_or("invalid public key package")?;
             let chain: Result<Vec<Certificate>, String> =
                 call.chain.iter().map(|bytes| memo::certificate(bytes)).collect();
             let lineage = Lineage::adopt(base, chain?, &me).map_err(|error| error.to_string())?;
@@ -92,7 +94,7 @@ impl Node {
         let now = self.clock(context);
         let (identity, pairs) = (Arc::clone(&self.identity), self.pairs.statuses(&me));
         let memory = self.memory.as_mut().expect("a running node");
-        let key = memory.keys.get_mut(&key_id).expect("looked at above");
+        let key = memory.keys.get_mut(&key_id).expect("inserted above");
         if let Some((sharing, part)) = key.prepared.get(&name.request) {
             let row = row_of(&key_id, sharing);
             if self.disk.synced().has(Table::Shares, &row) {
@@ -122,7 +124,7 @@ impl Node {
         Ok(())
     }
 
-    /// What has to be written before the next step of a reshare.
+    /// Returns the changes to write before the next step of a reshare.
     pub(super) fn reshare_changes(
         &mut self,
         name: &RunName,
@@ -154,7 +156,7 @@ impl Node {
                 Ok(changes)
             }
             WriteKind::Certificate => {
-                let certificate = memo::certificate(write.bytes()).expect("of this session");
+                let certificate = memo::certificate(write.bytes()).expect("this session's certificate decodes");
                 self.learn(certificate).map_err(|refusal| refusal.to_string())
             }
             _ => Ok(vec![Change::Append(Table::Replay, write.bytes().to_vec(), Vec::new())]),
@@ -165,7 +167,8 @@ impl Node {
         self.memory().keys.get_mut(key)
     }
 
-    /// Moves up in memory; from now on nothing is signed with the old share. The changes make it durable.
+    /// Applies a certificate in memory; after an activation the old share no longer signs. Returns
+    /// the changes that make this durable.
     fn learn(&mut self, certificate: Certificate) -> Result<Vec<Change>, Refusal> {
         let (me, bug) = (self.id, self.bug);
         let key_id = certificate.request().key_id();
@@ -197,7 +200,7 @@ impl Node {
         Ok(changes)
     }
 
-    /// The active sharing is durable: its share may be used.
+    /// Starts using the active sharing's share, now that the sharing is durable.
     pub(super) fn take_over(&mut self, key_id: KeyId, context: &mut Context<'_>) {
         let memory = self.memory.as_mut().expect("a running node");
         let Some(key) = memory.keys.get_mut(&key_id) else {
@@ -238,7 +241,7 @@ impl Node {
         self.stand(key_id, context);
     }
 
-    /// Tells the coordinator which sharing is active here.
+    /// Reports the active sharing to the coordinator.
     pub(super) fn stand(&mut self, key_id: KeyId, context: &mut Context<'_>) {
         let Some(key) = self.memory().keys.get(&key_id) else {
             context.tell(Body::Standing {
@@ -271,7 +274,7 @@ impl Node {
         }
     }
 
-    /// The parts of a certificate, from the coordinator: finishes what is prepared.
+    /// Completes a prepared sharing with the certificate parts from the coordinator.
     pub(super) fn on_reshare_parts(
         &mut self,
         key_id: KeyId,
@@ -283,7 +286,7 @@ impl Node {
         let Some(bytes) = self.disk.synced().get(Table::Shares, &row) else {
             return self.stand(key_id, context);
         };
-        let prepared = Prepared::dangerous_from_bytes(bytes).expect("what was written");
+        let prepared = Prepared::dangerous_from_bytes(bytes).expect("a stored row decodes");
         let active = self.memory().keys.get(&key_id).map(|key| key.lineage.sharing());
         if active.is_some_and(|active| active.place() >= sharing.place()) {
             return self.stand(key_id, context);
@@ -308,13 +311,13 @@ impl Node {
         }
     }
 
-    /// Tells the coordinator this node's parts of certificates that are not complete here.
+    /// Sends the coordinator this node's parts of certificates that are still incomplete here.
     pub(super) fn report_prepared(&mut self, context: &mut Context<'_>) {
         let keys: Vec<KeyId> = self.memory().keys.keys().copied().collect();
         let memory = self.memory.as_ref().expect("a running node");
         for (id, key) in &memory.keys {
             for (digest, (sharing, part)) in &key.prepared {
-                // What is on its way to the disk is not said.
+                // A part is not reported before its share is durable.
                 if self.disk.synced().has(Table::Shares, &row_of(id, sharing)) {
                     context.tell(Body::ResharePart { digest: *digest, part: part.clone() });
                 }
@@ -327,7 +330,7 @@ impl Node {
 }
 
 impl Key {
-    /// Goes back to a sharing of its history, which no node may.
+    /// Reverts to an earlier sharing. Only nodes with a deliberate bug do this.
     fn move_down(&mut self, certificate: &Certificate, me: &NodeId) -> Vec<Change> {
         let mut chain = self.lineage.chain().to_vec();
         let known = chain.iter().position(|one| one == certificate);
@@ -339,7 +342,7 @@ impl Key {
         vec![self.change()]
     }
 
-    /// The row that makes the state of the lineage durable.
+    /// Returns the change that stores the lineage.
     pub(super) fn change(&self) -> Change {
         let key = self.lineage.key_id().as_bytes().to_vec();
         Change::Put(Table::Lineage, key, encode_lineage(self))
@@ -357,7 +360,7 @@ impl Made for Output {
     }
 }
 
-/// The keys on a disk that have a history.
+/// Loads the keys that have a stored lineage.
 pub(super) fn load(image: &Image, memory: &mut Memory, bug: Bug) {
     for (key_id, row) in image.rows(Table::Lineage) {
         let key_id = KeyId::from_bytes(key_id.try_into().expect("32 bytes"));

@@ -1,7 +1,8 @@
-//! Backups of a node, and coming back from one: nothing is signed before peers have confirmed the sharing.
+//! Backup and restore. A restored node signs nothing until peers have confirmed its sharing.
 //!
-//! A backup has the active shares and what is public of their history. What was only prepared, what was booked and what was seen is
-//! not in it, so for a whole window the node books nothing and signs only what others have booked.
+//! A backup holds the active shares and their public lineage. It omits prepared shares,
+//! reservations and first-seen times, so for one full window a restored node reserves nothing and
+//! signs only what others have reserved.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::disk::{Image, Table};
 use crate::memo;
 use crate::wire::{Address, Body};
 
-/// What a backup of this disk has: a disk that a node comes back with.
+/// Returns the disk contents that restoring a backup of this disk would produce.
 pub(crate) fn backup(disk: &Image) -> Image {
     let mut image = Image::default();
     for (request, bytes) in disk.rows(Table::Pending) {
@@ -22,7 +23,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
             continue;
         };
         let pending =
-            quorate_core::dkg::Pending::dangerous_from_bytes(bytes).expect("what was written");
+            quorate_core::dkg::Pending::dangerous_from_bytes(bytes).expect("a stored row decodes");
         let key = pending.key_id();
         let is_active = disk
             .get(Table::Lineage, key.as_bytes())
@@ -62,7 +63,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
 }
 
 impl Node {
-    /// Asks the peers, as long as there is a key that they have not confirmed.
+    /// Asks peers to confirm each unconfirmed key.
     pub(super) fn ask_peers(&mut self, context: &mut Context<'_>) {
         let cluster = std::rc::Rc::clone(&self.cluster);
         self.memory().asked += 1;
@@ -77,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Says to a peer that came back what this node knows.
+    /// Reports this node's active sharing and its certificates to a restored peer.
     pub(super) fn on_attest(
         &mut self,
         from: usize,
@@ -99,8 +100,9 @@ impl Node {
         }
     }
 
-    /// A peer's word: as many others as sign must know the same sharing. That one claims to know a higher one proves nothing; its
-    /// certificate, which it sends along, does.
+    /// Handles a peer's report. A threshold of other members, or all of them if there are fewer,
+    /// must report the same sharing. A claim of a higher sharing proves nothing; the certificate
+    /// sent with it does.
     pub(super) fn on_attested(
         &mut self,
         from: usize,
@@ -129,13 +131,13 @@ impl Node {
         }
         key.unconfirmed = false;
         let changes = vec![key.change()];
-        context.say("peers have confirmed what came out of the backup");
+        context.say("peers have confirmed the restored sharing");
         self.submit(changes, None, Then::Nothing);
     }
 }
 
 impl Memory {
-    /// Whether peers have to be asked.
+    /// Returns whether any key still needs confirmation by peers.
     pub(super) fn is_catching_up(&self) -> bool {
         self.keys.values().any(|key| key.unconfirmed)
     }

@@ -1,4 +1,4 @@
-//! One share of a signature: judged, debited, and only then released.
+//! Signing at a node: a request is evaluated and debited before its signature share is released.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, btree_map};
@@ -25,14 +25,14 @@ use crate::bug::Bug;
 use crate::disk::{Change, Table};
 use crate::wire::{Body, SignCall};
 
-/// Which call a debit is for.
+/// Identifies the signing call that a debit belongs to.
 #[derive(Clone, Copy)]
 pub(super) struct Waiting {
     digest: [u8; 32],
     attempt: u32,
 }
 
-/// A share that is decided and debited.
+/// An authorised and debited signature share, not yet released.
 pub(super) struct Ready {
     approved: Box<Approved>,
     nonces: Nonces,
@@ -42,7 +42,7 @@ pub(super) struct Ready {
     attempt: u32,
 }
 
-/// What a node is asked about a request, as a signer or for others to rely on.
+/// A request to evaluate, either for signing or for a reservation proof.
 pub(super) struct Question<'a> {
     pub(super) intent: &'a SignedIntent,
     pub(super) approvals: &'a [SignedStatement],
@@ -50,13 +50,13 @@ pub(super) struct Question<'a> {
     pub(super) role: Role<'a>,
 }
 
-/// Why a node does not do what it is asked.
+/// The reason for refusing a call.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusal {
     pub(super) why: String,
-    /// Asking again will not help.
+    /// Retrying will not help.
     is_final: bool,
-    /// It would, had others booked more of the request.
+    /// The call would succeed if other nodes had reserved more of the request.
     pub(super) lacks_room: bool,
 }
 
@@ -66,7 +66,7 @@ impl From<&str> for Refusal {
     }
 }
 
-/// The request for the first signature that an approved intent needs.
+/// Builds the FROST signing request for a task of an approved intent.
 pub(crate) fn signing_request(purpose: Purpose, task: &transaction::Task) -> SigningRequest {
     let tweak = match task.tweak {
         transaction::Tweak::None => Tweak::None,
@@ -77,7 +77,7 @@ pub(crate) fn signing_request(purpose: Purpose, task: &transaction::Task) -> Sig
     request.unwrap().with_path(path)
 }
 
-/// Names everything that is signed, the commitments included.
+/// Returns the digest of a signing package, including its commitments.
 fn package_digest(package: &Package) -> [u8; 32] {
     let mut bytes = package.key_id().as_bytes().to_vec();
     bytes.extend(package.epoch().0.to_be_bytes());
@@ -140,7 +140,7 @@ impl Node {
         }
     }
 
-    /// Holds a request against the policy, and says what is to be booked for it.
+    /// Evaluates a request against the policy and returns the ledger entry to reserve for it.
     pub(super) fn judge(
         &mut self,
         question: &Question<'_>,
@@ -219,12 +219,12 @@ impl Node {
         let row = ledger::row_key(&digest, &name);
         let memory = self.memory();
         if memory.released.contains(&row) {
-            return Err("released before".into());
+            return Err("share already released".into());
         }
         let index = public.index_of(&me).ok_or("not a member")?;
         let own = package.commitment(index).ok_or("not a signer")?;
         let key = memory.keys.get_mut(&call.key).ok_or("no such key")?;
-        let nonces = key.pool.take(&own).ok_or("the nonces are gone")?;
+        let nonces = key.pool.take(&own).ok_or("nonces not found")?;
         let body = ledger::encode(&entry);
         let ready = Ready {
             approved,
@@ -249,7 +249,7 @@ impl Node {
         if let Split::AfterWrite(write, held) = Step::after(write, effects).split() {
             let waiting = Waiting { digest, attempt: call.attempt };
             if bug == Bug::SignsBeforeSync {
-                let effects = held.release(write.stored()).expect("its own receipt");
+                let effects = held.release(write.stored()).expect("the write's own commit token");
                 self.submit(changes, None, Then::Nothing);
                 self.on_debited(waiting, Ok(effects), context);
             } else {
@@ -260,7 +260,7 @@ impl Node {
         Ok(())
     }
 
-    /// The debit is durable: the share may leave.
+    /// Releases the signature share once its debit is durable.
     pub(super) fn on_debited(
         &mut self,
         waiting: Waiting,
@@ -285,10 +285,10 @@ impl Node {
         let is_active =
             key.is_some_and(|key| key.lineage.sharing() == Sharing::of(ready.share.public()));
         if !is_active && bug != Bug::KeepsOldShare {
-            return Err("another sharing is active meanwhile".to_owned());
+            return Err("the active sharing changed during the write".to_owned());
         }
         if approved.intent().expires_ms <= self.clock(context) {
-            return Err("expired meanwhile".to_owned());
+            return Err("the request expired during the write".to_owned());
         }
         let package = &ready.package;
         let index = ready.share.index();

@@ -1,4 +1,4 @@
-//! Parts of requests that this node books for signers to rely on, and what it believes of those that others have booked.
+//! Reservation proofs: issues this node's proofs and verifies those of others.
 
 use quorate_core::id::NodeId;
 use quorate_core::lineage::Sharing;
@@ -15,11 +15,11 @@ use crate::memo;
 use crate::treasury::{CLUSTER, LIMIT, meter};
 use crate::wire::{Body, SignCall, VouchCall};
 
-/// How long a voucher counts, by the clock of whoever reads it.
+/// Lifetime of a reservation proof, by the verifier's clock.
 const VOUCHER_MS: u64 = 300_000;
 
 impl Node {
-    /// Says how much of a request this node could book.
+    /// Reports the remaining quota for a request.
     pub(super) fn on_room_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         let (meter, now_ms) = (meter(), self.clock(context));
         let asked = Asked { request: &digest, version: &digest, meter: &meter, now_ms };
@@ -32,17 +32,17 @@ impl Node {
     pub(super) fn on_vouch(&mut self, call: &VouchCall, context: &mut Context<'_>) {
         match self.vouch(call, context) {
             Ok(()) => {}
-            // Others have more.
+            // Report the remaining quota, so that the coordinator can use other nodes.
             Err(refusal) if refusal.lacks_room => {
                 self.on_room_query(call.intent.digest(), context);
             }
-            Err(refusal) => context.say(format!("does not vouch: {}", refusal.why)),
+            Err(refusal) => context.say(format!("reservation refused: {}", refusal.why)),
         }
     }
 
     fn vouch(&mut self, call: &VouchCall, context: &mut Context<'_>) -> Result<(), Refusal> {
         let now_ms = self.clock(context);
-        let public = memo::package(&call.package).ok_or("no record of the key")?;
+        let public = memo::package(&call.package).ok_or("invalid public key package")?;
         let key_id = public.key_id();
         let own = self.memory().keys.get(&key_id);
         if own.is_some_and(|key| *key.lineage.active() != public) {
@@ -84,13 +84,15 @@ impl Node {
         Ok(())
     }
 
-    /// Reads what others have booked. One bad voucher refuses the call: whoever shows it can leave it out.
+    /// Verifies the reservation proofs in a call. One invalid proof fails the call, since the
+    /// caller can omit it.
     pub(super) fn open_vouchers(
         &self,
         call: &SignCall,
         now_ms: u64,
     ) -> Result<Vec<Voucher>, &'static str> {
-        // Before this node came back it may have counted on the same bookings for a share that it has forgotten.
+        // Before its restore, this node may have relied on the same reservations for a signature
+        // share that it has forgotten.
         let returned_ms = match self.lost_ms {
             0 => 0,
             lost_ms => lost_ms + MAX_SKEW_MS,
@@ -111,6 +113,6 @@ impl Node {
             counts.then_some(voucher)
         };
         let opened = call.vouchers.iter().map(open).collect::<Option<_>>();
-        opened.ok_or("a voucher that does not count")
+        opened.ok_or("invalid reservation proof")
     }
 }

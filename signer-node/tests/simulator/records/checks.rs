@@ -1,4 +1,4 @@
-//! What must hold after every step, and once all have met.
+//! Governance invariants, checked after every step and after the final replication.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,13 @@ use super::facts::{Facts, What};
 use super::node::Node;
 use super::people::{LOOSEN_MS, RESUME_MS};
 
-/// The policy that a node follows.
+/// Returns the policy in force at a node.
 pub(super) fn policy(node: &Node, now: &Moment) -> Option<RecordId> {
     let policy = node.book().in_force(now)?;
     Some(RecordId::from_bytes(*policy.hash().as_bytes()))
 }
 
-/// Whether an honest node keeps every promise at a moment; `known` is what it has ever known.
+/// Checks all invariants at an honest node. `known` holds every record that it has ever had.
 pub(super) fn check(
     facts: &Facts,
     node: &Node,
@@ -33,7 +33,7 @@ pub(super) fn check(
         let is_early = judged_ms.is_none_or(|judged_ms| at.wall_ms + SKEW_MS < judged_ms);
         if is_early && !record.only_stops() {
             return Err(format!(
-                "at node {number} a record counts from before any honest node has judged it"
+                "node {number} dates a record before any honest node evaluated it"
             ));
         }
     }
@@ -68,7 +68,7 @@ pub(super) fn check(
                 let counts = policy.document().credential(holder, "laptop").is_some();
                 let reinstated = chain().any(|(draft, ..)| draft.reinstates.contains(id));
                 if counts && !reinstated {
-                    return Err(format!("node {number} counts the suspended word of {holder}"));
+                    return Err(format!("node {number} accepts the suspended credential of {holder}"));
                 }
             }
             What::Retire(key) if !node.retired().contains(&[key; 32]) => {
@@ -78,7 +78,7 @@ pub(super) fn check(
         }
     }
     if !standing.is_empty() && node.book().phase(now) == Phase::Running {
-        return Err(format!("node {number} goes on although a freeze stands"));
+        return Err(format!("node {number} is running despite an active freeze"));
     }
     Ok(())
 }

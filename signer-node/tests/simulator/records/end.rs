@@ -1,4 +1,4 @@
-//! The end of every run: nothing goes wrong any more, and all nodes come to the same.
+//! The end of every run: faults stop, and all nodes must converge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,10 @@ use super::world::World;
 use super::{DAY_MS, MINUTE_MS, checks};
 
 impl World {
-    /// Everything is right again, and everybody meets. People then sign what brings them together.
+    /// Stops all faults and connects all nodes. The governors then sign what is needed for
+    /// convergence.
     pub(super) fn end(&mut self) -> Result<(), String> {
-        self.say("everything is right again");
+        self.say("all faults stop");
         for node in core::mem::take(&mut self.asleep) {
             let now_ms = self.now_ms;
             self.node(node).restart(now_ms, true);
@@ -24,16 +25,17 @@ impl World {
         for node in self.honest() {
             let book = self.node(node).book();
             if book.newest().is_none() {
-                return Err(format!("node {node} never hears of a policy"));
+                return Err(format!("node {node} never receives a policy"));
             }
             if let Some(missing) = told.iter().find(|id| !book.contains(id)) {
-                return Err(format!("node {node} never hears of {missing}"));
+                return Err(format!("node {node} never receives {missing}"));
             }
         }
         self.agree()
     }
 
-    /// A clock that was wrong for less than a day stops nobody once it is right. Of a longer time the operator of its host says so.
+    /// Checks that all clocks are trusted again. A clock that was wrong for less than a day
+    /// recovers by itself; after longer, the host's operator settles it.
     fn believe_clocks(&mut self) -> Result<(), String> {
         if let Some((node, _)) = self.wrong {
             self.set_clock(node);
@@ -50,11 +52,13 @@ impl World {
         let now_ms = self.now_ms;
         let honest = self.honest();
         let waits = honest.iter().find(|node| self.node(**node).now(now_ms).is_none());
-        waits.map_or(Ok(()), |node| Err(format!("node {node} waits for a clock that is right")))
+        waits.map_or(Ok(()), |node| Err(format!("node {node} does not trust its correct clock")))
     }
 
-    /// The orders that every node must end up with: those that a threshold of honest nodes have accepted, and freezes and suspensions
-    /// that one has. A suspension of a signer that came first at a node excuses it, except from a freeze or a suspension of a threshold.
+    /// Returns the governance actions that must reach every node: those accepted by a threshold of
+    /// honest nodes, and freezes and suspensions accepted by one. If a signer was ever suspended,
+    /// only freezes and suspensions accepted by a threshold are required, since the suspension may
+    /// have reached a node first.
     fn told_to_enough(&self) -> Vec<RecordId> {
         let suspended = self.facts.suspended();
         let honest = self.honest();
@@ -74,7 +78,7 @@ impl World {
         told.map(|(id, _)| *id).collect()
     }
 
-    /// All nodes tell each other everything, until all waits are over.
+    /// Replicates between all nodes until all delays have passed.
     fn exchange(&mut self) -> Result<(), String> {
         let everybody = self.awake();
         // A record is attested only when its wait is over.
@@ -90,27 +94,28 @@ impl World {
         Ok(())
     }
 
-    /// The policy that most honest nodes follow, and how many.
+    /// Returns the policy that most honest nodes follow, and their number.
     fn followed(&mut self) -> (RecordId, usize) {
         let now_ms = self.now_ms;
         let mut followed: BTreeMap<RecordId, usize> = BTreeMap::new();
         for node in self.honest() {
             let now = self.node(node).moment(now_ms).expect("its clock is right");
-            let policy = checks::policy(self.node(node), &now).expect("it has one");
+            let policy = checks::policy(self.node(node), &now).expect("the node has a policy");
             *followed.entry(policy).or_default() += 1;
         }
         let most = followed.into_iter().max_by_key(|(_, count)| *count);
-        most.expect("somebody is honest")
+        most.expect("there is an honest node")
     }
 
-    /// All governors sign a version that reinstates every key. Operators give it to the nodes that did not take it from the coordinator
-    /// or from their peers. Then one unfreeze names what still stops signing anywhere.
+    /// Has all governors sign a policy version that reinstates every credential. Operators install
+    /// it on the nodes that did not accept it from the coordinator or their peers. One unfreeze
+    /// then names every freeze that is still active anywhere.
     fn agree(&mut self) -> Result<(), String> {
         let honest = self.honest();
         let facts = self.facts.0.iter();
         let suspensions = facts.filter(|(_, fact)| matches!(fact.what, What::Suspend(_)));
         let reinstates: Vec<RecordId> = suspensions.map(|(id, _)| *id).collect();
-        // Each version is one higher, until it passes the longest side of a fork.
+        // Increase the version until it exceeds the longest branch of a fork.
         for _ in 0..self.facts.0.len() {
             let (before, _) = self.followed();
             let last = self.facts.chain(before).next().expect("a policy").0;
@@ -140,7 +145,8 @@ impl World {
         Err("the nodes never follow one policy".to_owned())
     }
 
-    /// Somebody may have kept a freeze back until the others were lifted, so people may have to do so more than once.
+    /// Lifts all freezes. A freeze may have been withheld until the others were lifted, so this can
+    /// take several rounds.
     fn resume_all(&mut self, honest: &[u16]) -> Result<(), String> {
         for _ in 0..=self.facts.0.len() {
             let now_ms = self.now_ms;
@@ -163,6 +169,6 @@ impl World {
             }
             self.exchange()?;
         }
-        Err("signing stays stopped though all freezes were lifted".to_owned())
+        Err("signing is still frozen after all freezes were lifted".to_owned())
     }
 }

@@ -1,4 +1,4 @@
-//! What people have signed, and when honest nodes first judged it: what the promises are held against.
+//! Ground truth for the checks: the signed records, and when honest nodes first evaluated them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,17 +6,17 @@ use quorate_policy::records::{Record, RecordId};
 
 use super::people::Draft;
 
-/// What a record says.
+/// The content of a record.
 #[derive(Clone, Debug)]
 pub(super) enum What {
-    /// A policy, and whether it lets more through than the one before it.
+    /// A policy, and whether it loosens its predecessor.
     Policy(Draft, bool),
     Freeze,
-    /// Whose credential counts no more.
+    /// The holder of the suspended credential.
     Suspend(&'static str),
-    /// The freezes that it lifts, or all that there were.
+    /// The freezes that it lifts; `None` lifts all earlier ones.
     Resume(Option<BTreeSet<RecordId>>),
-    /// The key that signs no more.
+    /// The retired key.
     Retire(u8),
 }
 
@@ -26,7 +26,8 @@ pub(super) struct Fact {
     pub(super) what: What,
     pub(super) by: Vec<&'static str>,
     pub(super) signed_ms: u64,
-    /// From when on it counts at the first honest node that judged it, by the clock of that node unless it was ahead.
+    /// The earliest time at which an honest node evaluated it: by that node's clock, or the true
+    /// time if the clock was ahead.
     pub(super) judged_ms: Option<u64>,
 }
 
@@ -45,13 +46,13 @@ impl Facts {
         self.0.insert(record.id(), fact);
     }
 
-    /// An honest node has judged a record that people handed in.
+    /// Records that an honest node has evaluated a directly submitted record.
     pub(super) fn judged(&mut self, id: &RecordId, at_ms: u64) {
-        let fact = self.0.get_mut(id).expect("people have signed it");
+        let fact = self.0.get_mut(id).expect("the record was published");
         fact.judged_ms = Some(fact.judged_ms.map_or(at_ms, |first| first.min(at_ms)));
     }
 
-    /// A policy and all before it, the newest first.
+    /// Returns a policy and its predecessors, newest first.
     pub(super) fn chain(&self, newest: RecordId) -> impl Iterator<Item = (&Draft, bool, &Fact)> {
         let mut next = Some(newest);
         core::iter::from_fn(move || {
@@ -64,7 +65,7 @@ impl Facts {
         })
     }
 
-    /// The orders that may end a freeze.
+    /// Returns the governance actions that may lift a freeze.
     pub(super) fn lifts(&self, freeze: RecordId, skew_ms: u64) -> impl Iterator<Item = &Fact> {
         let signed_ms = self.0[&freeze].signed_ms;
         self.0.values().filter(move |fact| match &fact.what {
@@ -74,7 +75,7 @@ impl Facts {
         })
     }
 
-    /// Everybody whose credential somebody has ever suspended.
+    /// Returns every holder whose credential was ever suspended.
     pub(super) fn suspended(&self) -> BTreeSet<&'static str> {
         let suspended = self.0.values().filter_map(|fact| match fact.what {
             What::Suspend(holder) => Some(holder),

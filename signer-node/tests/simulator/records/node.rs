@@ -1,5 +1,5 @@
-//! One node: the records and the clock are those of the product, and so is what it makes of the word of others. What stands here is what
-//! the engine does around them, step by step as in its `governance/replication.rs`.
+//! A node of the governance model. The evaluation of records, attestations and clocks is real code.
+//! This module models the engine's steps around it, following `governance/replication.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,24 +16,24 @@ use super::rule::Rule;
 /// The clocks of a host.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Host {
-    /// How far its wall clock is ahead of the true time; wrong ones are hours or months off.
+    /// Offset of its wall clock ahead of the true time; wrong clocks are off by hours or months.
     pub(super) ahead_ms: i64,
-    /// When the machine was started, true time.
+    /// The machine's boot time, in true time.
     pub(super) started_ms: u64,
-    /// How often it was.
+    /// Number of boots.
     pub(super) starts: u8,
 }
 
 impl Host {
     fn reading(&self, now_ms: u64) -> Reading {
         let wall_ms = now_ms.saturating_add_signed(self.ahead_ms);
-        // A machine counts from when it was started.
+        // The boot clock counts from the machine's start.
         let boot_ms = now_ms - self.started_ms + 1;
         Reading::new(wall_ms, boot_ms, [self.starts; 16])
     }
 }
 
-/// What one node, or a coordinator, shows another.
+/// Records and attestations that a node or coordinator sends.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shown {
     pub(super) records: Vec<Record>,
@@ -50,7 +50,7 @@ pub(super) struct Node {
     book: Book,
     /// The store: each decision with its record, in the order of writing.
     rows: Vec<(Record, Acceptance)>,
-    /// The newest testimony of each other node.
+    /// The newest attestation of each other node.
     heard: BTreeMap<u16, Testimony>,
     broken: Option<Rule>,
 }
@@ -84,7 +84,7 @@ impl Node {
         &self.book
     }
 
-    /// The keys that people have retired, as far as it knows.
+    /// Returns the keys that it knows to be retired.
     pub(super) fn retired(&self) -> BTreeSet<[u8; 32]> {
         let orders = self.book.records().filter_map(|(_, record, _)| {
             let Record::Order(statements) = record else {
@@ -98,19 +98,19 @@ impl Node {
         orders.collect()
     }
 
-    /// The time, where it is believed.
+    /// Returns the time, if the clock is trusted.
     pub(super) fn now(&mut self, now_ms: u64) -> Option<Now> {
         let reading = self.host.reading(now_ms);
         let others_ms = self.witnesses.time(self.cluster.threshold, reading.boot_ms);
         let now = self.clock.now_among(reading, others_ms).ok()?;
         if !self.keeps(Rule::BorneOut) {
-            // One reading is enough.
+            // Wrongly trust a single reading.
             let _ = self.clock.settle(reading, reading);
         }
         Some(now)
     }
 
-    /// The same as records are judged by it.
+    /// Returns the trusted time in the form used to evaluate records.
     pub(super) fn moment(&mut self, now_ms: u64) -> Option<Moment> {
         let now = self.now(now_ms)?;
         Some(if self.keeps(Rule::WitnessedWaits) {
@@ -120,20 +120,20 @@ impl Node {
         })
     }
 
-    /// The operator of its host says that the clock is right.
+    /// Simulates the host's operator confirming that the clock is correct.
     pub(super) fn settle(&mut self, now_ms: u64) {
         let reading = self.host.reading(now_ms);
-        // Whether it helps is seen by the clock.
+        // The next clock reading shows whether this succeeded.
         let _ = self.clock.settle(reading, reading);
     }
 
-    /// Takes note of another node's time.
+    /// Records the time that another node reports.
     pub(super) fn hear_time(&mut self, from: u16, said_ms: u64, now_ms: u64) {
         let boot_ms = self.host.reading(now_ms).boot_ms;
         self.witnesses.hear([from as u8; 32], said_ms, boot_ms);
     }
 
-    /// People hand a record in.
+    /// Evaluates a directly submitted record.
     pub(super) fn judge(&mut self, record: &Record, origin: Origin, now_ms: u64) -> bool {
         let Some(now) = self.moment(now_ms) else {
             return false;
@@ -148,7 +148,7 @@ impl Node {
         self.book = book;
     }
 
-    /// Its attestation.
+    /// Returns its attestation.
     pub(super) fn testimony(&mut self, now_ms: u64) -> Option<Testimony> {
         let now = self.now(now_ms)?;
         Some(Testimony {
@@ -159,7 +159,7 @@ impl Node {
         })
     }
 
-    /// What it shows to somebody who has these records.
+    /// Returns the data to send to a peer that already has these records.
     pub(super) fn show(&mut self, have: &[RecordId], now_ms: u64) -> Shown {
         let Some(own) = self.testimony(now_ms) else {
             return Shown::default();
@@ -175,7 +175,7 @@ impl Node {
         }
     }
 
-    /// Takes what enough nodes testify to, as of the moment that they name.
+    /// Accepts the records that enough nodes attest, as of the attested time.
     pub(super) fn take(&mut self, shown: Shown, now_ms: u64) {
         let Some(now) = self.now(now_ms) else {
             return;
@@ -220,7 +220,7 @@ impl Node {
         self.store(result.book, &result.accepted);
     }
 
-    /// The process, or the whole machine, starts again. Its book is restored from the store.
+    /// Restarts the process or the whole machine, and reloads the records from the store.
     pub(super) fn restart(&mut self, now_ms: u64, machine: bool) {
         if machine {
             self.host.started_ms = now_ms;
@@ -237,7 +237,7 @@ impl Node {
         self.book = Book::restore(self.cluster.clone(), rows);
     }
 
-    /// Its store was lost, and a new one made.
+    /// Replaces its store with an empty one.
     pub(super) fn lose(&mut self, now_ms: u64) {
         *self = Self::new(self.number, &self.cluster, self.host, now_ms, self.broken);
     }

@@ -1,4 +1,4 @@
-//! People who govern a policy, and what they sign.
+//! The governors of the model and the records that they sign.
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
@@ -15,9 +15,9 @@ use quorate_policy::statement::{
 use super::{HOUR_MS, LIFE_MS};
 
 const CLUSTER: &str = "c-01";
-/// Any one of them stops and tightens, any two resume and loosen.
+/// Any one governor can freeze and tighten; any two can unfreeze and loosen.
 pub(super) const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
-/// Whoever else has a credential.
+/// The only credential holder who is not a governor.
 pub(super) const APPROVER: &str = "alice";
 
 const GOVERNANCE: &str = r#"[governance]
@@ -26,9 +26,9 @@ loosen = { quorum = [{ group = "security", min = 2 }], delay = "48h" }
 freeze = { any_of = ["security"] }
 unfreeze = { quorum = [{ group = "security", min = 2 }], delay = "4h" }
 "#;
-/// How long a loosening waits.
+/// Delay before a loosened policy takes effect.
 pub(super) const LOOSEN_MS: u64 = 48 * HOUR_MS;
-/// How long signing stays stopped once a quorum has resumed it.
+/// Delay before an unfreeze takes effect.
 pub(super) const RESUME_MS: u64 = 4 * HOUR_MS;
 
 fn key(name: &str) -> SigningKey {
@@ -37,7 +37,7 @@ fn key(name: &str) -> SigningKey {
     SigningKey::from_bytes(&seed)
 }
 
-/// A cluster of nodes that nobody dials, `threshold` of which must sign.
+/// Returns a cluster file with this threshold and no reachable nodes.
 pub(super) fn cluster(threshold: u16) -> ClusterFile {
     let governor = |name: &str| Governor {
         person: PersonId::parse(name).unwrap(),
@@ -58,10 +58,10 @@ pub(super) fn cluster(threshold: u16) -> ClusterFile {
     }
 }
 
-/// A policy as people write it: all that ever changes is how much one payment may move, and who counts again.
+/// A policy draft. Only the per-payment limit and the reinstated credentials vary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Draft {
-    /// No two drafts are the same.
+    /// Makes each draft unique.
     pub(super) number: u64,
     pub(super) version: u64,
     pub(super) before: Option<RecordId>,
@@ -98,7 +98,7 @@ impl Draft {
         text
     }
 
-    /// Signed by these people.
+    /// Signs the draft with these governors' keys.
     pub(super) fn sign(&self, names: &[&str], now_ms: u64) -> Record {
         let text = self.text();
         let consent = |name: &&str| {
@@ -133,13 +133,13 @@ fn sign(statement: &Statement) -> SignedStatement {
     SignedStatement::sign(statement, &key(&statement.common().person)).unwrap()
 }
 
-/// An order to stop.
+/// Signs a freeze.
 pub(super) fn freeze(by: &str, nonce: u64, now_ms: u64) -> Record {
     let common = common(by, nonce, now_ms);
     Record::order(vec![sign(&Statement::Freeze(Freeze { common }))]).unwrap()
 }
 
-/// An order that one credential counts no more.
+/// Signs the suspension of a credential.
 pub(super) fn suspend(holder: &str, by: &str, nonce: u64, now_ms: u64) -> Record {
     let suspend = Suspend {
         common: common(by, nonce, now_ms),
@@ -149,7 +149,7 @@ pub(super) fn suspend(holder: &str, by: &str, nonce: u64, now_ms: u64) -> Record
     Record::order(vec![sign(&Statement::Suspend(suspend))]).unwrap()
 }
 
-/// An order to resume that names the freezes that it lifts, or as earlier builds have it, none.
+/// Signs an unfreeze that names the freezes to lift or, as in earlier builds, names none.
 pub(super) fn resume(by: &[&str], freezes: &[RecordId], nonce: u64, now_ms: u64) -> Record {
     let mut freezes = freezes.to_vec();
     freezes.sort_unstable();
@@ -164,7 +164,7 @@ pub(super) fn resume(by: &[&str], freezes: &[RecordId], nonce: u64, now_ms: u64)
     Record::order(by.iter().map(statement).collect()).unwrap()
 }
 
-/// An order that a key signs no more.
+/// Signs the retirement of a key.
 pub(super) fn retire(key: u8, by: &[&str], nonce: u64, now_ms: u64) -> Record {
     let mut request = [8; 32];
     request[..8].copy_from_slice(&nonce.to_be_bytes());

@@ -1,23 +1,24 @@
-//! The rules about records that nodes go by, each of which can be broken on purpose.
+//! The governance rules that nodes follow. Each can be broken deliberately.
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// Who comes late takes what resumes or loosens on the word of as many nodes as must sign.
+    /// A late node accepts an unfreeze or a loosening only with attestations from a threshold of
+    /// nodes.
     EnoughWitnesses,
-    /// Of the times that they name, the latest of the earliest so many counts.
+    /// A record is dated by the `t`-th earliest attested time, where `t` is the threshold.
     LatestOfEnough,
-    /// Signatures are judged as of that time, not by today's clock.
+    /// Signatures are verified as of that time, not the current time.
     JudgedAsOfThen,
-    /// One node is believed that somebody has stopped signing.
+    /// One attestation is enough for a record that only stops signing.
     OneStops,
-    /// Every sort of record is handed on.
+    /// Every kind of record is replicated.
     AllHandedOn,
-    /// What was decided is there after a restart.
+    /// Accepted records survive a restart.
     KeptForEver,
-    /// Waits are measured in time that was witnessed.
+    /// Delays are measured in witnessed time.
     WitnessedWaits,
-    /// A time becomes certain only when others, or a day, bear it out.
+    /// A time becomes certain only when peers confirm it or a day has passed.
     BorneOut,
 }
 

@@ -1,5 +1,5 @@
-//! Nodes that sleep for months, start anew and have wrong clocks, people who change their minds, coordinators that withhold, repeat and
-//! forget, and liars among the nodes.
+//! The governance model's cluster. Nodes go offline for months, restart, have wrong clocks or lie;
+//! governors reverse their decisions; coordinators withhold, repeat and lose records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,10 @@ use super::{DAY_MS, HOUR_MS, LIFE_MS, MINUTE_MS, START_MS};
 use crate::Report;
 use crate::dice::Dice;
 
-/// How many things happen in one run.
+/// Steps per run.
 const MOVES: usize = 50;
 
-/// What a coordinator has in its store; there are two.
+/// The store of one of the two coordinators.
 #[derive(Debug, Default)]
 struct Coordinator {
     records: BTreeMap<RecordId, Record>,
@@ -30,16 +30,16 @@ pub(super) struct World {
     pub(super) now_ms: u64,
     pub(super) threshold: usize,
     pub(super) nodes: Vec<Node>,
-    /// Fewer than must sign.
+    /// Malicious nodes; fewer than the threshold.
     hostile: BTreeSet<u16>,
     pub(super) asleep: BTreeSet<u16>,
     /// The node whose clock is wrong, and since when.
     pub(super) wrong: Option<(u16, u64)>,
-    /// Those whose clock was wrong for a day or more.
+    /// Nodes whose clock was wrong for a day or more.
     pub(super) wrong_for_long: BTreeSet<u16>,
-    /// Those whose build knows nothing of records.
+    /// Nodes whose build predates governance records.
     pub(super) older: BTreeSet<u16>,
-    /// What each node has known since it has its store.
+    /// The records that each node has had since its store was created.
     known: BTreeMap<u16, BTreeSet<RecordId>>,
     coordinators: [Coordinator; 2],
     pub(super) facts: Facts,
@@ -159,7 +159,7 @@ impl World {
         Ok(())
     }
 
-    // What people do.
+    // Governors' actions.
 
     pub(super) fn publish(&mut self, what: What, by: &[&'static str], record: Record) {
         self.say(&format!("{by:?} sign {} {what:?}", record.id()));
@@ -168,7 +168,7 @@ impl World {
         self.coordinators[which].records.insert(record.id(), record);
     }
 
-    /// Some people decide something, by what one honest node says.
+    /// Has governors sign a random action, based on one honest node's state.
     fn decide(&mut self) {
         let now_ms = self.now_ms;
         let node = *self.dice.pick(&self.honest());
@@ -212,7 +212,7 @@ impl World {
         }
     }
 
-    /// The next version after the one that a node follows.
+    /// Signs the successor of the policy that a node follows.
     fn write_policy(&mut self, node: u16, now: &Moment, by: &[&'static str]) -> Option<Record> {
         let before = checks::policy(self.node(node), now)?;
         let (last, ..) = self.facts.chain(before).next()?;
@@ -237,7 +237,7 @@ impl World {
         Some(record)
     }
 
-    /// A node judges a fresh policy, and then its clock goes wrong.
+    /// Has a node evaluate a new policy, then makes its clock wrong.
     fn hurry(&mut self, node: u16) {
         let now_ms = self.now_ms;
         let Some(now) = self.node(node).moment(now_ms) else {
@@ -252,9 +252,9 @@ impl World {
         }
     }
 
-    // What coordinators do.
+    // Coordinators' actions.
 
-    /// People's signatures reach a node, soon or late.
+    /// Delivers a signed record to a node, promptly or late.
     fn deliver(&mut self, node: u16) {
         let which = self.dice.place(2);
         let records: Vec<Record> = self.coordinators[which].records.values().cloned().collect();
@@ -282,10 +282,11 @@ impl World {
         if let Some(at_ms) = at_ms.filter(|_| !self.hostile.contains(&node)) {
             self.facts.judged(&id, at_ms.min(now_ms));
         }
-        self.say(&format!("node {node} judges {id}"));
+        self.say(&format!("node {node} evaluates {id}"));
     }
 
-    /// A coordinator asks one node what it has, and shows another some of what it has ever heard.
+    /// Has a coordinator fetch one node's records and send another node some of all that it has
+    /// collected.
     fn relay(&mut self, from: u16) {
         let which = self.dice.place(2);
         let shown = self.shown_by(from, &[]);
@@ -301,7 +302,7 @@ impl World {
         }
     }
 
-    /// All of them, or a few in any order.
+    /// Returns all items, or some of them in random order.
     fn some_of<T: Clone>(&mut self, all: Vec<T>) -> Vec<T> {
         if self.dice.chance(500) {
             return all;
@@ -312,24 +313,25 @@ impl World {
         places.map(|place| all[place].clone()).collect()
     }
 
-    /// Whether a node and this build speak of records with each other.
+    /// Returns whether a node's protocol version supports governance records.
     fn speaks(&self, node: u16) -> bool {
         let highest = if self.older.contains(&node) { GREETING } else { RECORDS };
         let theirs = Versions::said(GREETING, highest);
         Versions::OURS.common(theirs).is_ok_and(|common| common >= RECORDS)
     }
 
-    /// What a node shows. A liar has everything that was ever signed, and names whatever times it likes.
+    /// Returns the data that a node sends. A malicious node has every signed record and attests
+    /// arbitrary times.
     fn shown_by(&mut self, node: u16, have: &[RecordId]) -> Shown {
         let now_ms = self.now_ms;
-        // What a node says while its clock is ahead hides what it says later.
+        // An attestation made while the clock is ahead would mask the node's later ones.
         let is_wrong = self.wrong.is_some_and(|(wrong, _)| wrong == node);
         if is_wrong || !self.speaks(node) {
             return Shown::default();
         }
         let mut shown = self.node(node).show(have, now_ms);
         if self.hostile.contains(&node) {
-            // It may pass for a node of an earlier release, whose attestations have no marker.
+            // It may pose as a node of an earlier release, whose attestations have no marker.
             let mut entries = shown.said.first().map(|own| own.entries.clone()).unwrap_or_default();
             if self.dice.chance(300) {
                 entries.clear();
@@ -349,7 +351,7 @@ impl World {
 
     fn take(&mut self, node: u16, shown: Shown) {
         let now_ms = self.now_ms;
-        // What a node learns while its clock is wrong counts from a wrong moment.
+        // A record learned while the clock is wrong would get a wrong time.
         if self.wrong.is_some_and(|(wrong, _)| wrong == node) {
             return;
         }
@@ -361,9 +363,9 @@ impl World {
         }
     }
 
-    // What nodes do.
+    // Nodes' actions.
 
-    /// One node learns from another in a session of theirs.
+    /// Replicates from `other` to `one` in a peer session.
     pub(super) fn meet(&mut self, one: u16, other: u16) {
         if one == other || !self.speaks(one) || !self.speaks(other) {
             return;
@@ -380,7 +382,7 @@ impl World {
         self.pass(ms, in_touch);
     }
 
-    /// Time goes by. Nodes that are in touch tell each other what their clocks say.
+    /// Advances time. Connected nodes exchange their clock readings.
     pub(super) fn pass(&mut self, ms: u64, in_touch: bool) {
         self.now_ms += ms;
         let now_ms = self.now_ms;
@@ -403,7 +405,7 @@ impl World {
         }
     }
 
-    /// A machine is switched off, or on again.
+    /// Switches a machine off, or on again.
     fn sleep(&mut self) {
         let node = self.dice.between(1, self.nodes.len() as u64) as u16;
         if self.asleep.remove(&node) {
@@ -419,10 +421,11 @@ impl World {
     fn restart(&mut self, node: u16) {
         let (now_ms, machine) = (self.now_ms, self.dice.chance(500));
         self.node(node).restart(now_ms, machine);
-        self.say(&format!("node {node} starts again"));
+        self.say(&format!("node {node} restarts"));
     }
 
-    /// A clock goes wrong, often with the start of its machine, or is set right. One at a time: what most clocks say is the time.
+    /// Makes a clock wrong, often with a reboot, or corrects it. Only one clock is wrong at a time,
+    /// because the majority of clocks defines the time.
     pub(super) fn set_clock(&mut self, node: u16) {
         let now_ms = self.now_ms;
         if let Some((node, since_ms)) = self.wrong.take() {
@@ -444,7 +447,7 @@ impl World {
         self.say(&format!("the clock of node {node} is {ahead_ms} ms ahead"));
     }
 
-    /// A store is lost while enough others are there who know what was decided.
+    /// Loses a node's store, if enough other honest nodes still have the records.
     fn lose(&mut self, node: u16) {
         let now_ms = self.now_ms;
         let honest = self.honest();
@@ -455,7 +458,8 @@ impl World {
             return;
         }
         if self.wrong.is_some_and(|(wrong, _)| wrong == node) {
-            // What a clock says when a store is made is certain for want of anything else.
+            // A new store takes the current clock reading as certain, having nothing to compare it
+            // with.
             self.wrong_for_long.insert(node);
         }
         self.node(node).lose(now_ms);
