@@ -2,8 +2,8 @@
 
 use quorate_core::lineage::Refusal;
 
-use crate::schedule::{Schedule, Wish};
-use crate::treasury::Merit;
+use crate::schedule::{Operation, Schedule};
+use crate::treasury::RequestKind;
 
 /// The rule that every node of a schedule breaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) enum Bug {
     /// An old certificate reactivates its sharing.
     MovesDown,
     /// Nodes take part in reshares that no operator has approved.
-    IgnoresOrders,
+    IgnoresApprovals,
     /// A share is erased as soon as a newer one is prepared, before that one has a certificate.
     ErasesEarly,
     /// A share restored from a backup is used before peers have confirmed it.
@@ -39,9 +39,9 @@ pub(crate) enum Bug {
     ForgetsWindows,
     /// A signer with insufficient quota reserves what it can, and signs whether or not others have
     /// reserved the rest.
-    SignsUnbooked,
+    SignsUnreserved,
     /// A reservation proof is sent before its reservation is on disk.
-    VouchesBeforeSync,
+    ProvesBeforeSync,
     /// After losing its disk, a node joins sessions that it may have joined before.
     JoinsAgain,
 }
@@ -61,14 +61,14 @@ impl Bug {
         Self::SignsTwoSharings,
         Self::TakesLowerAttempts,
         Self::MovesDown,
-        Self::IgnoresOrders,
+        Self::IgnoresApprovals,
         Self::ErasesEarly,
-        Self::SignsUnbooked,
-        Self::VouchesBeforeSync,
+        Self::SignsUnreserved,
+        Self::ProvesBeforeSync,
     ];
 
     /// Returns substrings of violation messages. The bug counts as detected if one of them matches.
-    pub(crate) const fn findings(self) -> &'static [&'static str] {
+    pub(crate) const fn expected_violations(self) -> &'static [&'static str] {
         match self {
             Self::None => &[],
             Self::SendsBeforeSync => &["is not on its disk", "that is not recorded on its disk"],
@@ -82,35 +82,37 @@ impl Bug {
             }
             Self::TakesLowerAttempts => &["after a higher attempt"],
             Self::MovesDown => &["went back to"],
-            Self::IgnoresOrders => &["an unapproved reshare"],
+            Self::IgnoresApprovals => &["an unapproved reshare"],
             Self::ErasesEarly => &["has lost its share", "erased its share"],
             Self::TrustsBackups => &["from a backup"],
             Self::ForgetsWindows => &["while its quota counts as exhausted"],
-            Self::SignsUnbooked => &["is reserved of"],
-            Self::VouchesBeforeSync => &["proved a larger reservation than its disk holds"],
+            Self::SignsUnreserved => &["is reserved of"],
+            Self::ProvesBeforeSync => &["proved a larger reservation than its disk holds"],
             Self::JoinsAgain => &["is blamed by"],
         }
     }
 
     /// Adjusts a schedule to trigger this bug, where few random schedules would.
     pub(crate) fn favour(self, schedule: &mut Schedule) {
-        let pay = Wish::Sign(Merit::Small);
+        let pay = Operation::Sign(RequestKind::Small);
         match self {
             Self::TrustsBackups => {
-                schedule.evil_coordinator = true;
-                schedule.wishes = vec![pay, Wish::Refresh, Wish::Restore, pay, pay];
+                schedule.malicious_coordinator = true;
+                schedule.operations = vec![pay, Operation::Refresh, Operation::Restore, pay, pay];
             }
-            Self::ForgetsWindows => schedule.wishes = vec![pay, Wish::Restore, pay],
-            Self::ForgetsDebits | Self::SignsUnbooked | Self::VouchesBeforeSync => {
-                schedule.wishes = vec![Wish::Sign(Merit::Approved); 4];
+            Self::ForgetsWindows => schedule.operations = vec![pay, Operation::Restore, pay],
+            Self::ForgetsDebits | Self::SignsUnreserved | Self::ProvesBeforeSync => {
+                schedule.operations = vec![Operation::Sign(RequestKind::Approved); 4];
             }
-            Self::JoinsAgain => schedule.wishes = vec![Wish::Refresh, Wish::Restore, pay],
+            Self::JoinsAgain => {
+                schedule.operations = vec![Operation::Refresh, Operation::Restore, pay]
+            }
             _ => {}
         }
     }
 
     /// Returns whether a node with this bug ignores the refusal.
-    pub(crate) const fn overlooks(self, refusal: &Refusal) -> bool {
+    pub(crate) const fn ignores_refusal(self, refusal: &Refusal) -> bool {
         match self {
             Self::SignsTwoSharings => true,
             Self::TakesLowerAttempts => matches!(refusal, Refusal::AttemptUsed { .. }),

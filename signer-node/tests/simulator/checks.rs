@@ -18,20 +18,20 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use rand_chacha::ChaCha20Rng;
 
 use crate::cluster::Cluster;
-use crate::disk::{Image, Table};
-use crate::figures::Figures;
-use crate::node::{Note, Released};
+use crate::counters::Counters;
+use crate::disk::{DiskImage, Table};
+use crate::node::{NodeEvent, Released};
 use crate::schedule::Schedule;
-use crate::treasury::{Merit, Request};
+use crate::treasury::{Request, RequestKind};
 use crate::wire::{Body, RunKind, short};
 
 /// The description of a violated invariant.
-pub(crate) type Broken = String;
+pub(crate) type Violation = String;
 
 /// A signing attempt. Its signature may exist once all its honest signers have released their
 /// shares.
 #[derive(Debug)]
-struct Attempted {
+struct SigningAttempt {
     digest: [u8; 32],
     signers: BTreeSet<usize>,
     released: BTreeSet<usize>,
@@ -39,37 +39,37 @@ struct Attempted {
 
 /// A generated key, or a key generation in progress.
 #[derive(Debug, Default)]
-struct Made {
+struct ObservedKey {
     members: Vec<usize>,
     parts: BTreeMap<usize, Vec<u8>>,
-    is_born: bool,
+    is_checked: bool,
 }
 
 pub(crate) struct Checks {
     cluster: Rc<Cluster>,
-    traitors: BTreeSet<usize>,
+    malicious: BTreeSet<usize>,
     threshold: u64,
-    requests: BTreeMap<[u8; 32], (Merit, u64)>,
+    requests: BTreeMap<[u8; 32], (RequestKind, u64)>,
     wanted: BTreeMap<[u8; 32], Request>,
     /// The package digest for which each nonce commitment was used.
     nonces: BTreeMap<Vec<u8>, [u8; 32]>,
-    attempted: BTreeMap<[u8; 32], Attempted>,
+    attempted: BTreeMap<[u8; 32], SigningAttempt>,
     limits: limits::Limits,
-    keys: BTreeMap<[u8; 32], Made>,
+    keys: BTreeMap<[u8; 32], ObservedKey>,
     sharings: sharings::Sharings,
     /// Nodes that have lost a disk.
     lost: BTreeSet<usize>,
     /// Subsets of shares whose ability to sign has been checked.
     signed: BTreeSet<([u8; 32], Vec<usize>)>,
     rng: ChaCha20Rng,
-    pub(crate) figures: Figures,
+    pub(crate) counters: Counters,
 }
 
 impl Checks {
     pub(crate) fn new(cluster: &Rc<Cluster>, schedule: &Schedule, rng: ChaCha20Rng) -> Self {
         Self {
             cluster: Rc::clone(cluster),
-            traitors: schedule.traitors.clone(),
+            malicious: schedule.malicious.clone(),
             threshold: schedule.threshold.into(),
             requests: BTreeMap::new(),
             wanted: BTreeMap::new(),
@@ -81,7 +81,7 @@ impl Checks {
             lost: BTreeSet::new(),
             signed: BTreeSet::new(),
             rng,
-            figures: Figures::default(),
+            counters: Counters::default(),
         }
     }
 
@@ -92,7 +92,7 @@ impl Checks {
 
     /// Records a submitted request.
     pub(crate) fn on_request(&mut self, request: &Request) {
-        let known = (request.merit, request.amount);
+        let known = (request.kind, request.amount);
         self.requests.insert(request.intent.digest(), known);
         self.wanted.insert(request.intent.digest(), request.clone());
     }
@@ -102,10 +102,10 @@ impl Checks {
         &mut self,
         from: usize,
         body: &Body,
-        disk: &Image,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        if self.traitors.contains(&from) {
+    ) -> Result<(), Violation> {
+        if self.malicious.contains(&from) {
             return Ok(());
         }
         if let Body::Peer { envelope, .. } = body
@@ -139,10 +139,10 @@ impl Checks {
 
     /// Registers a pregenerated key.
     pub(crate) fn adopt(&mut self, request: [u8; 32], members: &[usize], parts: &[Vec<u8>]) {
-        let made = Made {
+        let made = ObservedKey {
             members: members.to_vec(),
             parts: members.iter().copied().zip(parts.iter().cloned()).collect(),
-            is_born: true,
+            is_checked: true,
         };
         self.keys.insert(request, made);
     }
@@ -151,7 +151,7 @@ impl Checks {
     pub(crate) fn on_order(&mut self, request: [u8; 32], members: &[usize]) {
         self.keys
             .entry(request)
-            .or_insert_with(|| Made { members: members.to_vec(), ..Made::default() });
+            .or_insert_with(|| ObservedKey { members: members.to_vec(), ..ObservedKey::default() });
     }
 
     fn on_part(
@@ -159,9 +159,9 @@ impl Checks {
         from: usize,
         request: [u8; 32],
         part: &[u8],
-        disk: &Image,
-    ) -> Result<(), Broken> {
-        self.figures.checks += 1;
+        disk: &DiskImage,
+    ) -> Result<(), Violation> {
+        self.counters.checks += 1;
         let known = self.keys.get(&request).and_then(|made| made.parts.get(&from));
         if known.is_some_and(|known| known == part) && disk.has(Table::Pending, &request) {
             return Ok(());
@@ -184,11 +184,11 @@ impl Checks {
     }
 
     /// Checks, after an honest node's disk has changed, that no certified share is missing.
-    pub(crate) fn on_disk(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
-        if self.traitors.contains(&node) {
+    pub(crate) fn on_disk(&mut self, node: usize, disk: &DiskImage) -> Result<(), Violation> {
+        if self.malicious.contains(&node) {
             return Ok(());
         }
-        self.figures.checks += 1;
+        self.counters.checks += 1;
         for (request, made) in &self.keys {
             let is_gone = made.parts.contains_key(&node) && !disk.has(Table::Pending, request);
             if is_gone && !self.first_share_may_go(node, request, disk) {
@@ -200,27 +200,27 @@ impl Checks {
 
     /// Checks that every key that may be complete signs with every quorum of its members, using
     /// only their disks.
-    pub(crate) fn check_keys(&mut self, disks: &[&Image]) -> Result<(), Broken> {
-        let born: Vec<[u8; 32]> = self
+    pub(crate) fn check_keys(&mut self, disks: &[&DiskImage]) -> Result<(), Violation> {
+        let generated_share: Vec<[u8; 32]> = self
             .keys
             .iter_mut()
-            .filter(|(_, made)| !made.is_born && made.is_complete(&self.traitors))
+            .filter(|(_, made)| !made.is_checked && made.is_complete(&self.malicious))
             .map(|(request, made)| {
-                made.is_born = true;
+                made.is_checked = true;
                 *request
             })
             .collect();
-        for request in born {
-            self.figures.dkgs += 1;
+        for request in generated_share {
+            self.counters.dkgs += 1;
             self.check_key(&request, disks)?;
         }
         self.check_newest(disks)
     }
 
-    fn check_key(&mut self, request: &[u8; 32], disks: &[&Image]) -> Result<(), Broken> {
+    fn check_key(&mut self, request: &[u8; 32], disks: &[&DiskImage]) -> Result<(), Violation> {
         let made = &self.keys[request];
         let honest: Vec<usize> =
-            made.members.iter().copied().filter(|node| !self.traitors.contains(node)).collect();
+            made.members.iter().copied().filter(|node| !self.malicious.contains(node)).collect();
         // Malicious nodes have their correct parts on disk, whatever they sent.
         let mut parts = Vec::new();
         for node in &made.members {
@@ -251,21 +251,24 @@ impl Checks {
         &mut self,
         name: &[u8; 32],
         shares: &BTreeMap<usize, Arc<KeyShare>>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let Some(first) = shares.values().next() else {
             return Ok(());
         };
         let package = first.public().clone();
         if let Some((node, _)) = shares.iter().find(|(_, share)| *share.public() != package) {
-            return Err(format!("node {node} has a different public package for key {}", short(name)));
+            return Err(format!(
+                "node {node} has a different public package for key {}",
+                short(name)
+            ));
         }
         let holders: Vec<usize> = shares.keys().copied().collect();
         for subset in subsets(&holders, package.params().threshold().into()) {
             if !self.signed.insert((*name, subset.clone())) {
                 continue;
             }
-            self.figures.subsets += 1;
-            self.figures.checks += 1;
+            self.counters.subsets += 1;
+            self.counters.checks += 1;
             let chosen: Vec<&KeyShare> = subset.iter().map(|node| &*shares[node]).collect();
             sign_with(&chosen, &mut self.rng).map_err(|why| {
                 format!("nodes {subset:?} cannot sign with key {}: {why}", short(name))
@@ -278,18 +281,18 @@ impl Checks {
     pub(crate) fn on_note(
         &mut self,
         from: usize,
-        note: &Note,
-        disk: &Image,
+        note: &NodeEvent,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        if self.traitors.contains(&from) {
+    ) -> Result<(), Violation> {
+        if self.malicious.contains(&from) {
             return Ok(());
         }
         match note {
-            Note::Said(_) => Ok(()),
-            Note::Released(released) => self.on_released(from, released, disk, now_ms),
-            Note::Accused { culprits, fault, evidence, members } => {
-                self.figures.accused += culprits.len() as u64;
+            NodeEvent::Trace(_) => Ok(()),
+            NodeEvent::Released(released) => self.on_released(from, released, disk, now_ms),
+            NodeEvent::Accused { culprits, fault, evidence, members } => {
+                self.counters.accused += culprits.len() as u64;
                 self.on_accused(culprits, &format!("node {from} ({fault})"))?;
                 let Some(bytes) = evidence else { return Ok(()) };
                 let roster = self.cluster.roster(members);
@@ -306,9 +309,9 @@ impl Checks {
         &mut self,
         digest: &[u8; 32],
         signature: &[u8; 64],
-    ) -> Result<(), Broken> {
-        self.figures.signatures += 1;
-        self.figures.checks += 1;
+    ) -> Result<(), Violation> {
+        self.counters.signatures += 1;
+        self.counters.checks += 1;
         let Some(request) = self.wanted.get(digest) else {
             return Err("a signature was produced for an unknown request".to_owned());
         };
@@ -325,9 +328,9 @@ impl Checks {
     }
 
     /// Checks that no honest member is blamed.
-    pub(crate) fn on_accused(&self, culprits: &[NodeId], by: &str) -> Result<(), Broken> {
+    pub(crate) fn on_accused(&self, culprits: &[NodeId], by: &str) -> Result<(), Violation> {
         for node in culprits.iter().filter_map(|node| self.cluster.place(node)) {
-            if !self.traitors.contains(&node) {
+            if !self.malicious.contains(&node) {
                 return Err(format!("honest node {node} is blamed by {by}"));
             }
         }
@@ -338,18 +341,18 @@ impl Checks {
         &mut self,
         from: usize,
         released: &Released,
-        disk: &Image,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        self.figures.shares += 1;
-        self.figures.checks += 1;
+    ) -> Result<(), Violation> {
+        self.counters.shares += 1;
+        self.counters.checks += 1;
         let request = short(&released.digest);
         // Only requests that the policy allows are signed.
-        let Some((merit, amount)) = self.requests.get(&released.digest).copied() else {
+        let Some((kind, amount)) = self.requests.get(&released.digest).copied() else {
             return Err(format!("node {from} signed unknown request {request}"));
         };
-        if !merit.may_be_signed() {
-            return Err(format!("node {from} signed {request}, which is {merit:?}"));
+        if !kind.may_be_signed() {
+            return Err(format!("node {from} signed {request}, which is {kind:?}"));
         }
         if !disk.has(Table::Ledger, &released.row) {
             return Err(format!("node {from} signed {request} without a ledger row on its disk"));
@@ -370,15 +373,15 @@ impl Checks {
         }
         self.on_booked(from, &released.digest, disk, now_ms)?;
         let cluster = &self.cluster;
-        let attempted = self.attempted.entry(released.package).or_insert_with(|| Attempted {
+        let attempted = self.attempted.entry(released.package).or_insert_with(|| SigningAttempt {
             digest: released.digest,
             signers: cluster.places(released.signers.iter().copied()),
             released: BTreeSet::new(),
         });
         attempted.released.insert(from);
-        let traitors = &self.traitors;
+        let malicious = &self.malicious;
         let mut missing = attempted.signers.difference(&attempted.released);
-        if missing.all(|node| traitors.contains(node)) {
+        if missing.all(|node| malicious.contains(node)) {
             let digest = attempted.digest;
             self.on_signable(&digest, (amount, released.threshold), now_ms)?;
         }
@@ -386,9 +389,9 @@ impl Checks {
     }
 }
 
-impl Made {
-    fn is_complete(&self, traitors: &BTreeSet<usize>) -> bool {
-        let mut honest = self.members.iter().filter(|node| !traitors.contains(node));
+impl ObservedKey {
+    fn is_complete(&self, malicious: &BTreeSet<usize>) -> bool {
+        let mut honest = self.members.iter().filter(|node| !malicious.contains(node));
         !self.members.is_empty() && honest.all(|node| self.parts.contains_key(node))
     }
 }

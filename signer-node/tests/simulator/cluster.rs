@@ -9,7 +9,7 @@ use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::roster::{Member, Roster};
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// All nodes that may ever be members of the key.
 pub(crate) struct Cluster {
@@ -26,7 +26,7 @@ impl Cluster {
     pub(crate) fn new(
         first: &[Arc<IdentityKey>],
         (threshold, count): (u16, usize),
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) -> Self {
         let mut rng = dice.fork();
         let mut identities = first.to_vec();

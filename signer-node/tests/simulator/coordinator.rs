@@ -21,9 +21,9 @@ use quorate_policy::transaction;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::cluster::Cluster;
-use crate::dice::Dice;
 use crate::memo;
 use crate::node::signing_request;
+use crate::seeded_rng::SeededRng;
 use crate::treasury::Request;
 use crate::wire::{Address, Body, NewKey, RunKind, RunName, SignCall};
 
@@ -37,7 +37,7 @@ const KEY_PATIENCE_MS: u64 = 6_000;
 const SIGN_PATIENCE_MS: u64 = 15_000;
 
 /// Maximum number of commitments that a malicious coordinator keeps.
-const MAX_HOARD: usize = 32;
+const MAX_KEPT_COMMITMENTS: usize = 32;
 
 /// A job for the coordinator.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ pub(crate) enum Outcome {
 /// The coordinator's interface to the simulation.
 pub(crate) struct Context<'a> {
     pub(crate) now_ms: u64,
-    pub(crate) dice: &'a mut Dice,
+    pub(crate) dice: &'a mut SeededRng,
     pub(crate) out: &'a mut Vec<(Address, Body)>,
     /// Approved reshares, with their approval times.
     pub(crate) orders: &'a mut BTreeMap<[u8; 32], u64>,
@@ -78,14 +78,14 @@ impl Context<'_> {
 
 /// A key generation in progress.
 #[derive(Clone, Debug)]
-struct Making {
+struct KeyGeneration {
     order: NewKey,
     since_ms: u64,
 }
 
 /// The nodes' reports about one key generation request; durable.
 #[derive(Clone, Debug, Default)]
-struct Collected {
+struct KeyReports {
     members: Vec<usize>,
     parts: BTreeMap<usize, Vec<u8>>,
     /// The parts have been verified as a certificate.
@@ -113,30 +113,30 @@ pub(crate) struct Coordinator {
     cluster: Rc<Cluster>,
     /// A malicious coordinator shows one request's commitments to the signers of another, and uses
     /// commitments of replaced sharings.
-    is_evil: bool,
+    is_malicious: bool,
     /// Commitments that a malicious coordinator keeps, with their authors.
-    hoard: Vec<(usize, Vec<u8>)>,
+    kept_commitments: Vec<(usize, Vec<u8>)>,
     // Durable.
     template: Option<NewKey>,
     wanted: BTreeMap<[u8; 32], Request>,
-    requests: BTreeMap<[u8; 32], Collected>,
+    requests: BTreeMap<[u8; 32], KeyReports>,
     /// The key that schedules use: the first that became complete.
     pub(crate) key: Option<PublicKeyPackage>,
     reshares: reshare::Reshares,
     outcomes: Vec<Outcome>,
     // Lost in a crash.
-    making: Option<Making>,
+    making: Option<KeyGeneration>,
     signings: BTreeMap<[u8; 32], Signing>,
     /// Requests whose signers had insufficient quota.
     bookings: BTreeMap<[u8; 32], booking::Booking>,
 }
 
 impl Coordinator {
-    pub(crate) fn new(cluster: &Rc<Cluster>, is_evil: bool) -> Self {
+    pub(crate) fn new(cluster: &Rc<Cluster>, is_malicious: bool) -> Self {
         Self {
             cluster: Rc::clone(cluster),
-            is_evil,
-            hoard: Vec::new(),
+            is_malicious,
+            kept_commitments: Vec::new(),
             template: None,
             wanted: BTreeMap::new(),
             requests: BTreeMap::new(),
@@ -157,7 +157,7 @@ impl Coordinator {
         package: &PublicKeyPackage,
         parts: &[Vec<u8>],
     ) {
-        let collected = Collected {
+        let collected = KeyReports {
             members: members.to_vec(),
             parts: members.iter().copied().zip(parts.iter().cloned()).collect(),
             is_complete: true,
@@ -190,8 +190,8 @@ impl Coordinator {
     }
 
     /// Makes the coordinator honest from now on.
-    pub(crate) fn reform(&mut self) {
-        self.is_evil = false;
+    pub(crate) fn become_honest(&mut self) {
+        self.is_malicious = false;
         self.start_over();
     }
 
@@ -263,7 +263,7 @@ impl Coordinator {
             Body::Share { digest, attempt, envelope } => {
                 self.on_share(digest, attempt, &envelope, context)
             }
-            Body::Refused { digest, lacks_room: true, .. }
+            Body::Refused { digest, lacks_quota: true, .. }
                 if !self.bookings.contains_key(&digest) && self.signings.contains_key(&digest) =>
             {
                 self.book(digest, context);
@@ -284,16 +284,16 @@ impl Coordinator {
             self.outcomes.push(Outcome::Key);
             return;
         }
-        let is_late = |making: &Making| making.since_ms + KEY_PATIENCE_MS <= context.now_ms;
+        let is_late = |making: &KeyGeneration| making.since_ms + KEY_PATIENCE_MS <= context.now_ms;
         if self.making.as_ref().is_none_or(is_late) {
             // A share from an earlier attempt may wait for its certificate forever, so each attempt
             // has its own request.
             let order = NewKey { request: context.dice.bytes(), ..template.clone() };
             self.requests.insert(
                 order.request,
-                Collected { members: order.members.clone(), ..Collected::default() },
+                KeyReports { members: order.members.clone(), ..KeyReports::default() },
             );
-            self.making = Some(Making { order, since_ms: context.now_ms });
+            self.making = Some(KeyGeneration { order, since_ms: context.now_ms });
         }
         if let Some(making) = &self.making {
             let done = self.requests.get(&making.order.request);
@@ -358,7 +358,7 @@ impl Coordinator {
     /// Returns whether all members of every complete key have confirmed it, except those that lost
     /// a disk.
     pub(crate) fn is_settled(&self, lost: &BTreeSet<usize>) -> bool {
-        let is_known = |collected: &Collected| {
+        let is_known = |collected: &KeyReports| {
             let mut members = collected.members.iter();
             collected.package.is_none()
                 || members.all(|node| collected.active.contains(node) || lost.contains(node))
@@ -387,10 +387,10 @@ impl Coordinator {
             let request = request.clone();
             let signing = start(package, request, &members, chosen.unwrap_or(&members), context);
             self.signings.insert(digest, signing);
-            let hoard = if is_past { self.hoard.clone() } else { Vec::new() };
+            let kept_commitments = if is_past { self.kept_commitments.clone() } else { Vec::new() };
             // Replay one commitment fewer than the threshold: the targeted node supplies the last.
             let mut kept = BTreeSet::new();
-            for (from, bytes) in hoard {
+            for (from, bytes) in kept_commitments {
                 if kept.len() < spare && kept.insert(from) {
                     self.on_commitments(from, key, digest, &[bytes], context);
                 }
@@ -453,8 +453,8 @@ impl Coordinator {
                 continue;
             };
             if opened.node == self.cluster.nodes[from] {
-                if self.is_evil && self.hoard.len() < MAX_HOARD {
-                    self.hoard.push((from, bytes.clone()));
+                if self.is_malicious && self.kept_commitments.len() < MAX_KEPT_COMMITMENTS {
+                    self.kept_commitments.push((from, bytes.clone()));
                 }
                 signing.envelopes.insert(opened.commitment.encode(), bytes.clone());
                 *signing.spare.entry(from).or_default() += 1;
@@ -568,7 +568,7 @@ impl Coordinator {
             let mut call = call.clone();
             call.vouchers = booking.map_or_else(Vec::new, |booking| booking.vouchers_for(to));
             let mut calls = vec![call.clone()];
-            if let Some(other) = other.as_ref().filter(|_| self.is_evil) {
+            if let Some(other) = other.as_ref().filter(|_| self.is_malicious) {
                 calls.push(SignCall {
                     intent: other.intent.clone(),
                     approvals: other.approvals.clone(),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::session::{Durable, Write};
 use quorate_core::transcript::body_digest;
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,9 +59,9 @@ pub(crate) enum Change {
 
 /// The rows of a disk at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Image(BTreeMap<(Table, Vec<u8>), Vec<u8>>);
+pub(crate) struct DiskImage(BTreeMap<(Table, Vec<u8>), Vec<u8>>);
 
-impl Image {
+impl DiskImage {
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Option<&[u8]> {
         self.0.get(&(table, key.to_vec())).map(Vec::as_slice)
     }
@@ -116,7 +116,7 @@ pub(crate) enum Answer {
 /// The disk of one node.
 #[derive(Default)]
 pub(crate) struct Disk {
-    image: Image,
+    image: DiskImage,
     /// Written and not synced.
     tail: Vec<u8>,
     queue: Vec<Job>,
@@ -127,7 +127,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     /// Returns the durable rows.
-    pub(crate) const fn synced(&self) -> &Image {
+    pub(crate) const fn synced(&self) -> &DiskImage {
         &self.image
     }
 
@@ -187,7 +187,7 @@ impl Disk {
 
     /// Simulates a power failure: queued jobs are lost, and unsynced data may be truncated at any
     /// byte.
-    pub(crate) fn crash(&mut self, dice: &mut Dice) {
+    pub(crate) fn crash(&mut self, dice: &mut SeededRng) {
         self.queue.clear();
         self.group.clear();
         let mut tail = std::mem::take(&mut self.tail);
@@ -206,13 +206,13 @@ impl Disk {
     }
 
     /// Replaces the disk's contents. The node must be down.
-    pub(crate) fn restore(&mut self, image: Image) {
+    pub(crate) fn restore(&mut self, image: DiskImage) {
         *self = Self { image, ..Self::default() };
     }
 }
 
 /// Applies the transaction in `tail` if it is complete and intact.
-fn recover(image: &mut Image, tail: &[u8]) {
+fn recover(image: &mut DiskImage, tail: &[u8]) {
     let Some((len, rest)) = tail.split_first_chunk::<4>() else {
         return;
     };

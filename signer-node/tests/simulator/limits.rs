@@ -6,14 +6,14 @@
 //! Seconds stand for minutes and the limit is twelve units, so that short runs still hit many
 //! boundary cases.
 
+mod honest_coordinator;
 mod node;
-mod purse;
 mod rule;
 mod world;
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 use crate::{FIRST, show};
-use purse::Purse;
+use honest_coordinator::HonestCoordinator;
 use rule::Rule;
 use world::{SETTINGS, Setting, World};
 
@@ -36,7 +36,7 @@ const LIMIT: u64 = 12;
 /// Runs per setting with no rule broken.
 const RUNS: u64 = 60;
 /// Number of runs within which every broken rule must be detected.
-const WITHIN: u64 = 1_000;
+const DETECTION_RUNS: u64 = 1_000;
 
 #[test]
 fn no_coordinator_gets_more_than_the_limit_signed() {
@@ -56,9 +56,9 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
         let setting: &Setting = &SETTINGS[rule.favour().0];
-        let mut runs = FIRST..FIRST + WITHIN;
+        let mut runs = FIRST..FIRST + DETECTION_RUNS;
         let found = runs.find_map(|seed| Some((seed, World::play(seed, setting, Some(rule)).1?)));
-        let (seed, broken) = found.unwrap_or_else(|| panic!("{rule:?} is not found"));
+        let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule:?} was not detected"));
         show(&format!("limits: {rule:?} is found by run {seed}: {broken}"));
     }
 }
@@ -66,8 +66,8 @@ fn every_broken_rule_of_limits_is_found() {
 /// With all nodes up, any payment up to the remaining limit passes, regardless of earlier payments
 /// and of the key's committee.
 #[test]
-fn whatever_is_left_can_be_paid() {
-    let mut dice = Dice::new(FIRST);
+fn the_remaining_limit_can_be_paid() {
+    let mut dice = SeededRng::new(FIRST);
     let (mut payments, mut divided) = (0, 0);
     for _ in 0..40 {
         let nodes = dice.between(2, 4) as usize;
@@ -79,21 +79,21 @@ fn whatever_is_left_can_be_paid() {
         };
         let committees: Vec<Vec<usize>> = (0..2).map(&mut committee).collect();
         let limit = *dice.pick(&[12, 60, 1_200]);
-        let mut purse = Purse::new(nodes, threshold, &committees, limit);
+        let mut honest_coordinator = HonestCoordinator::new(nodes, threshold, &committees, limit);
         for _ in 0..12 {
             if dice.chance(300) {
-                purse.wait(dice.between(1, 60) * SECOND_MS);
+                honest_coordinator.wait(dice.between(1, 60) * SECOND_MS);
             }
-            let left = purse.left();
+            let left = honest_coordinator.left();
             let key = dice.place(committees.len());
             let too_much = [left[0], left[1] + 1];
-            assert_eq!(purse.pay(key, too_much, &everybody), None, "{too_much:?}");
+            assert_eq!(honest_coordinator.pay(key, too_much, &everybody), None, "{too_much:?}");
             let asked = left.map(|left| match dice.below(3) {
                 0 => left,
                 1 => dice.below(left + 1),
                 _ => dice.below(left / 8 + 1),
             });
-            let paid = purse.pay(key, asked, &everybody);
+            let paid = honest_coordinator.pay(key, asked, &everybody);
             let vouched = paid.unwrap_or_else(|| panic!("{asked:?} of {left:?} did not pass"));
             payments += 1;
             divided += u64::from(vouched);
@@ -104,18 +104,22 @@ fn whatever_is_left_can_be_paid() {
 }
 
 #[test]
-fn who_is_away_takes_its_part_of_the_limit_along() {
+fn offline_nodes_reduce_the_limit_by_their_quota_shares() {
     for nodes in 2..=4 {
         let everybody: Vec<usize> = (0..nodes).collect();
         for threshold in 2..=nodes {
             for up in threshold..=nodes {
                 let committees = [everybody.clone()];
-                let mut purse = Purse::new(nodes, threshold as u16, &committees, LIMIT);
+                let mut honest_coordinator =
+                    HonestCoordinator::new(nodes, threshold as u16, &committees, LIMIT);
                 let most = LIMIT * up as u64 / nodes as u64;
                 let there = &everybody[..up];
-                assert_eq!(purse.pay(0, [most + 1, 0], there), None);
-                assert!(purse.pay(0, [most, 0], there).is_some(), "{most}, {up} of {nodes}");
-                assert_eq!(purse.pay(0, [1, 0], there), None);
+                assert_eq!(honest_coordinator.pay(0, [most + 1, 0], there), None);
+                assert!(
+                    honest_coordinator.pay(0, [most, 0], there).is_some(),
+                    "{most}, {up} of {nodes}"
+                );
+                assert_eq!(honest_coordinator.pay(0, [1, 0], there), None);
             }
         }
     }

@@ -20,19 +20,19 @@ mod bug;
 mod checks;
 mod cluster;
 mod coordinator;
-mod dice;
+mod counters;
 mod disk;
-mod figures;
-mod keeper;
+mod idempotency;
 mod limits;
-mod made;
 mod memo;
-mod names;
+mod misbehaviour;
 mod network;
 mod node;
+mod pregenerated;
+mod quota;
 mod records;
 mod schedule;
-mod treason;
+mod seeded_rng;
 mod treasury;
 mod wire;
 mod world;
@@ -44,7 +44,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use bug::Bug;
-use figures::Figures;
+use counters::Counters;
 use world::World;
 
 /// The first seed; further schedules use consecutive seeds.
@@ -52,9 +52,9 @@ const FIRST: u64 = 1;
 /// The default number of schedules.
 const SCHEDULES: u64 = 300;
 /// Number of schedules within which every broken rule must be detected.
-const WITHIN: u64 = 2_000;
+const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.
-const FOUND: &str = include_str!("seeds.txt");
+const REGRESSION_SEEDS: &str = include_str!("seeds.txt");
 
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -62,18 +62,18 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// Runs one schedule. Returns its counters and the violation, if any.
-fn play(seed: u64, bug: Bug) -> (Figures, Option<String>) {
+fn play(seed: u64, bug: Bug) -> (Counters, Option<String>) {
     let played = catch_unwind(AssertUnwindSafe(|| World::play(seed, bug, false)));
-    let (figures, broken) = played.map_or_else(
-        |_| (Figures::default(), Some("a panic".to_owned())),
-        |report| (report.figures, report.broken),
+    let (counters, broken) = played.map_or_else(
+        |_| (Counters::default(), Some("a panic".to_owned())),
+        |report| (report.counters, report.broken),
     );
     // With a deliberate bug, only the violation expected for that bug counts.
     let is_meant = |broken: &String| {
-        let mut findings = bug.findings().iter();
-        bug == Bug::None || findings.any(|finding| broken.contains(finding))
+        let mut expected_violations = bug.expected_violations().iter();
+        bug == Bug::None || expected_violations.any(|finding| broken.contains(finding))
     };
-    (figures, broken.filter(is_meant))
+    (counters, broken.filter(is_meant))
 }
 
 /// Runs seeds on all cores until one causes a violation, and returns the lowest failing seed.
@@ -103,12 +103,12 @@ fn first_broken(
 }
 
 /// Like [`first_broken`], but also sums the counters of all schedules.
-fn play_all(seeds: &[u64], bug: Bug) -> (Figures, Option<(u64, String)>) {
-    let total = Mutex::new(Figures::default());
+fn play_all(seeds: &[u64], bug: Bug) -> (Counters, Option<(u64, String)>) {
+    let total = Mutex::new(Counters::default());
     let broken = first_broken(seeds, |seed| {
-        let (figures, broken) = play(seed, bug);
+        let (counters, broken) = play(seed, bug);
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-        total.add(&figures);
+        total.add(&counters);
         broken
     });
     let total = total.into_inner();
@@ -159,29 +159,29 @@ fn every_run(test: &str, found: &str, usual: u64, play: impl Fn(u64) -> Report +
 }
 
 /// Asserts that breaking a rule of a smaller model violates an invariant.
-fn is_found(rule: &str, play: impl Fn(u64) -> Report + Sync) {
-    let seeds: Vec<u64> = (FIRST..FIRST + WITHIN).collect();
+fn assert_detected(rule: &str, play: impl Fn(u64) -> Report + Sync) {
+    let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
     let found = first_broken(&seeds, |seed| play(seed).broken);
     let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule} was not detected"));
     show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
 }
 
 #[test]
-fn every_schedule_keeps_every_promise() {
+fn every_schedule_satisfies_the_invariants() {
     if let Some(seed) = number("QUORATE_SIM_SEED") {
         let report = World::play(seed, Bug::None, true);
         report.trace.iter().for_each(|line| show(line));
         assert_eq!(report.broken, None, "seed {seed}");
         return;
     }
-    let seeds = seeds(FOUND, SCHEDULES);
+    let seeds = seeds(REGRESSION_SEEDS, SCHEDULES);
     let begin = Instant::now();
-    let (figures, broken) = play_all(&seeds, Bug::None);
+    let (counters, broken) = play_all(&seeds, Bug::None);
     if let Some((seed, broken)) = broken {
         fail("every_schedule", seed, &broken);
     }
     show(&format!(
-        "simulator: schedules {}, the last with seed {}, seconds {:.0}, {figures}",
+        "simulator: schedules {}, the last with seed {}, seconds {:.0}, {counters}",
         seeds.len(),
         seeds.last().copied().unwrap_or_default(),
         begin.elapsed().as_secs_f64()
@@ -190,12 +190,12 @@ fn every_schedule_keeps_every_promise() {
 
 /// Schedules are deterministic, so a failing seed can be replayed event by event.
 #[test]
-fn a_seed_plays_the_same_schedule_again() {
+fn a_seed_replays_the_same_schedule() {
     for seed in [FIRST, FIRST + 1, FIRST + 2] {
         let (one, other) = (World::play(seed, Bug::None, true), World::play(seed, Bug::None, true));
         assert!(one.trace.len() > 50, "the trace of seed {seed} is too short");
         assert_eq!(one.trace, other.trace, "seed {seed}");
-        assert_eq!(one.figures, other.figures, "seed {seed}");
+        assert_eq!(one.counters, other.counters, "seed {seed}");
     }
 }
 
@@ -205,7 +205,7 @@ fn every_broken_rule_is_found() {
     if number("QUORATE_SIM_SEED").is_some() {
         return;
     }
-    let seeds: Vec<u64> = (FIRST..FIRST + WITHIN).collect();
+    let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
     for bug in Bug::ALL {
         let (_, broken) = play_all(&seeds, bug);
         let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} was not detected"));

@@ -15,13 +15,13 @@ type Memo<T> = RefCell<HashMap<Vec<u8>, T>>;
 type Row = ([u8; 32], bool, Lineage);
 
 /// A request for a reshare, and its digest.
-pub(crate) type Asked = (Request, [u8; 32]);
+pub(crate) type DecodedRequest = (Request, [u8; 32]);
 
 #[derive(Default)]
 struct Memos {
     /// Kept across schedules, because many start with the same keys.
-    born: Memo<Arc<KeyShare>>,
-    requests: Memo<Option<Rc<Asked>>>,
+    generated_share: Memo<Arc<KeyShare>>,
+    requests: Memo<Option<Rc<DecodedRequest>>>,
     certificates: Memo<Result<Certificate, String>>,
     packages: Memo<Option<PublicKeyPackage>>,
     lineages: Memo<Rc<Row>>,
@@ -48,8 +48,10 @@ const MAX_KEPT: usize = 2_000;
 /// Clears the per-schedule caches. Called at the start of each schedule.
 pub(crate) fn forget() {
     MEMOS.with(|memos| {
-        if memos.born.borrow().len() > MAX_KEPT || memos.packages.borrow().len() > MAX_KEPT {
-            memos.born.borrow_mut().clear();
+        if memos.generated_share.borrow().len() > MAX_KEPT
+            || memos.packages.borrow().len() > MAX_KEPT
+        {
+            memos.generated_share.borrow_mut().clear();
             memos.packages.borrow_mut().clear();
         }
         memos.requests.borrow_mut().clear();
@@ -60,7 +62,7 @@ pub(crate) fn forget() {
     });
 }
 
-pub(crate) fn request(bytes: &[u8]) -> Option<Rc<Asked>> {
+pub(crate) fn request(bytes: &[u8]) -> Option<Rc<DecodedRequest>> {
     MEMOS.with(|memos| {
         of(&memos.requests, bytes, || {
             let request = Request::decode(bytes).ok()?;
@@ -97,13 +99,13 @@ pub(crate) fn lineage(row: &[u8]) -> Rc<Row> {
 }
 
 /// Returns the share of a generated key, given its certificate.
-pub(crate) fn born(pending: &[u8], certificate: &[u8]) -> Arc<KeyShare> {
+pub(crate) fn generated_share(pending: &[u8], certificate: &[u8]) -> Arc<KeyShare> {
     let name = [pending, certificate].concat();
     MEMOS.with(|memos| {
-        of(&memos.born, &name, || {
+        of(&memos.generated_share, &name, || {
             let pending = Pending::dangerous_from_bytes(pending).expect("a stored row decodes");
-            let certificate =
-                DkgCertificate::decode(pending.roster(), certificate).expect("a stored row decodes");
+            let certificate = DkgCertificate::decode(pending.roster(), certificate)
+                .expect("a stored row decodes");
             let output = pending.finish(certificate.parts().values());
             Arc::new(output.expect("a certificate of this share").share)
         })

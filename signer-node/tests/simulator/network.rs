@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 use crate::wire::Address;
 
 /// The network fault rates of a schedule, per thousand messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Weather {
+pub(crate) struct NetworkFaults {
     pub(crate) drop: u64,
     pub(crate) duplicate: u64,
     /// Messages delayed by seconds, and so reordered.
@@ -20,7 +20,7 @@ pub(crate) struct Weather {
 /// The current state of the links.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
-    pub(crate) weather: Weather,
+    pub(crate) faults: NetworkFaults,
     /// Parties that can reach only each other.
     island: BTreeSet<Address>,
     /// Individual links that are down, in one direction.
@@ -28,31 +28,31 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn new(weather: Weather) -> Self {
-        Self { weather, ..Self::default() }
+    pub(crate) fn new(faults: NetworkFaults) -> Self {
+        Self { faults, ..Self::default() }
     }
 
     /// Returns the delay in milliseconds of each delivered copy of a message: usually one, possibly
     /// none or two.
-    pub(crate) fn arrivals(&self, from: Address, to: Address, dice: &mut Dice) -> Vec<u64> {
+    pub(crate) fn arrivals(&self, from: Address, to: Address, dice: &mut SeededRng) -> Vec<u64> {
         let is_apart = self.island.contains(&from) != self.island.contains(&to);
-        if is_apart || self.cut.contains(&(from, to)) || dice.chance(self.weather.drop) {
+        if is_apart || self.cut.contains(&(from, to)) || dice.chance(self.faults.drop) {
             return Vec::new();
         }
         let mut arrivals = vec![self.delay(dice)];
-        if dice.chance(self.weather.duplicate) {
+        if dice.chance(self.faults.duplicate) {
             arrivals.push(self.delay(dice));
         }
         arrivals
     }
 
-    fn delay(&self, dice: &mut Dice) -> u64 {
-        if dice.chance(self.weather.delay) { dice.between(300, 6_000) } else { dice.between(1, 30) }
+    fn delay(&self, dice: &mut SeededRng) -> u64 {
+        if dice.chance(self.faults.delay) { dice.between(300, 6_000) } else { dice.between(1, 30) }
     }
 
     /// Changes the links at random. Returns whether a partition was created.
-    pub(crate) fn change(&mut self, nodes: usize, dice: &mut Dice) -> bool {
-        if !dice.chance(self.weather.partition) {
+    pub(crate) fn change(&mut self, nodes: usize, dice: &mut SeededRng) -> bool {
+        if !dice.chance(self.faults.partition) {
             return false;
         }
         let all: Vec<Address> =

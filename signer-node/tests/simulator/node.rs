@@ -34,8 +34,8 @@ use rand_core::SeedableRng as _;
 
 use crate::bug::Bug;
 use crate::cluster::Cluster;
-use crate::disk::{Answer, Change, Disk, Image, Ticket};
-use crate::keeper::Keeper;
+use crate::disk::{Answer, Change, Disk, DiskImage, Ticket};
+use crate::quota::QuotaState;
 use crate::treasury::Treasury;
 use crate::wire::{Address, Body, NewKey, RunKind, RunName};
 
@@ -46,30 +46,30 @@ const PULSE_MS: u64 = 200;
 /// Number of pulses during which a restored node asks its peers for confirmation on every pulse.
 const ASKS: u32 = 30;
 /// Interval between confirmation requests after that.
-pub(crate) const PATIENT_MS: u64 = 30_000;
+pub(crate) const SLOW_RETRY_MS: u64 = 30_000;
 /// Number of silent pulses after which a run resends all its messages.
 const PULSES_TO_REPEAT: u32 = 3;
 /// Maximum number of buffered messages for runs that have not started.
 const MAX_EARLY: usize = 64;
 
 /// An effect that a node requests from the simulation.
-pub(crate) enum Out {
+pub(crate) enum NodeEffect {
     Send(Address, Body),
     /// Wake the node after this many milliseconds.
     Wake(u64),
-    Note(Note),
+    NodeEvent(NodeEvent),
     /// The process exits and is restarted.
     Die,
 }
 
 /// A node event that is reported to the checks.
-pub(crate) enum Note {
+pub(crate) enum NodeEvent {
     /// The node releases a signature share.
     Released(Released),
     /// The node blames other nodes.
     Accused { culprits: Vec<NodeId>, fault: Fault, evidence: Option<Vec<u8>>, members: Vec<usize> },
     /// A line for the trace.
-    Said(String),
+    Trace(String),
 }
 
 /// A released signature share.
@@ -95,16 +95,16 @@ pub(crate) struct Context<'a> {
     pub(crate) treasury: Option<&'a Treasury>,
     /// Digests of approved reshares, with their approval times.
     pub(crate) orders: &'a BTreeMap<[u8; 32], u64>,
-    pub(crate) out: &'a mut Vec<Out>,
+    pub(crate) out: &'a mut Vec<NodeEffect>,
 }
 
 impl Context<'_> {
     pub(super) fn tell(&mut self, body: Body) {
-        self.out.push(Out::Send(Address::Coordinator, body));
+        self.out.push(NodeEffect::Send(Address::Coordinator, body));
     }
 
     pub(super) fn say(&mut self, line: impl Into<String>) {
-        self.out.push(Out::Note(Note::Said(line.into())));
+        self.out.push(NodeEffect::NodeEvent(NodeEvent::Trace(line.into())));
     }
 }
 
@@ -140,7 +140,7 @@ pub(crate) struct Memory {
     ledger: ledger::Ledger,
     released: BTreeSet<Vec<u8>>,
     seen: BTreeMap<[u8; 32], u64>,
-    waiting: BTreeMap<Ticket, Then>,
+    waiting: BTreeMap<Ticket, AfterSync>,
     /// Number of times that peers were asked to confirm restored keys.
     asked: u32,
     /// The time of the next pulse; 0 if none is scheduled.
@@ -207,7 +207,7 @@ struct Run {
 }
 
 /// The action to take when a disk write completes.
-enum Then {
+enum AfterSync {
     Generate(RunName, Box<Held<Effects<DkgOutput>>>),
     Reshare(RunName, Box<Held<Effects<Reshared>>>),
     Certified([u8; 32], Box<Held<Effects<DkgOutput>>>),
@@ -219,9 +219,9 @@ enum Then {
 }
 
 /// The output of a protocol.
-trait Made: Sized {
+trait ProtocolOutput: Sized {
     /// Wraps the effects that wait for a disk write.
-    fn wait(name: RunName, held: Held<Effects<Self>>) -> Then;
+    fn wait(name: RunName, held: Held<Effects<Self>>) -> AfterSync;
     /// Handles the output once it is durable.
     fn arrive(self, node: &mut Node, name: RunName, context: &mut Context<'_>);
 }
@@ -286,22 +286,22 @@ impl Node {
 
     /// Returns the initial quota state. All nodes are quota holders. A node that lost its disk does
     /// not know its reservations in the windows that include the loss.
-    fn keeper(&self) -> Keeper {
+    fn keeper(&self) -> QuotaState {
         let mut keepers = Keepers::default();
         keepers.change(0, (0..self.cluster.nodes.len() as u16).collect());
-        Keeper {
+        QuotaState {
             number: self.place as u16,
             keepers,
-            blind_ms: match self.bug {
+            history_start_ms: match self.bug {
                 Bug::ForgetsWindows | Bug::TrustsBackups => 0,
                 _ => self.lost_ms,
             },
-            ..Keeper::default()
+            ..QuotaState::default()
         }
     }
 
     /// Replaces a lost disk with one that has these contents.
-    pub(crate) fn replace_disk(&mut self, content: Image, now_ms: u64) {
+    pub(crate) fn replace_disk(&mut self, content: DiskImage, now_ms: u64) {
         self.disk.restore(content);
         self.lost_ms = now_ms + self.ahead_ms;
     }
@@ -326,7 +326,7 @@ impl Node {
             Body::Announce(intent) => self.on_announce(&intent, context),
             Body::Prepare { key, digest } => self.on_prepare(key, digest, context),
             Body::Sign(call) => self.on_sign(&call, context),
-            Body::RoomQuery(digest) => self.on_room_query(digest, context),
+            Body::QuotaQuery(digest) => self.on_quota_query(digest, context),
             Body::Vouch(call) => self.on_vouch(&call, context),
             Body::Reshare(call) => self.on_reshare(&call, context),
             Body::ReshareParts { key, sharing, parts } => {
@@ -365,15 +365,15 @@ impl Node {
                 continue;
             };
             match then {
-                Then::Nothing => {}
-                Then::Generate(run, held) => match released(answer, *held) {
+                AfterSync::Nothing => {}
+                AfterSync::Generate(run, held) => match released(answer, *held) {
                     Ok(effects) => {
                         self.report_part(&run.request, context);
                         self.carry_out(run, effects, context);
                     }
                     Err(why) => self.give_up(run, why, context),
                 },
-                Then::Reshare(run, held) => match released(answer, *held) {
+                AfterSync::Reshare(run, held) => match released(answer, *held) {
                     // A higher sharing has become active meanwhile: the prepared share is gone, so
                     // its messages are not sent.
                     Ok(effects) if effects.output.is_none() && self.is_over(&run) => {
@@ -381,23 +381,25 @@ impl Node {
                     }
                     Ok(effects) => self.carry_out(run, effects, context),
                     // The lineage in memory is ahead of the disk: restart and reload it.
-                    Err(_) => context.out.push(Out::Die),
+                    Err(_) => context.out.push(NodeEffect::Die),
                 },
-                Then::Moved(held) => match released(answer, *held).map(|effects| effects.output) {
-                    Ok(Some(key)) => self.take_over(key, context),
-                    _ => context.out.push(Out::Die),
-                },
-                Then::Certified(request, held) => {
+                AfterSync::Moved(held) => {
+                    match released(answer, *held).map(|effects| effects.output) {
+                        Ok(Some(key)) => self.use_active_share(key, context),
+                        _ => context.out.push(NodeEffect::Die),
+                    }
+                }
+                AfterSync::Certified(request, held) => {
                     if let Ok(effects) = released(answer, *held) {
                         self.activate(request, effects.output, context);
                     }
                 }
-                Then::Tell(body) => {
+                AfterSync::Tell(body) => {
                     if matches!(answer, Answer::Durable(_)) {
                         context.tell(*body);
                     }
                 }
-                Then::Release(waiting, held) => {
+                AfterSync::Release(waiting, held) => {
                     self.on_debited(waiting, released(answer, *held), context);
                 }
             }
@@ -458,10 +460,10 @@ impl Node {
         let is_busy = !memory.runs.is_empty() || memory.is_catching_up();
         if is_busy {
             let is_patient = memory.runs.is_empty() && memory.asked >= ASKS;
-            let pause = if is_patient { PATIENT_MS } else { PULSE_MS };
+            let pause = if is_patient { SLOW_RETRY_MS } else { PULSE_MS };
             if memory.wakes_ms == 0 || now + pause < memory.wakes_ms {
                 memory.wakes_ms = now + pause;
-                context.out.push(Out::Wake(pause));
+                context.out.push(NodeEffect::Wake(pause));
             }
         }
     }
@@ -470,7 +472,7 @@ impl Node {
         &mut self,
         changes: Vec<Change>,
         write: Option<quorate_core::session::Write>,
-        then: Then,
+        then: AfterSync,
     ) {
         let ticket = self.disk.submit(changes, write);
         self.memory().waiting.insert(ticket, then);
@@ -595,7 +597,7 @@ impl Node {
 
     fn accuse(&self, error: &Error, members: &[usize], context: &mut Context<'_>) {
         if let Error::Aborted(abort) = error {
-            context.out.push(Out::Note(Note::Accused {
+            context.out.push(NodeEffect::NodeEvent(NodeEvent::Accused {
                 culprits: error.culprits(),
                 fault: abort.fault.clone(),
                 evidence: abort.evidence.as_ref().map(quorate_core::evidence::Evidence::encode),
@@ -620,7 +622,7 @@ fn post(
     };
     for to in receivers.into_iter().filter(|to| cluster.nodes[*to] != me) {
         let body = Body::Peer { run, envelope: outbound.bytes.clone() };
-        context.out.push(Out::Send(Address::Node(to), body));
+        context.out.push(NodeEffect::Send(Address::Node(to), body));
     }
 }
 

@@ -3,8 +3,8 @@
 mod checks;
 mod end;
 mod facts;
+mod governors;
 mod node;
-mod people;
 mod rule;
 mod world;
 
@@ -25,7 +25,7 @@ const SKEW_MS: u64 = 10 * MINUTE_MS;
 const RUNS: u64 = 8;
 
 #[test]
-fn what_people_decide_holds_at_every_node() {
+fn governance_actions_hold_at_every_node() {
     let found = include_str!("records/seeds.txt");
     crate::every_run("governance_actions_hold", found, RUNS, |seed| World::play(seed, None));
 }
@@ -33,6 +33,6 @@ fn what_people_decide_holds_at_every_node() {
 #[test]
 fn every_broken_rule_of_records_is_found() {
     for rule in Rule::ALL {
-        crate::is_found(&format!("{rule:?}"), |seed| World::play(seed, Some(rule)));
+        crate::assert_detected(&format!("{rule:?}"), |seed| World::play(seed, Some(rule)));
     }
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use quorate_core::id::Purpose;
 
-use crate::dice::Dice;
-use crate::network::Weather;
-use crate::treasury::Merit;
+use crate::network::NetworkFaults;
+use crate::seeded_rng::SeededRng;
+use crate::treasury::RequestKind;
 
 /// One operation of a schedule.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wish {
+pub(crate) enum Operation {
     /// A signature.
-    Sign(Merit),
+    Sign(RequestKind),
     /// Several small payments at the same time.
     Burst(u64),
     /// New shares for the same committee.
@@ -38,21 +38,21 @@ pub(crate) struct Schedule {
     pub(crate) members: Vec<usize>,
     /// The key exists from the start.
     pub(crate) has_key: bool,
-    pub(crate) weather: Weather,
+    pub(crate) faults: NetworkFaults,
     /// Crashes per thousand writes.
     pub(crate) crashes: u64,
     /// Crashes at any other moment, per ten thousand events.
-    pub(crate) accidents: u64,
+    pub(crate) random_crashes: u64,
     /// Disks that fill up or are freed, per thousand fault ticks.
     pub(crate) full_disks: u64,
     /// Malicious nodes.
-    pub(crate) traitors: BTreeSet<usize>,
-    pub(crate) evil_coordinator: bool,
-    pub(crate) wishes: Vec<Wish>,
+    pub(crate) malicious: BTreeSet<usize>,
+    pub(crate) malicious_coordinator: bool,
+    pub(crate) operations: Vec<Operation>,
 }
 
 impl Schedule {
-    pub(crate) fn draw(dice: &mut Dice) -> Self {
+    pub(crate) fn draw(dice: &mut SeededRng) -> Self {
         let purpose = *dice.pick(&[Purpose::Ed25519, Purpose::Ed25519, Purpose::Bip340]);
         let shapes: [(u16, usize); 7] = [(2, 3), (2, 3), (2, 3), (2, 2), (2, 4), (3, 4), (3, 5)];
         let (threshold, parties) = *dice.pick(&shapes);
@@ -61,50 +61,50 @@ impl Schedule {
         let has_key = dice.chance(700);
         let members = if has_key { (0..parties).collect() } else { dice.some(&all, parties) };
         let calm = dice.chance(100);
-        let level = |dice: &mut Dice, most: u64| if calm { 0 } else { dice.below(most + 1) };
-        let weather = Weather {
+        let level = |dice: &mut SeededRng, most: u64| if calm { 0 } else { dice.below(most + 1) };
+        let faults = NetworkFaults {
             drop: level(dice, 120),
             duplicate: level(dice, 150),
             delay: level(dice, 80),
             partition: level(dice, 300),
         };
-        let mut traitors = BTreeSet::new();
+        let mut malicious = BTreeSet::new();
         if dice.chance(200) && parties > usize::from(threshold) {
             let most = usize::from(threshold - 1).min(parties - usize::from(threshold));
             let count = 1 + dice.place(most);
-            traitors.extend(dice.some(&members, count));
+            malicious.extend(dice.some(&members, count));
         }
         // Most schedules are short; some are long.
         let length = if dice.chance(850) { dice.between(1, 3) } else { dice.between(4, 8) };
-        let wishes = (0..length).map(|_| Wish::draw(dice)).collect();
+        let operations = (0..length).map(|_| Operation::draw(dice)).collect();
         Self {
             purpose,
             nodes,
             threshold,
             members,
             has_key,
-            weather,
+            faults,
             crashes: level(dice, 80),
-            accidents: level(dice, 20),
+            random_crashes: level(dice, 20),
             full_disks: if dice.chance(100) { 100 } else { 0 },
-            traitors,
-            evil_coordinator: dice.chance(200),
-            wishes,
+            malicious,
+            malicious_coordinator: dice.chance(200),
+            operations,
         }
     }
 }
 
-impl Wish {
-    fn draw(dice: &mut Dice) -> Self {
-        let merits = [
-            Merit::Small,
-            Merit::Small,
-            Merit::Approved,
-            Merit::Unapproved,
-            Merit::TooLarge,
-            Merit::Stranger,
-            Merit::Forged,
-            Merit::Expired,
+impl Operation {
+    fn draw(dice: &mut SeededRng) -> Self {
+        let kinds = [
+            RequestKind::Small,
+            RequestKind::Small,
+            RequestKind::Approved,
+            RequestKind::Unapproved,
+            RequestKind::TooLarge,
+            RequestKind::UnlistedAddress,
+            RequestKind::Forged,
+            RequestKind::Expired,
         ];
         let shapes: [(usize, u16); 7] = [(2, 2), (3, 2), (3, 2), (3, 3), (4, 2), (4, 3), (5, 3)];
         match dice.below(20) {
@@ -118,7 +118,7 @@ impl Wish {
             13 => Self::LoseDisk,
             14 => Self::BackUp,
             15 | 16 => Self::Restore,
-            _ => Self::Sign(*dice.pick(&merits)),
+            _ => Self::Sign(*dice.pick(&kinds)),
         }
     }
 }

@@ -19,7 +19,7 @@ use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// The start time of every schedule: 2026-12-01T00:00:00Z.
 pub(crate) const NOW: u64 = 1_796_083_200_000;
@@ -76,7 +76,7 @@ pub(crate) struct Treasury {
 
 /// Chain parameters for a key purpose: name, allowed and unlisted destinations, units per coin, and
 /// allowed fee.
-struct Coin {
+struct ChainParams {
     chain: &'static str,
     friend: String,
     stranger: String,
@@ -84,7 +84,7 @@ struct Coin {
     fee: u64,
 }
 
-impl Coin {
+impl ChainParams {
     fn of(purpose: Purpose) -> Self {
         match purpose {
             Purpose::Ecdsa | Purpose::EcdsaRaw => Self {
@@ -96,8 +96,8 @@ impl Coin {
             },
             Purpose::Bip340 => Self {
                 chain: "bitcoin:regtest",
-                friend: bitcoin_place(9).to_string(),
-                stranger: bitcoin_place(8).to_string(),
+                friend: bitcoin_address(9).to_string(),
+                stranger: bitcoin_address(8).to_string(),
                 unit: COIN,
                 fee: 5_000,
             },
@@ -115,7 +115,7 @@ impl Coin {
 /// The kind of a request, which determines whether an honest node may ever release a signature
 /// share for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Merit {
+pub(crate) enum RequestKind {
     /// A payment that a service may request without approvals.
     Small,
     /// A payment with the approvals that it needs.
@@ -125,14 +125,14 @@ pub(crate) enum Merit {
     /// A payment above the per-transaction limit.
     TooLarge,
     /// A payment to an address that is not on the allowlist.
-    Stranger,
+    UnlistedAddress,
     /// A request that its claimed initiator did not sign.
     Forged,
     /// A request that expired before it was submitted.
     Expired,
 }
 
-impl Merit {
+impl RequestKind {
     pub(crate) const fn may_be_signed(self) -> bool {
         matches!(self, Self::Small | Self::Approved)
     }
@@ -143,7 +143,7 @@ impl Merit {
 pub(crate) struct Request {
     pub(crate) intent: SignedIntent,
     pub(crate) approvals: Vec<SignedStatement>,
-    pub(crate) merit: Merit,
+    pub(crate) kind: RequestKind,
     /// The public package of the key's first sharing.
     pub(crate) package: PublicKeyPackage,
     /// The total outflow, fee included.
@@ -176,24 +176,27 @@ impl Treasury {
         package: &PublicKeyPackage,
         now_ms: u64,
         number: u64,
-        merit: Merit,
-        dice: &mut Dice,
+        kind: RequestKind,
+        dice: &mut SeededRng,
     ) -> Request {
-        let coin = Coin::of(package.purpose());
-        let coins = match merit {
-            Merit::Small | Merit::Stranger | Merit::Forged | Merit::Expired => dice.between(1, 4),
-            Merit::Approved | Merit::Unapproved => dice.between(6, 10),
-            Merit::TooLarge => dice.between(13, 25),
+        let coin = ChainParams::of(package.purpose());
+        let coins = match kind {
+            RequestKind::Small
+            | RequestKind::UnlistedAddress
+            | RequestKind::Forged
+            | RequestKind::Expired => dice.between(1, 4),
+            RequestKind::Approved | RequestKind::Unapproved => dice.between(6, 10),
+            RequestKind::TooLarge => dice.between(13, 25),
         };
         let amount = coins * coin.unit;
-        let stranger = merit == Merit::Stranger;
+        let stranger = kind == RequestKind::UnlistedAddress;
         let raw_tx = match package.purpose() {
             Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, stranger),
             Purpose::Bip340 => bitcoin(package, number, amount, coin.fee, stranger),
             Purpose::Ed25519 => solana(package, number, amount, stranger),
         };
-        let (created_ms, expires_ms) = match merit {
-            Merit::Expired => (now_ms - 2 * LIFETIME, now_ms - LIFETIME),
+        let (created_ms, expires_ms) = match kind {
+            RequestKind::Expired => (now_ms - 2 * LIFETIME, now_ms - LIFETIME),
             _ => (now_ms, now_ms + LIFETIME),
         };
         let intent = Intent {
@@ -208,16 +211,16 @@ impl Treasury {
             expires_ms,
             note: String::new(),
         };
-        let signer = if merit == Merit::Forged { "svc:other" } else { "svc:payout" };
+        let signer = if kind == RequestKind::Forged { "svc:other" } else { "svc:payout" };
         let intent = SignedIntent::sign(intent, &key(signer)).unwrap();
-        let voters: &[&str] = match merit {
-            Merit::Approved => &["alice", "bob"],
-            Merit::Unapproved => &["bob"],
+        let voters: &[&str] = match kind {
+            RequestKind::Approved => &["alice", "bob"],
+            RequestKind::Unapproved => &["bob"],
             _ => &[],
         };
         let approvals =
             voters.iter().map(|name| self.approve(package, &intent, name, now_ms)).collect();
-        Request { intent, approvals, merit, package: package.clone(), amount: amount + coin.fee }
+        Request { intent, approvals, kind, package: package.clone(), amount: amount + coin.fee }
     }
 
     fn approve(
@@ -298,7 +301,7 @@ fn cluster() -> ClusterFile {
 
 fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
     let public = |name: &str| hex::encode(key(name).verifying_key().to_bytes());
-    let coin = Coin::of(purpose);
+    let coin = ChainParams::of(purpose);
     let mut text = "schema = 1\npolicy_id = \"treasury\"\nversion = 1\ncluster_id = \"c-01\"\nnot_before = \"2026-11-01T00:00:00Z\"\n".to_owned();
     let (_, rules) = rules.split_once("[[rule]]").unwrap();
     text.push_str(GOVERNANCE);
@@ -340,7 +343,7 @@ fn solana(package: &PublicKeyPackage, number: u64, amount: u64, stranger: bool) 
     build::transfer(from, to, amount, recent, Version::V0).unwrap()
 }
 
-fn bitcoin_place(number: u8) -> Address {
+fn bitcoin_address(number: u8) -> Address {
     let script = BitcoinScript::P2wpkh([number; 20]);
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
@@ -364,7 +367,7 @@ fn bitcoin(
     let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
     let mut name = [1; 32];
     name[..8].copy_from_slice(&number.to_be_bytes());
-    let to = script(&bitcoin_place(if stranger { 8 } else { 9 }));
+    let to = script(&bitcoin_address(if stranger { 8 } else { 9 }));
     [
         b"psbt\xff".to_vec(),
         field(2, &2_u32.to_le_bytes()),

@@ -63,7 +63,7 @@ pub(crate) struct SignCall {
 
 /// A request to reserve part of a payment, so that others can sign it.
 #[derive(Clone, Debug)]
-pub(crate) struct VouchCall {
+pub(crate) struct ReserveCall {
     /// The key's public package, for nodes without a share.
     pub(crate) package: Vec<u8>,
     pub(crate) intent: SignedIntent,
@@ -90,9 +90,9 @@ pub(crate) enum Body {
     /// To a node: produce a signature share.
     Sign(Box<SignCall>),
     /// To a node: report the remaining quota for this request.
-    RoomQuery([u8; 32]),
+    QuotaQuery([u8; 32]),
     /// To a node: reserve part of this request and return a proof.
-    Vouch(Box<VouchCall>),
+    Vouch(Box<ReserveCall>),
 
     /// To a node: take part in a reshare.
     Reshare(Box<ReshareCall>),
@@ -129,7 +129,7 @@ pub(crate) enum Body {
         /// Retrying will not help.
         is_final: bool,
         /// This node has insufficient quota for its part.
-        lacks_room: bool,
+        lacks_quota: bool,
     },
     /// To the coordinator: the remaining quota for a request.
     Room { digest: [u8; 32], room: Part },
@@ -163,7 +163,7 @@ impl Body {
             Self::Sign(call) => {
                 format!("sign {} attempt {}", short(&call.intent.digest()), call.attempt)
             }
-            Self::RoomQuery(digest) => format!("query quota for {}", short(digest)),
+            Self::QuotaQuery(digest) => format!("query quota for {}", short(digest)),
             Self::Vouch(call) => {
                 let digest = call.intent.digest();
                 format!("reserve {} of {}", call.part, short(&digest))

@@ -6,20 +6,20 @@ use std::rc::Rc;
 use quorate_core::id::KeyId;
 
 use crate::bug::Bug;
-use crate::checks::{Broken, Checks};
+use crate::checks::{Checks, Violation};
 use crate::cluster::Cluster;
 use crate::coordinator::reshare::Change;
 use crate::coordinator::{self, Coordinator, Outcome, Task};
-use crate::dice::Dice;
-use crate::disk::Image;
-use crate::figures::Figures;
-use crate::made;
+use crate::counters::Counters;
+use crate::disk::DiskImage;
 use crate::memo;
-use crate::network::{Network, Weather};
-use crate::node::{self, Node, Note, Out};
-use crate::schedule::{Schedule, Wish};
-use crate::treason::Treason;
-use crate::treasury::{Merit, NOW, Treasury};
+use crate::misbehaviour::Misbehaviour;
+use crate::network::{Network, NetworkFaults};
+use crate::node::{self, Node, NodeEffect, NodeEvent};
+use crate::pregenerated;
+use crate::schedule::{Operation, Schedule};
+use crate::seeded_rng::SeededRng;
+use crate::treasury::{NOW, RequestKind, Treasury};
 use crate::wire::{Address, Body, NewKey, short};
 
 /// Time that a schedule waits for an operation.
@@ -27,7 +27,7 @@ const PATIENCE_MS: u64 = 30_000;
 /// Time allowed for all work to complete after faults stop.
 const REST_MS: u64 = 120_000;
 /// Time within which a restored node has asked its peers at least once.
-const ASK_AGAIN_MS: u64 = 2 * node::PATIENT_MS;
+const ASK_AGAIN_MS: u64 = 2 * node::SLOW_RETRY_MS;
 /// Maximum number of events in one schedule.
 const MAX_EVENTS: u64 = 60_000;
 
@@ -42,12 +42,12 @@ enum Event {
     Pulse(usize, u64),
     CoordinatorPulse(u64),
     Restart(Address),
-    Weather,
+    NetworkFaults,
 }
 
 /// The planned outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum WriteOutcome {
     Synced,
     /// The node crashes after the sync, before acting on it.
     Crash,
@@ -55,22 +55,22 @@ enum Fate {
 
 /// The result of a schedule.
 pub(crate) struct Report {
-    pub(crate) figures: Figures,
-    pub(crate) broken: Option<Broken>,
+    pub(crate) counters: Counters,
+    pub(crate) broken: Option<Violation>,
     pub(crate) trace: Vec<String>,
 }
 
 pub(crate) struct World {
     schedule: Schedule,
     cluster: Rc<Cluster>,
-    dice: Dice,
+    dice: SeededRng,
     now_ms: u64,
     queue: BTreeMap<(u64, u64), Event>,
     sequence: u64,
     nodes: Vec<Node>,
     lives: Vec<u64>,
-    fates: Vec<Fate>,
-    treasons: BTreeMap<usize, Treason>,
+    fates: Vec<WriteOutcome>,
+    misbehaviours: BTreeMap<usize, Misbehaviour>,
     coordinator: Coordinator,
     coordinator_life: u64,
     coordinator_is_up: bool,
@@ -78,7 +78,7 @@ pub(crate) struct World {
     treasury: Option<(KeyId, Rc<Treasury>)>,
     /// Approved reshares, with their approval times.
     orders: BTreeMap<[u8; 32], u64>,
-    backups: BTreeMap<usize, Image>,
+    backups: BTreeMap<usize, DiskImage>,
     checks: Checks,
     requests: u64,
     trace: Option<Vec<String>>,
@@ -93,31 +93,31 @@ impl World {
         if let Some(broken) = &broken {
             world.note(|| format!("VIOLATION: {broken}"));
         }
-        Report { figures: world.checks.figures, broken, trace: world.trace.unwrap_or_default() }
+        Report { counters: world.checks.counters, broken, trace: world.trace.unwrap_or_default() }
     }
 
     fn new(seed: u64, bug: Bug, wants_trace: bool) -> Self {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let mut schedule = Schedule::draw(&mut dice);
         bug.favour(&mut schedule);
         let made = schedule.has_key.then(|| {
-            made::key(schedule.purpose, schedule.threshold, schedule.members.len() as u16)
+            pregenerated::key(schedule.purpose, schedule.threshold, schedule.members.len() as u16)
         });
         let first = made.as_ref().map_or(&[][..], |made| &made.identities);
         let cluster = Rc::new(Cluster::new(first, (schedule.threshold, schedule.nodes), &mut dice));
         let nodes: Vec<Node> = (0..schedule.nodes)
             .map(|place| Node::new(place, &cluster, dice.below(60_000), bug))
             .collect();
-        let treasons = schedule.traitors.iter().map(|node| (*node, Treason::default()));
+        let misbehaviours = schedule.malicious.iter().map(|node| (*node, Misbehaviour::default()));
         let checks = Checks::new(&cluster, &schedule, dice.fork());
         let mut world = Self {
-            treasons: treasons.collect(),
-            coordinator: Coordinator::new(&cluster, schedule.evil_coordinator),
+            misbehaviours: misbehaviours.collect(),
+            coordinator: Coordinator::new(&cluster, schedule.malicious_coordinator),
             coordinator_life: 0,
             coordinator_is_up: true,
-            network: Network::new(schedule.weather),
+            network: Network::new(schedule.faults),
             lives: vec![0; nodes.len()],
-            fates: vec![Fate::Synced; nodes.len()],
+            fates: vec![WriteOutcome::Synced; nodes.len()],
             nodes,
             now_ms: NOW,
             queue: BTreeMap::new(),
@@ -146,11 +146,11 @@ impl World {
             world.start(node);
         }
         world.after(1, Event::CoordinatorPulse(0));
-        world.after(50, Event::Weather);
+        world.after(50, Event::NetworkFaults);
         world
     }
 
-    fn run(&mut self) -> Result<(), Broken> {
+    fn run(&mut self) -> Result<(), Violation> {
         if !self.schedule.has_key {
             let order = NewKey {
                 request: [0; 32],
@@ -160,30 +160,32 @@ impl World {
                 members: self.schedule.members.clone(),
             };
             self.coordinator.begin(Task::MakeKey(order));
-            self.go_on(PATIENCE_MS)?;
+            self.run_until_idle(PATIENCE_MS)?;
         }
         // Careful operators back up a new key at once.
         if self.dice.chance(500) {
             (0..self.nodes.len()).for_each(|node| self.back_up(node));
         }
-        let wishes = self.schedule.wishes.clone();
-        for wish in wishes.into_iter().filter(|_| self.treasury.is_some()).collect::<Vec<_>>() {
-            self.grant(wish)?;
+        let operations = self.schedule.operations.clone();
+        for operation in
+            operations.into_iter().filter(|_| self.treasury.is_some()).collect::<Vec<_>>()
+        {
+            self.perform(operation)?;
         }
         self.rest()
     }
 
     /// Stops all faults and checks liveness: all started work must complete, and the key must sign.
-    fn rest(&mut self) -> Result<(), Broken> {
+    fn rest(&mut self) -> Result<(), Violation> {
         self.note(|| "all faults stop".to_owned());
-        self.network.weather = Weather::default();
+        self.network.faults = NetworkFaults::default();
         self.network.heal();
-        self.coordinator.reform();
-        (self.schedule.crashes, self.schedule.accidents, self.schedule.full_disks) = (0, 0, 0);
+        self.coordinator.become_honest();
+        (self.schedule.crashes, self.schedule.random_crashes, self.schedule.full_disks) = (0, 0, 0);
         for node in &mut self.nodes {
             node.disk.full = false;
         }
-        self.go_on(REST_MS)?;
+        self.run_until_idle(REST_MS)?;
         let deadline = self.now_ms + REST_MS;
         while !self.coordinator.is_settled(self.checks.lost()) && self.now_ms < deadline {
             self.step()?;
@@ -200,22 +202,22 @@ impl World {
         // Let all earlier payments leave the window.
         self.pass(2 * 3_600_000)?;
         let has_key = self.treasury.is_some();
-        if !has_key && self.schedule.traitors.is_empty() {
+        if !has_key && self.schedule.malicious.is_empty() {
             return Err("key generation fails without faults or malicious nodes".to_owned());
         }
         let able = self.coordinator.active().is_some_and(|active| self.checks.may_sign(active));
         if has_key && able {
-            let before = self.checks.figures.signatures;
-            self.ask(Merit::Small);
-            self.go_on(REST_MS)?;
-            if self.checks.figures.signatures == before {
+            let before = self.checks.counters.signatures;
+            self.ask(RequestKind::Small);
+            self.run_until_idle(REST_MS)?;
+            if self.checks.counters.signatures == before {
                 return Err("signing fails without faults".to_owned());
             }
-            if self.schedule.traitors.is_empty() && self.dice.chance(300) {
-                let before = self.checks.figures.refreshes;
-                self.grant(Wish::Refresh)?;
-                self.go_on(REST_MS)?;
-                if self.checks.figures.refreshes == before {
+            if self.schedule.malicious.is_empty() && self.dice.chance(300) {
+                let before = self.checks.counters.refreshes;
+                self.perform(Operation::Refresh)?;
+                self.run_until_idle(REST_MS)?;
+                if self.checks.counters.refreshes == before {
                     return Err("refresh fails without faults".to_owned());
                 }
             }
@@ -223,21 +225,21 @@ impl World {
         Ok(())
     }
 
-    fn grant(&mut self, wish: Wish) -> Result<(), Broken> {
-        self.note(|| format!("{wish:?}"));
-        match wish {
-            Wish::Refresh => {
+    fn perform(&mut self, operation: Operation) -> Result<(), Violation> {
+        self.note(|| format!("{operation:?}"));
+        match operation {
+            Operation::Refresh => {
                 if let Some(active) = self.coordinator.active() {
                     let members = self.cluster.members_of(active);
                     let threshold = active.params().threshold();
                     self.reshare(members, threshold);
                 }
             }
-            Wish::Reshare(count, threshold) => {
+            Operation::Reshare(count, threshold) => {
                 let all: Vec<usize> = (0..self.nodes.len()).collect();
                 let members = self.dice.some(&all, count);
                 let honest =
-                    members.iter().filter(|node| !self.schedule.traitors.contains(node)).count();
+                    members.iter().filter(|node| !self.schedule.malicious.contains(node)).count();
                 let liars = members.len() - honest;
                 // Committees with more malicious members than they tolerate are out of scope.
                 if honest >= usize::from(threshold)
@@ -247,30 +249,30 @@ impl World {
                     self.reshare(members, threshold);
                 }
             }
-            Wish::LoseDisk => {
+            Operation::LoseDisk => {
                 let node = self.dice.place(self.nodes.len());
-                self.lose_disk(node, Image::default())?;
+                self.lose_disk(node, DiskImage::default())?;
             }
-            Wish::BackUp => {
+            Operation::BackUp => {
                 let node = self.dice.place(self.nodes.len());
                 self.back_up(node);
             }
-            Wish::Restore => {
+            Operation::Restore => {
                 let node = self.dice.place(self.nodes.len());
                 if !self.backups.contains_key(&node) {
                     self.back_up(node);
                 }
                 let image = self.backups[&node].clone();
                 self.lose_disk(node, image)?;
-                self.ask(Merit::Small);
+                self.ask(RequestKind::Small);
             }
-            Wish::Wait(ms) => return self.pass(ms),
-            Wish::Sign(merit) => self.ask(merit),
-            Wish::Burst(count) => (0..count).for_each(|_| self.ask(Merit::Small)),
+            Operation::Wait(ms) => return self.pass(ms),
+            Operation::Sign(kind) => self.ask(kind),
+            Operation::Burst(count) => (0..count).for_each(|_| self.ask(RequestKind::Small)),
         }
         // The next operation often overlaps this one.
         let patience = if self.dice.chance(400) { self.dice.below(500) } else { PATIENCE_MS };
-        self.go_on(patience)
+        self.run_until_idle(patience)
     }
 
     fn reshare(&mut self, members: Vec<usize>, threshold: u16) {
@@ -282,16 +284,16 @@ impl World {
     }
 
     /// Loses a disk, unless the key could not survive that.
-    fn lose_disk(&mut self, node: usize, instead: Image) -> Result<(), Broken> {
-        let disks: Vec<&Image> = self.nodes.iter().map(|node| node.disk.synced()).collect();
+    fn lose_disk(&mut self, node: usize, instead: DiskImage) -> Result<(), Violation> {
+        let disks: Vec<&DiskImage> = self.nodes.iter().map(|node| node.disk.synced()).collect();
         if !self.checks.may_lose(node, &disks) {
             return Ok(());
         }
-        if instead == Image::default() {
-            self.checks.figures.lost_disks += 1;
+        if instead == DiskImage::default() {
+            self.checks.counters.lost_disks += 1;
             self.note(|| format!("node {node} loses its disk"));
         } else {
-            self.checks.figures.restores += 1;
+            self.checks.counters.restores += 1;
             self.note(|| format!("node {node} is restored from its backup"));
         }
         self.crash(node)?;
@@ -311,21 +313,21 @@ impl World {
         self.backups.insert(node, image);
     }
 
-    fn ask(&mut self, merit: Merit) {
+    fn ask(&mut self, kind: RequestKind) {
         let Some((_, treasury)) = self.treasury.clone() else {
             return;
         };
         let package = self.coordinator.first_key().expect("a key with a policy");
         self.requests += 1;
         let number = self.requests;
-        let request = treasury.request(package, self.now_ms, number, merit, &mut self.dice);
+        let request = treasury.request(package, self.now_ms, number, kind, &mut self.dice);
         self.checks.on_request(&request);
-        self.note(|| format!("submitted {}, {merit:?}", short(&request.intent.digest())));
+        self.note(|| format!("submitted {}, {kind:?}", short(&request.intent.digest())));
         self.coordinator.begin(Task::Sign(Box::new(request)));
     }
 
     /// Runs until the coordinator is idle or the time limit is reached.
-    fn go_on(&mut self, patience_ms: u64) -> Result<(), Broken> {
+    fn run_until_idle(&mut self, patience_ms: u64) -> Result<(), Violation> {
         let deadline = self.now_ms + patience_ms;
         while !self.coordinator.is_idle() && self.now_ms < deadline {
             self.step()?;
@@ -334,7 +336,7 @@ impl World {
     }
 
     /// Advances time.
-    fn pass(&mut self, ms: u64) -> Result<(), Broken> {
+    fn pass(&mut self, ms: u64) -> Result<(), Violation> {
         let deadline = self.now_ms + ms;
         // Long waits skip their pulses.
         while self
@@ -354,19 +356,19 @@ impl World {
     /// Returns whether only idle timer events are queued.
     fn is_quiet(&self) -> bool {
         self.queue.values().all(|event| match event {
-            Event::Weather | Event::CoordinatorPulse(_) => true,
+            Event::NetworkFaults | Event::CoordinatorPulse(_) => true,
             Event::Pulse(node, _) => !self.nodes[*node].has_runs(),
             _ => false,
         })
     }
 
-    fn step(&mut self) -> Result<(), Broken> {
+    fn step(&mut self) -> Result<(), Violation> {
         let Some(((at, _), event)) = self.queue.pop_first() else {
             return Err("the event queue is empty".to_owned());
         };
         self.now_ms = self.now_ms.max(at);
-        self.checks.figures.steps += 1;
-        if self.checks.figures.steps > MAX_EVENTS {
+        self.checks.counters.steps += 1;
+        if self.checks.counters.steps > MAX_EVENTS {
             return Err("the schedule exceeded the event limit".to_owned());
         }
         match event {
@@ -388,19 +390,19 @@ impl World {
                 self.after(1, Event::CoordinatorPulse(self.coordinator_life));
             }
             Event::Restart(Address::Node(node)) => self.start(node),
-            Event::Weather => self.weather(),
+            Event::NetworkFaults => self.faults(),
         }
-        if self.dice.below(10_000) < self.schedule.accidents {
+        if self.dice.below(10_000) < self.schedule.random_crashes {
             match self.dice.place(self.nodes.len() + 1).checked_sub(1) {
                 Some(node) => self.crash(node)?,
                 None => self.crash_coordinator(),
             }
         }
-        let disks: Vec<&Image> = self.nodes.iter().map(|node| node.disk.synced()).collect();
+        let disks: Vec<&DiskImage> = self.nodes.iter().map(|node| node.disk.synced()).collect();
         self.checks.check_keys(&disks)
     }
 
-    fn deliver(&mut self, from: Address, to: Address, body: Body) -> Result<(), Broken> {
+    fn deliver(&mut self, from: Address, to: Address, body: Body) -> Result<(), Violation> {
         match to {
             Address::Node(node) if self.nodes[node].memory.is_some() => {
                 self.note(|| format!("{from:?} -> {to:?}: {}", body.label()));
@@ -412,26 +414,26 @@ impl World {
                     return Ok(());
                 };
                 if matches!(body, Body::Refused { .. }) {
-                    self.checks.figures.refusals += 1;
+                    self.checks.counters.refusals += 1;
                 }
                 self.with_coordinator(|coordinator, context| {
                     coordinator.receive(from, body, context);
                 })
             }
             _ => {
-                self.checks.figures.drops += 1;
+                self.checks.counters.drops += 1;
                 Ok(())
             }
         }
     }
 
-    fn synced(&mut self, node: usize, life: u64) -> Result<(), Broken> {
+    fn synced(&mut self, node: usize, life: u64) -> Result<(), Violation> {
         if self.lives[node] != life {
             return Ok(());
         }
         let done = self.nodes[node].disk.sync();
         self.checks.on_disk(node, self.nodes[node].disk.synced())?;
-        if self.fates[node] == Fate::Crash {
+        if self.fates[node] == WriteOutcome::Crash {
             self.note(|| format!("node {node} crashes after a write"));
             return self.crash(node);
         }
@@ -442,7 +444,7 @@ impl World {
         &mut self,
         place: usize,
         act: impl FnOnce(&mut Node, &mut node::Context<'_>),
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let mut out = Vec::new();
         let mut context = node::Context {
             now_ms: self.now_ms,
@@ -453,14 +455,14 @@ impl World {
         act(&mut self.nodes[place], &mut context);
         for effect in out {
             match effect {
-                Out::Die => {
+                NodeEffect::Die => {
                     self.note(|| format!("node {place} exits to restart"));
                     return self.crash(place);
                 }
-                Out::Send(to, body) => self.send_from_node(place, to, body)?,
-                Out::Wake(ms) => self.after(ms, Event::Pulse(place, self.lives[place])),
-                Out::Note(note) => {
-                    if let Note::Said(line) = &note {
+                NodeEffect::Send(to, body) => self.send_from_node(place, to, body)?,
+                NodeEffect::Wake(ms) => self.after(ms, Event::Pulse(place, self.lives[place])),
+                NodeEffect::NodeEvent(note) => {
+                    if let NodeEvent::Trace(line) = &note {
                         self.note(|| format!("node {place}: {line}"));
                     }
                     let disk = self.nodes[place].disk.synced();
@@ -471,11 +473,13 @@ impl World {
         self.start_writing(place)
     }
 
-    fn send_from_node(&mut self, place: usize, to: Address, body: Body) -> Result<(), Broken> {
+    fn send_from_node(&mut self, place: usize, to: Address, body: Body) -> Result<(), Violation> {
         let disk = self.nodes[place].disk.synced();
         self.checks.on_send(place, &body, disk, self.now_ms)?;
-        let body = match self.treasons.get_mut(&place) {
-            Some(treason) => treason.twist(&self.cluster, place, to, body, &mut self.dice),
+        let body = match self.misbehaviours.get_mut(&place) {
+            Some(misbehaviour) => {
+                misbehaviour.tamper(&self.cluster, place, to, body, &mut self.dice)
+            }
             None => Some(body),
         };
         if let Some(body) = body {
@@ -485,7 +489,7 @@ impl World {
     }
 
     /// Starts a node's queued disk write, and injects crashes before, during or after it.
-    fn start_writing(&mut self, place: usize) -> Result<(), Broken> {
+    fn start_writing(&mut self, place: usize) -> Result<(), Violation> {
         if !self.nodes[place].disk.is_due() {
             return Ok(());
         }
@@ -500,17 +504,17 @@ impl World {
             self.note(|| format!("node {place} crashes during a write"));
             return self.crash(place);
         }
-        self.fates[place] = if crashes { Fate::Crash } else { Fate::Synced };
+        self.fates[place] = if crashes { WriteOutcome::Crash } else { WriteOutcome::Synced };
         let takes = self.dice.between(1, 25);
         self.after(takes, Event::Synced(place, self.lives[place]));
         Ok(())
     }
 
-    fn crash(&mut self, place: usize) -> Result<(), Broken> {
+    fn crash(&mut self, place: usize) -> Result<(), Violation> {
         if self.nodes[place].memory.is_none() {
             return Ok(());
         }
-        self.checks.figures.crashes += 1;
+        self.checks.counters.crashes += 1;
         self.note(|| format!("node {place} is down"));
         self.lives[place] += 1;
         self.nodes[place].stop();
@@ -524,7 +528,7 @@ impl World {
     fn start(&mut self, place: usize) {
         self.note(|| format!("node {place} starts"));
         self.lives[place] += 1;
-        self.fates[place] = Fate::Synced;
+        self.fates[place] = WriteOutcome::Synced;
         let rng = self.dice.fork();
         self.nodes[place].start(rng);
         self.after(1, Event::Pulse(place, self.lives[place]));
@@ -544,7 +548,7 @@ impl World {
     fn with_coordinator(
         &mut self,
         act: impl FnOnce(&mut Coordinator, &mut coordinator::Context<'_>),
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let (mut out, mut accused) = (Vec::new(), Vec::new());
         let mut context = coordinator::Context {
             now_ms: self.now_ms,
@@ -568,9 +572,9 @@ impl World {
                 Outcome::Key => self.install_policy(),
                 Outcome::Reshared => {
                     if self.coordinator.was_refresh() {
-                        self.checks.figures.refreshes += 1;
+                        self.checks.counters.refreshes += 1;
                     } else {
-                        self.checks.figures.reshares += 1;
+                        self.checks.counters.reshares += 1;
                     }
                     let now = self.coordinator.active().map(quorate_core::lineage::Sharing::of);
                     self.note(|| format!("reshared: {now:?}"));
@@ -594,9 +598,9 @@ impl World {
         self.note(|| format!("the policy for key {} is in force", short(key.as_bytes())));
     }
 
-    fn weather(&mut self) {
+    fn faults(&mut self) {
         if self.network.change(self.nodes.len(), &mut self.dice) {
-            self.checks.figures.partitions += 1;
+            self.checks.counters.partitions += 1;
         }
         if self.schedule.full_disks > 0 {
             for node in &mut self.nodes {
@@ -605,15 +609,15 @@ impl World {
                 }
             }
         }
-        self.after(400, Event::Weather);
+        self.after(400, Event::NetworkFaults);
     }
 
     fn send(&mut self, from: Address, to: Address, body: &Body) {
         let arrivals = self.network.arrivals(from, to, &mut self.dice);
         match arrivals.len() {
-            0 => self.checks.figures.drops += 1,
+            0 => self.checks.counters.drops += 1,
             1 => {}
-            _ => self.checks.figures.duplicates += 1,
+            _ => self.checks.counters.duplicates += 1,
         }
         for delay in arrivals {
             let body = body.clone();

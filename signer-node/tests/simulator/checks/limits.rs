@@ -8,8 +8,8 @@ use quorate_policy::part::Part;
 use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
-use super::{Broken, Checks};
-use crate::disk::Image;
+use super::{Checks, Violation};
+use crate::disk::DiskImage;
 use crate::node::booked;
 use crate::treasury::{LIFETIME, LIMIT, WINDOW, meter};
 use crate::wire::short;
@@ -49,9 +49,9 @@ impl Checks {
         from: usize,
         digest: &[u8; 32],
         voucher: &[u8],
-        (disk, now_ms): (&Image, u64),
-    ) -> Result<(), Broken> {
-        self.figures.vouchers += 1;
+        (disk, now_ms): (&DiskImage, u64),
+    ) -> Result<(), Violation> {
+        self.counters.vouchers += 1;
         let voucher = Voucher::decode(voucher).expect("an honest node's proof decodes");
         if voucher.part(&meter().digest()) > booked(disk, digest, &meter()) {
             return Err(format!("node {from} proved a larger reservation than its disk holds"));
@@ -65,10 +65,10 @@ impl Checks {
         &mut self,
         from: usize,
         digest: &[u8; 32],
-        disk: &Image,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        self.figures.checks += 1;
+    ) -> Result<(), Violation> {
+        self.counters.checks += 1;
         let part = booked(disk, digest, &meter());
         let lost = self.limits.lost.get(&from);
         if !part.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
@@ -83,7 +83,9 @@ impl Checks {
         let sum = recent.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
         let nodes = self.cluster.nodes.len() as u16;
         if sum.times(nodes) > Part::of(Amount::from_u64(LIMIT), 1) {
-            return Err(format!("node {from} reserved {sum} within the window, more than its quota share"));
+            return Err(format!(
+                "node {from} reserved {sum} within the window, more than its quota share"
+            ));
         }
         Ok(())
     }
@@ -95,7 +97,7 @@ impl Checks {
         digest: &[u8; 32],
         (amount, threshold): (u64, u64),
         now_ms: u64,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let least = self.least(threshold);
         let booked = self.limits.booked.values();
         let parts = booked.filter_map(|all| all.get(digest));
@@ -111,8 +113,10 @@ impl Checks {
         let recent = signable.values().filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
         let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
         let nodes = self.cluster.nodes.len() as u64;
-        if sum * nodes > PARTS * LIMIT * (nodes - self.traitors.len() as u64) {
-            return Err(format!("{sum} sixths were signed within the window, with a limit of {LIMIT}"));
+        if sum * nodes > PARTS * LIMIT * (nodes - self.malicious.len() as u64) {
+            return Err(format!(
+                "{sum} sixths were signed within the window, with a limit of {LIMIT}"
+            ));
         }
         Ok(())
     }
@@ -121,7 +125,7 @@ impl Checks {
     /// A signer that relies on proofs credits each malicious node with `1 / h` of it, where `h` is
     /// the higher threshold. Without proofs, each honest signer has reserved its own part.
     fn least(&self, threshold: u64) -> u64 {
-        let liars = self.traitors.len() as u64;
+        let liars = self.malicious.len() as u64;
         let highest = threshold.max(self.threshold);
         let shown = PARTS / highest * (highest - liars);
         let own = PARTS / threshold * (threshold - liars.min(threshold - 1));

@@ -8,10 +8,10 @@ use quorate_core::id::{Attempt, Epoch, KeyId};
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_core::lineage::{Lineage, Sharing};
 
-use super::{Broken, Checks, is_certificate, kind_of};
+use super::{Checks, Violation, is_certificate, kind_of};
 use crate::coordinator::reshare::sharing_of;
-use crate::disk::{Image, Table};
-use crate::memo::{self, Asked};
+use crate::disk::{DiskImage, Table};
+use crate::memo::{self, DecodedRequest};
 use crate::node::reshare::{active_share, prepared, row_of};
 use crate::wire::Body;
 
@@ -24,7 +24,7 @@ const ORIGIN: Place = (Epoch(0), Attempt(0));
 /// Observed reshares.
 #[derive(Default)]
 pub(super) struct Sharings {
-    requests: BTreeMap<[u8; 32], Rc<Asked>>,
+    requests: BTreeMap<[u8; 32], Rc<DecodedRequest>>,
     /// Certificate parts that honest nodes have sent, by sharing and node.
     parts: BTreeMap<Vec<u8>, BTreeMap<usize, Vec<u8>>>,
     of: BTreeMap<Vec<u8>, (Sharing, [u8; 32])>,
@@ -76,8 +76,8 @@ impl Checks {
         &mut self,
         from: usize,
         body: &Body,
-        disk: &Image,
-    ) -> Result<(), Broken> {
+        disk: &DiskImage,
+    ) -> Result<(), Violation> {
         match body {
             Body::Peer { run, envelope }
                 if kind_of(envelope) == b"RESHARE/R3" && is_certificate(envelope) =>
@@ -96,9 +96,9 @@ impl Checks {
         from: usize,
         digest: [u8; 32],
         part: &[u8],
-        disk: &Image,
-    ) -> Result<(), Broken> {
-        self.figures.checks += 1;
+        disk: &DiskImage,
+    ) -> Result<(), Violation> {
+        self.counters.checks += 1;
         let sharings = &mut self.sharings;
         let Some((request, _)) = sharings.requests.get(&digest).map(|asked| &**asked) else {
             return Err(format!("node {from} takes part in an unapproved reshare"));
@@ -117,14 +117,16 @@ impl Checks {
         sharings.of.insert(row, (sharing, digest));
         let before = sharings.signed.insert((from, key, sharing.place()), sharing);
         if before.is_some_and(|before| before != sharing) {
-            return Err(format!("node {from} certified two sharings for one epoch and attempt: {sharing}"));
+            return Err(format!(
+                "node {from} certified two sharings for one epoch and attempt: {sharing}"
+            ));
         }
         Ok(())
     }
 
     /// Checks a changed disk: a share may be erased only if the disk has a certificate of a higher
     /// sharing.
-    pub(super) fn on_sharings(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
+    pub(super) fn on_sharings(&mut self, node: usize, disk: &DiskImage) -> Result<(), Violation> {
         let sharings = &mut self.sharings;
         let known = sharings.lineages.entry(node).or_default();
         let epochs: BTreeMap<KeyId, u32> =
@@ -184,7 +186,12 @@ impl Checks {
     }
 
     /// Returns whether the first share of a key may be missing from a disk.
-    pub(super) fn first_share_may_go(&self, node: usize, request: &[u8; 32], disk: &Image) -> bool {
+    pub(super) fn first_share_may_go(
+        &self,
+        node: usize,
+        request: &[u8; 32],
+        disk: &DiskImage,
+    ) -> bool {
         let mut rows = disk
             .rows(Table::Lineage)
             .filter(|(_, row)| row.starts_with(request))
@@ -194,7 +201,7 @@ impl Checks {
 
     /// Checks that every quorum can sign with the newest sharing for which an honest node holds a
     /// certificate.
-    pub(super) fn check_newest(&mut self, disks: &[&Image]) -> Result<(), Broken> {
+    pub(super) fn check_newest(&mut self, disks: &[&DiskImage]) -> Result<(), Violation> {
         for key in std::mem::take(&mut self.sharings.dirty) {
             let Some((lineage, _)) = self.newest(&key) else {
                 continue;
@@ -207,7 +214,7 @@ impl Checks {
             let row = row_of(&key, &sharing);
             let mut shares: BTreeMap<usize, Arc<KeyShare>> = BTreeMap::new();
             for node in self.cluster.places(lineage.active().nodes().values().copied()) {
-                if self.traitors.contains(&node) || self.sharings.is_excused(node, &row) {
+                if self.malicious.contains(&node) || self.sharings.is_excused(node, &row) {
                     continue;
                 }
                 let share = active_share(disks[node], &lineage);
@@ -224,18 +231,18 @@ impl Checks {
     /// Returns the most advanced lineage at any honest node.
     fn newest(&self, key: &KeyId) -> Option<(&Lineage, usize)> {
         let honest =
-            self.sharings.lineages.iter().filter(|(node, _)| !self.traitors.contains(node));
+            self.sharings.lineages.iter().filter(|(node, _)| !self.malicious.contains(node));
         let all = honest.filter_map(|(node, lineages)| Some((&lineages.get(key)?.1, *node)));
         all.max_by_key(|(lineage, _)| lineage.sharing().place())
     }
 
     /// Returns whether the key can still sign without this node's disk, now and after any
     /// certificate that may still appear.
-    pub(crate) fn may_lose(&self, node: usize, disks: &[&Image]) -> bool {
+    pub(crate) fn may_lose(&self, node: usize, disks: &[&DiskImage]) -> bool {
         for (request, made) in &self.keys {
             let holders = made.members.iter().filter(|other| {
                 **other != node
-                    && !self.traitors.contains(other)
+                    && !self.malicious.contains(other)
                     && disks[**other].has(Table::Pending, request)
             });
             let newest = self.sharings.lineages.values().flat_map(BTreeMap::values);
@@ -251,7 +258,7 @@ impl Checks {
             let members = self.cluster.places(request.roster().nodes());
             let left = members.into_iter().filter(|other| {
                 *other != node
-                    && !self.traitors.contains(other)
+                    && !self.malicious.contains(other)
                     && !self.sharings.is_excused(*other, row)
             });
             if left.count() < usize::from(request.threshold()) {
@@ -271,7 +278,9 @@ impl Checks {
         };
         let members = self.cluster.places(active.nodes().values().copied()).into_iter();
         let able = members.filter(|node| {
-            !self.traitors.contains(node) && !self.sharings.is_excused(*node, &row) && !first(*node)
+            !self.malicious.contains(node)
+                && !self.sharings.is_excused(*node, &row)
+                && !first(*node)
         });
         able.count() >= usize::from(active.params().threshold())
     }
@@ -290,7 +299,7 @@ impl Checks {
             let members = self.cluster.places(lineage.active().nodes().values().copied());
             let others = members
                 .into_iter()
-                .filter(|other| *other != node && !self.traitors.contains(other));
+                .filter(|other| *other != node && !self.malicious.contains(other));
             let places = others.map(|other| {
                 self.sharings.lineage(other, key).map_or(ORIGIN, |one| one.sharing().place())
             });
@@ -308,7 +317,7 @@ impl Checks {
         node: usize,
         key: &KeyId,
         place: (u32, u32),
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let floor = self.sharings.floors.get(&(node, *key));
         match floor {
             Some((epoch, attempt)) if place < (epoch.0, attempt.0) => Err(format!(

@@ -9,10 +9,10 @@ use quorate_policy::division::{Quorum, Rooms, divide};
 use quorate_policy::part::Part;
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
-use crate::wire::{Body, VouchCall};
+use crate::wire::{Body, ReserveCall};
 
 /// Time to wait for all nodes to report their remaining quota.
-const ROOMS_MS: u64 = 500;
+const QUOTA_QUERY_MS: u64 = 500;
 
 /// The reservation state of one request. Nodes are identified by number.
 pub(super) struct Booking {
@@ -61,12 +61,12 @@ impl Coordinator {
             division: None,
         };
         self.bookings.insert(digest, booking);
-        self.ask_rooms(digest, context);
+        self.query_quotas(digest, context);
     }
 
-    fn ask_rooms(&self, digest: [u8; 32], context: &mut Context<'_>) {
+    fn query_quotas(&self, digest: [u8; 32], context: &mut Context<'_>) {
         for node in 0..self.cluster.nodes.len() {
-            context.send(node, Body::RoomQuery(digest));
+            context.send(node, Body::QuotaQuery(digest));
         }
     }
 
@@ -84,7 +84,7 @@ impl Coordinator {
             return false;
         }
         let has_all = booking.rooms.len() == self.cluster.nodes.len();
-        if division.is_none() && (has_all || booking.asked_ms + ROOMS_MS <= now_ms) {
+        if division.is_none() && (has_all || booking.asked_ms + QUOTA_QUERY_MS <= now_ms) {
             let is_divided = self.choose(digest, context);
             if is_divided {
                 return false;
@@ -102,11 +102,11 @@ impl Coordinator {
             return false;
         }
         // A node did not answer, or its remaining quota has decreased.
-        if booking.division.take().is_some() || booking.asked_ms + ROOMS_MS <= now_ms {
+        if booking.division.take().is_some() || booking.asked_ms + QUOTA_QUERY_MS <= now_ms {
             booking.asked_ms = now_ms;
             booking.rooms.clear();
         }
-        self.ask_rooms(digest, context);
+        self.query_quotas(digest, context);
         false
     }
 
@@ -139,7 +139,7 @@ impl Coordinator {
         let signers = division.signers.into_iter().map(usize::from);
         let record = package.encode();
         for (node, part) in &parts {
-            let call = VouchCall {
+            let call = ReserveCall {
                 package: record.clone(),
                 intent: request.intent.clone(),
                 approvals: request.approvals.clone(),

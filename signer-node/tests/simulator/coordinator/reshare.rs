@@ -9,8 +9,8 @@ use quorate_core::lineage::{Learned, Lineage, Sharing};
 use quorate_core::reshare::{Certificate, Proposal, Request};
 
 use super::{Context, Coordinator, Outcome};
-use crate::dice::Dice;
 use crate::memo;
+use crate::seeded_rng::SeededRng;
 use crate::wire::{Body, ReshareCall, RunName};
 
 /// Time limit of one attempt.
@@ -32,7 +32,7 @@ pub(crate) struct Change {
 
 /// One attempt; durable.
 #[derive(Clone, Debug)]
-struct Attempted {
+struct ReshareAttempt {
     request: Request,
     /// The call sent to its participants.
     call: ReshareCall,
@@ -44,7 +44,7 @@ struct Attempted {
 pub(super) struct Reshares {
     lineage: Option<Lineage>,
     wanted: Option<Change>,
-    attempts: BTreeMap<[u8; 32], Attempted>,
+    attempts: BTreeMap<[u8; 32], ReshareAttempt>,
     current: Option<([u8; 32], u64)>,
     count: u32,
     failures: u32,
@@ -82,9 +82,9 @@ impl Coordinator {
     }
 
     /// Returns a replaced sharing at random, if the coordinator is malicious.
-    pub(super) fn past(&self, dice: &mut Dice) -> Option<PublicKeyPackage> {
+    pub(super) fn past(&self, dice: &mut SeededRng) -> Option<PublicKeyPackage> {
         let chain = self.reshares.lineage.as_ref()?.chain();
-        if !self.is_evil || chain.is_empty() || !dice.chance(500) {
+        if !self.is_malicious || chain.is_empty() || !dice.chance(500) {
             return None;
         }
         Some(dice.pick(chain).request().active().clone())
@@ -113,7 +113,7 @@ impl Coordinator {
 
     pub(super) fn reshare_pulse(&mut self, context: &mut Context<'_>) {
         let Some(change) = self.reshares.wanted.clone() else {
-            return self.chase(context);
+            return self.send_certificates(context);
         };
         let late =
             self.reshares.current.is_none_or(|(_, since)| since + ATTEMPT_MS <= context.now_ms);
@@ -127,7 +127,7 @@ impl Coordinator {
         }
         self.call(context);
         self.hand_out_parts(context);
-        self.chase(context);
+        self.send_certificates(context);
     }
 
     fn propose(&mut self, change: &Change, context: &mut Context<'_>) {
@@ -156,7 +156,7 @@ impl Coordinator {
         let epoch = active.epoch().0 + 1;
         let next = reshares.next.entry(epoch).or_insert(0);
         // A malicious coordinator reuses an attempt number or picks an old one.
-        let attempt = if self.is_evil && context.dice.chance(400) {
+        let attempt = if self.is_malicious && context.dice.chance(400) {
             Attempt(context.dice.below(u64::from(*next) + 1) as u32)
         } else {
             *next += 1;
@@ -186,7 +186,7 @@ impl Coordinator {
         let request = if is_upgraded { request.with_possession_proofs() } else { request };
         let digest = request.digest();
         // A malicious coordinator also requests unapproved reshares.
-        if !self.is_evil || context.dice.chance(750) {
+        if !self.is_malicious || context.dice.chance(750) {
             context.orders.insert(digest, change.issued_ms);
         }
         reshares.count += 1;
@@ -197,7 +197,7 @@ impl Coordinator {
             base: lineage.base().encode(),
             chain: lineage.chain().iter().map(Certificate::encode).collect(),
         };
-        let attempted = Attempted { request, call, parts: BTreeMap::new() };
+        let attempted = ReshareAttempt { request, call, parts: BTreeMap::new() };
         reshares.attempts.insert(digest, attempted);
     }
 
@@ -251,7 +251,7 @@ impl Coordinator {
     }
 
     /// Sends the certificates to nodes that have not reached the active sharing.
-    fn chase(&self, context: &mut Context<'_>) {
+    fn send_certificates(&self, context: &mut Context<'_>) {
         let Some(lineage) = &self.reshares.lineage else {
             return;
         };
@@ -347,7 +347,7 @@ impl Coordinator {
     }
 }
 
-impl Attempted {
+impl ReshareAttempt {
     /// Returns the sharing that the parts certify.
     fn sharing(&self) -> Option<Sharing> {
         let part = self.parts.values().next()?;

@@ -11,7 +11,7 @@ use quorate_proto::link::Voucher;
 
 use super::rule::Rule;
 use super::{KEEP_MS, NONCE_MS, SKEW_MS, VOUCHER_MS};
-use crate::keeper::{Asked, Keeper, told};
+use crate::quota::{LimitQuery, QuotaState, told};
 
 /// A key and its committees.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ pub(super) struct Request {
 
 /// A request with the context that is the same for every node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Case<'a> {
+pub(super) struct RequestContext<'a> {
     pub(super) request: &'a Request,
     pub(super) key: &'a Key,
     /// The number of nodes.
@@ -60,7 +60,7 @@ pub(super) struct Case<'a> {
     pub(super) now_ms: u64,
 }
 
-impl Case<'_> {
+impl RequestContext<'_> {
     /// Returns the higher of the key's and the cluster's threshold.
     pub(super) fn highest(&self) -> u16 {
         self.key.threshold.max(self.threshold)
@@ -69,7 +69,7 @@ impl Case<'_> {
 
 /// A node's state for a request, kept until after it expires.
 #[derive(Clone, Debug, Default)]
-struct Note {
+struct RequestState {
     expires_ms: u64,
     /// A signature share may have been released.
     is_signed: bool,
@@ -80,16 +80,16 @@ struct Note {
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {
-    pub(super) keeper: Keeper,
+    pub(super) keeper: QuotaState,
     /// Offset of its clock ahead of the true time.
     ahead_ms: u64,
-    notes: BTreeMap<[u8; 32], Note>,
+    notes: BTreeMap<[u8; 32], RequestState>,
     broken: Option<Rule>,
 }
 
 impl Node {
     pub(super) fn new(number: usize, ahead_ms: u64, broken: Option<Rule>) -> Self {
-        let keeper = Keeper { number: number as u16, ..Keeper::default() };
+        let keeper = QuotaState { number: number as u16, ..QuotaState::default() };
         Self { keeper, ahead_ms, notes: BTreeMap::new(), broken }
     }
 
@@ -106,16 +106,16 @@ impl Node {
     pub(super) fn restore(&mut self, now_ms: u64) {
         self.notes.clear();
         self.keeper.bookings = quorate_policy::bookings::Bookings::default();
-        if self.keeps(Rule::Return) {
-            self.keeper.blind_ms = now_ms + self.ahead_ms;
+        if self.keeps(Rule::NoQuotaAfterRestore) {
+            self.keeper.history_start_ms = now_ms + self.ahead_ms;
         }
     }
 
     /// Returns the time up to which this node may have forgotten events.
     fn returned_ms(&self) -> u64 {
-        match self.keeper.blind_ms {
+        match self.keeper.history_start_ms {
             0 => 0,
-            blind_ms => blind_ms + SKEW_MS,
+            history_start_ms => history_start_ms + SKEW_MS,
         }
     }
 
@@ -132,28 +132,28 @@ impl Node {
     }
 
     /// Returns this node's current time if the request may be signed at all.
-    fn judge(&mut self, case: &Case<'_>) -> Option<u64> {
+    fn judge(&mut self, case: &RequestContext<'_>) -> Option<u64> {
         let now_ms = case.now_ms + self.ahead_ms;
         self.forget(now_ms);
         let note = self.notes.get(&case.request.name);
         let is_waived = note.is_some_and(|note| note.is_waived);
         // The node may have committed not to sign a request that predates its restore.
-        let is_forgotten =
-            case.request.made_ms <= self.keeper.blind_ms && self.keeps(Rule::ForgottenWaivers);
+        let is_forgotten = case.request.made_ms <= self.keeper.history_start_ms
+            && self.keeps(Rule::ForgottenCommitments);
         let is_live = now_ms < case.request.expires_ms;
         (!is_waived && !is_forgotten && is_live).then_some(now_ms)
     }
 
     /// Returns this node's quota share.
-    fn share(&self, case: &Case<'_>, asked: &Asked<'_>) -> Part {
+    fn share(&self, case: &RequestContext<'_>, asked: &LimitQuery<'_>) -> Part {
         let share = self.keeper.share(case.limit, asked);
         let now = self.keeper.keepers.at(asked.now_ms);
         let is_named = now.is_some_and(|now| now.contains(&self.keeper.number));
         match self.broken {
-            Some(Rule::DividedByKeepers) if !share.is_zero() => {
+            Some(Rule::DividedByHolders) if !share.is_zero() => {
                 Part::of(case.limit, case.key.members().len() as u16)
             }
-            Some(Rule::MostKeepers) if !share.is_zero() => {
+            Some(Rule::LargestHolderCount) if !share.is_zero() => {
                 Part::of(case.limit, now.map_or(1, BTreeSet::len) as u16)
             }
             Some(Rule::Newcomers) if is_named => {
@@ -164,7 +164,7 @@ impl Node {
     }
 
     /// Returns the remaining quota for a request on each limit counter.
-    pub(super) fn rooms(&mut self, case: &Case<'_>) -> Vec<Part> {
+    pub(super) fn rooms(&mut self, case: &RequestContext<'_>) -> Vec<Part> {
         let now_ms = case.now_ms + self.ahead_ms;
         self.forget(now_ms);
         let room = |meter| {
@@ -175,7 +175,7 @@ impl Node {
     }
 
     /// Returns the largest reservation credited to any one node.
-    fn most(&self, case: &Case<'_>, asked: Amount) -> Part {
+    fn most(&self, case: &RequestContext<'_>, asked: Amount) -> Part {
         match self.broken {
             Some(Rule::OnePartEach) => Part::of(asked, 1),
             Some(Rule::HigherThreshold) => most_believed(asked, case.key.threshold),
@@ -184,7 +184,12 @@ impl Node {
     }
 
     /// Reserves these parts, or the earlier reservation where that is larger, if the quota allows.
-    fn book(&mut self, case: &Case<'_>, parts: &[Part], now_ms: u64) -> Option<&mut Note> {
+    fn book(
+        &mut self,
+        case: &RequestContext<'_>,
+        parts: &[Part],
+        now_ms: u64,
+    ) -> Option<&mut RequestState> {
         let request = case.request;
         let mut booked = BTreeMap::new();
         for (meter, part) in case.meters.iter().zip(parts) {
@@ -200,7 +205,7 @@ impl Node {
         }
         let before = self.keeper.bookings.booking(&request.name);
         let at_ms = match before {
-            Some(before) if !self.keeps(Rule::BookedNow) => before.at_ms,
+            Some(before) if !self.keeps(Rule::ReservationRenewed) => before.at_ms,
             _ => now_ms,
         };
         let booking = Booking { at_ms, parts: booked, ..Booking::default() };
@@ -211,7 +216,7 @@ impl Node {
     }
 
     /// Reserves parts of a request and returns the proof.
-    pub(super) fn vouch(&mut self, case: &Case<'_>, parts: &[Part]) -> Option<Voucher> {
+    pub(super) fn vouch(&mut self, case: &RequestContext<'_>, parts: &[Part]) -> Option<Voucher> {
         let now_ms = self.judge(case)?;
         let most = case.request.asked.iter().map(|one| self.most(case, *one));
         let parts: Vec<Part> =
@@ -227,7 +232,7 @@ impl Node {
     /// `committed_ms` for the sharing of `epoch`.
     pub(super) fn sign(
         &mut self,
-        case: &Case<'_>,
+        case: &RequestContext<'_>,
         (committed_ms, epoch): (u64, usize),
         vouchers: &[&Voucher],
     ) -> bool {
@@ -245,7 +250,7 @@ impl Node {
         let own = |(meter, asked): (&Meter, &Amount)| {
             let most = self.most(case, *asked);
             let mut told = told(believed.iter().copied(), &meter.digest(), most);
-            if !self.keeps(Rule::AllTheRest) {
+            if !self.keeps(Rule::RemainderProved) {
                 // Wrongly assume that the other signers will reserve their parts.
                 let others = Part::of(*asked, threshold).times(threshold - 1);
                 told = told.saturating_add(others);
@@ -261,7 +266,7 @@ impl Node {
     }
 
     /// Returns whether this node now accepts a reservation proof for this request.
-    fn believes(&self, case: &Case<'_>, voucher: &Voucher, now_ms: u64) -> bool {
+    fn believes(&self, case: &RequestContext<'_>, voucher: &Voucher, now_ms: u64) -> bool {
         let given_ms = voucher.given_ms;
         let is_fresh = now_ms <= given_ms + VOUCHER_MS && given_ms <= now_ms + SKEW_MS;
         let keepers = self.keeper.keepers.at(now_ms);
@@ -269,20 +274,20 @@ impl Node {
         voucher.intent == case.request.name
             && voucher.node_id != [self.keeper.number as u8; 32]
             && (voucher.sharing.0 as usize == case.key.epoch() || !self.keeps(Rule::OneSharing))
-            && (is_fresh || !self.keeps(Rule::FreshVouchers))
+            && (is_fresh || !self.keeps(Rule::FreshProofs))
             && (self.returned_ms() == 0 || given_ms > self.returned_ms())
             && keepers.is_some_and(|keepers| keepers.iter().any(is_keeper))
     }
 
     /// Commits never to sign a request. Returns false if the node may already have signed it.
-    pub(super) fn waive(&mut self, case: &Case<'_>) -> bool {
+    pub(super) fn waive(&mut self, case: &RequestContext<'_>) -> bool {
         let (request, now_ms) = (case.request, case.now_ms + self.ahead_ms);
         self.forget(now_ms);
         let is_forgotten =
             request.expires_ms + KEEP_MS <= now_ms || request.made_ms <= self.returned_ms();
-        let is_signed = |note: &Note| note.is_signed;
+        let is_signed = |note: &RequestState| note.is_signed;
         let is_signed = self.notes.get(&request.name).is_some_and(is_signed);
-        if is_forgotten || (is_signed && self.keeps(Rule::SignedIsSigned)) {
+        if is_forgotten || (is_signed && self.keeps(Rule::NoRefundAfterSigning)) {
             return false;
         }
         let note = self.notes.entry(request.name).or_default();
@@ -293,7 +298,12 @@ impl Node {
 
     /// Handles the non-signing commitments of these nodes for a sharing. Refunds the reservation if
     /// no node is left that could sign the request.
-    pub(super) fn give_back(&mut self, case: &Case<'_>, epoch: usize, waived: &BTreeSet<usize>) {
+    pub(super) fn give_back(
+        &mut self,
+        case: &RequestContext<'_>,
+        epoch: usize,
+        waived: &BTreeSet<usize>,
+    ) {
         let members = &case.key.sharings[epoch];
         let left = |all: &[usize]| all.iter().filter(|node| !waived.contains(node)).count();
         let threshold = usize::from(case.key.threshold);
@@ -301,14 +311,14 @@ impl Node {
         let is_member = members.contains(&me);
         let is_over = match self.broken {
             // The remaining members are too few to sign, but only if no node lies.
-            Some(Rule::AllWaive) => left(members) < threshold,
+            Some(Rule::AllMembersCommit) => left(members) < threshold,
             // The coordinator claims that the committing nodes are the members.
-            Some(Rule::WhoeverItIs) if !is_member => waived.len() >= threshold,
+            Some(Rule::NonMemberNeedsAll) if !is_member => waived.len() >= threshold,
             _ if is_member => left(members) == 0,
             // A non-member requires commitments from all other nodes.
             _ => (0..case.nodes).all(|node| node == me || waived.contains(&node)),
         };
-        let signed_stay = self.keeps(Rule::SignedIsSigned);
+        let signed_stay = self.keeps(Rule::NoRefundAfterSigning);
         let all_stay = self.keeps(Rule::TwoSharingsStay);
         let Some(note) = self.notes.get_mut(&case.request.name) else {
             return;
@@ -322,12 +332,17 @@ impl Node {
     }
 }
 
-fn asked<'a>(case: &Case<'a>, meter: &'a Meter, now_ms: u64) -> Asked<'a> {
-    Asked { request: &case.request.name, version: &case.request.version, meter, now_ms }
+fn asked<'a>(case: &RequestContext<'a>, meter: &'a Meter, now_ms: u64) -> LimitQuery<'a> {
+    LimitQuery { request: &case.request.name, version: &case.request.version, meter, now_ms }
 }
 
 /// Builds a node's reservation proof, with one part per limit counter.
-pub(super) fn voucher(node: u16, case: &Case<'_>, parts: Vec<Part>, given_ms: u64) -> Voucher {
+pub(super) fn voucher(
+    node: u16,
+    case: &RequestContext<'_>,
+    parts: Vec<Part>,
+    given_ms: u64,
+) -> Voucher {
     let names = case.meters.iter().map(Meter::digest);
     let mut parts: Vec<([u8; 32], Part)> = names.zip(parts).collect();
     parts.sort_unstable_by_key(|(name, _)| *name);

@@ -9,12 +9,12 @@ use quorate_policy::part::Part;
 use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
-use super::node::{Case, Key, Node, Request, voucher};
+use super::node::{Key, Node, Request, RequestContext, voucher};
 use super::rule::Rule;
 use super::{
     KEEP_MS, LIMIT, NONCE_MS, SECOND_MS, SKEW_MS, SLACK_MS, START_MS, VOUCHER_MS, WINDOW_MS,
 };
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// Coordinator moves per run.
 const MOVES: usize = 60;
@@ -82,7 +82,7 @@ pub(super) enum Move {
     Push,
     Wait,
     /// Ask members for non-signing commitments, then all nodes for a refund.
-    GiveBack,
+    Refund,
     Restore,
     Reshare,
     /// Change the quota holders.
@@ -104,7 +104,7 @@ const USUAL: [(Move, u64); 13] = [
     (Move::Sign, 60),
     (Move::Push, 40),
     (Move::Wait, 30),
-    (Move::GiveBack, 30),
+    (Move::Refund, 30),
     (Move::Restore, 3),
     (Move::Reshare, 20),
     (Move::Keepers, 10),
@@ -125,7 +125,7 @@ struct Package {
 }
 
 pub(super) struct World {
-    dice: Dice,
+    dice: SeededRng,
     setting: &'static Setting,
     now_ms: u64,
     nodes: Vec<Node>,
@@ -134,7 +134,7 @@ pub(super) struct World {
     /// The largest number of hostile members in any sharing of each key.
     worst: Vec<u64>,
     /// This run's move weights: each move is frequent, rare or absent.
-    habits: Vec<(Move, u64)>,
+    move_weights: Vec<(Move, u64)>,
     meters: Vec<Meter>,
     requests: Vec<Rc<Request>>,
     made: u64,
@@ -152,12 +152,12 @@ impl World {
         setting: &'static Setting,
         broken: Option<Rule>,
     ) -> (usize, Option<String>) {
-        let mut world = Self::new(Dice::new(seed), setting, broken);
+        let mut world = Self::new(SeededRng::new(seed), setting, broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
         (world.signed.len(), broken)
     }
 
-    fn new(mut dice: Dice, setting: &'static Setting, broken: Option<Rule>) -> Self {
+    fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
         let favoured = broken.map_or(&[][..], |rule| rule.favour().1);
         let habit = |(one, usual): (Move, u64)| {
             let often = match one {
@@ -169,7 +169,7 @@ impl World {
             };
             (one, usual * often)
         };
-        let habits = USUAL.into_iter().map(habit).collect();
+        let move_weights = USUAL.into_iter().map(habit).collect();
         let key = |(number, (members, threshold)): (u8, &(&[usize], u16))| Key {
             number,
             threshold: *threshold,
@@ -197,7 +197,7 @@ impl World {
             worst: worst.collect(),
             keys,
             hostile,
-            habits,
+            move_weights,
             meters: (0..setting.meters).map(meter).collect(),
             requests: Vec::new(),
             made: 0,
@@ -224,8 +224,12 @@ impl World {
     }
 
     /// Returns a node and the context of a request.
-    fn at<'a>(&'a mut self, node: usize, request: &'a Request) -> (&'a mut Node, Case<'a>) {
-        let case = Case {
+    fn at<'a>(
+        &'a mut self,
+        node: usize,
+        request: &'a Request,
+    ) -> (&'a mut Node, RequestContext<'a>) {
+        let case = RequestContext {
             request,
             key: &self.keys[request.key],
             nodes: self.setting.nodes,
@@ -238,9 +242,9 @@ impl World {
     }
 
     fn draw(&mut self) -> Move {
-        let all: u64 = self.habits.iter().map(|(_, often)| often).sum();
+        let all: u64 = self.move_weights.iter().map(|(_, often)| often).sum();
         let mut drawn = self.dice.below(all);
-        for (one, often) in &self.habits {
+        for (one, often) in &self.move_weights {
             match drawn.checked_sub(*often) {
                 Some(rest) => drawn = rest,
                 None => return *one,
@@ -285,7 +289,7 @@ impl World {
                 ];
                 self.now_ms += *self.dice.pick(&times);
             }
-            Move::GiveBack => self.give_back(&request),
+            Move::Refund => self.give_back(&request),
             Move::Restore => {
                 let honest = self.honest();
                 let node = *self.dice.pick(&honest);

@@ -12,20 +12,20 @@ use quorate_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
 use quorate_core::{Error, Rejection};
 use zeroize::Zeroizing;
 
-use super::{Context, Key, Made, Node, ROUND_MS, Session, Then, post};
+use super::{AfterSync, Context, Key, Node, ProtocolOutput, ROUND_MS, Session, post};
 use crate::bug::Bug;
-use crate::disk::{Change, Image, Table};
+use crate::disk::{Change, DiskImage, Table};
 use crate::memo;
 use crate::wire::{Body, NewKey, RunKind, RunName, short};
 
 /// Loads the certified keys from a disk.
-pub(super) fn load(image: &Image) -> BTreeMap<KeyId, Key> {
+pub(super) fn load(image: &DiskImage) -> BTreeMap<KeyId, Key> {
     let mut keys = BTreeMap::new();
     for (request, bytes) in image.rows(Table::Pending) {
         let Some(certificate) = image.get(Table::Certified, request) else {
             continue;
         };
-        let share = memo::born(bytes, certificate);
+        let share = memo::generated_share(bytes, certificate);
         let request = request.try_into().expect("32 bytes");
         keys.insert(share.public().key_id(), key(request, share));
     }
@@ -37,9 +37,9 @@ fn key(request: [u8; 32], share: Arc<KeyShare>) -> Key {
     Key::new(request, lineage, Some(share))
 }
 
-impl Made for DkgOutput {
-    fn wait(name: RunName, held: Held<Effects<Self>>) -> Then {
-        Then::Generate(name, Box::new(held))
+impl ProtocolOutput for DkgOutput {
+    fn wait(name: RunName, held: Held<Effects<Self>>) -> AfterSync {
+        AfterSync::Generate(name, Box::new(held))
     }
 
     fn arrive(self, node: &mut Node, name: RunName, context: &mut Context<'_>) {
@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// Applies a session step. Effects that depend on a write wait for the disk.
-    pub(super) fn take<O: Made>(
+    pub(super) fn take<O: ProtocolOutput>(
         &mut self,
         name: RunName,
         result: Result<Step<O>, Error>,
@@ -106,8 +106,9 @@ impl Node {
                     Err(why) => return self.give_up(name, why, context),
                 };
                 if self.bug == Bug::SendsBeforeSync {
-                    let effects = held.release(write.stored()).expect("the write's own commit token");
-                    self.submit(changes, None, Then::Nothing);
+                    let effects =
+                        held.release(write.stored()).expect("the write's own commit token");
+                    self.submit(changes, None, AfterSync::Nothing);
                     return self.carry_out(name, effects, context);
                 }
                 if let Some(run) = self.memory().runs.get_mut(&name) {
@@ -118,7 +119,7 @@ impl Node {
         }
     }
 
-    pub(super) fn carry_out<O: Made>(
+    pub(super) fn carry_out<O: ProtocolOutput>(
         &mut self,
         name: RunName,
         effects: Effects<O>,
@@ -193,7 +194,7 @@ impl Node {
                     self.submit(
                         vec![change],
                         Some(write),
-                        Then::Certified(request, Box::new(held)),
+                        AfterSync::Certified(request, Box::new(held)),
                     );
                 }
             }

@@ -15,8 +15,8 @@ use quorate_proto::link::Voucher;
 
 use super::Memory;
 use crate::bug::Bug;
-use crate::disk::{Change, Image, Table};
-use crate::keeper::{Asked, Keeper, told};
+use crate::disk::{Change, DiskImage, Table};
+use crate::quota::{LimitQuery, QuotaState, told};
 
 /// A request's reservation, which replaces any earlier one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,13 +30,13 @@ pub(super) struct Entry {
 
 /// All reservations of this node.
 pub(super) struct Ledger {
-    pub(super) keeper: Keeper,
+    pub(super) keeper: QuotaState,
     by_raw: BTreeMap<[u8; 32], [u8; 32]>,
     rows: BTreeMap<[u8; 32], u32>,
 }
 
 impl Ledger {
-    pub(super) fn new(keeper: Keeper) -> Self {
+    pub(super) fn new(keeper: QuotaState) -> Self {
         Self { keeper, by_raw: BTreeMap::new(), rows: BTreeMap::new() }
     }
 
@@ -74,12 +74,12 @@ pub(super) struct View<'a> {
     pub(super) role: Role<'a>,
     pub(super) bug: Bug,
     /// Set if the remaining quota was insufficient.
-    pub(super) lacks_room: Cell<bool>,
+    pub(super) lacks_quota: Cell<bool>,
 }
 
 impl View<'_> {
-    fn asked<'a>(&'a self, meter: &'a Meter) -> Asked<'a> {
-        Asked { request: &self.digest, version: &self.digest, meter, now_ms: self.now_ms }
+    fn asked<'a>(&'a self, meter: &'a Meter) -> LimitQuery<'a> {
+        LimitQuery { request: &self.digest, version: &self.digest, meter, now_ms: self.now_ms }
     }
 
     /// Returns the part that this node must reserve, or its earlier reservation if that is larger.
@@ -94,7 +94,7 @@ impl View<'_> {
             Role::Voucher(part) => part.min(most),
         };
         let needed = match self.bug {
-            Bug::SignsUnbooked => needed.min(keeper.room(&asked, self.share(metered))),
+            Bug::SignsUnreserved => needed.min(keeper.room(&asked, self.share(metered))),
             _ => needed,
         };
         needed.max(keeper.booked(&asked))
@@ -141,7 +141,7 @@ impl LedgerView for View<'_> {
         if part.is_zero() || self.ledger.keeper.fits(&asked, part, share) {
             return Some(Weighed::Fits);
         }
-        self.lacks_room.set(true);
+        self.lacks_quota.set(true);
         Some(Weighed::Exceeds {
             message: format!("{}: insufficient quota for {part}", metered.name),
             remedy: None,
@@ -161,7 +161,7 @@ pub(super) fn vouched(digest: &[u8; 32], entry: &Entry) -> Change {
 }
 
 /// Loads reservations and first-seen times at startup.
-pub(super) fn load(image: &Image, memory: &mut Memory) {
+pub(super) fn load(image: &DiskImage, memory: &mut Memory) {
     let mut booked = Vec::new();
     for (row, body) in image.rows(Table::Ledger) {
         let (digest, _) = row.split_first_chunk::<32>().expect("an intent's digest");
@@ -179,7 +179,7 @@ pub(super) fn load(image: &Image, memory: &mut Memory) {
 }
 
 /// Returns a request's reservation on a limit counter, as stored on a disk.
-pub(crate) fn booked(disk: &Image, digest: &[u8; 32], meter: &Meter) -> Part {
+pub(crate) fn booked(disk: &DiskImage, digest: &[u8; 32], meter: &Meter) -> Part {
     let rows = disk.rows(Table::Ledger);
     let rows = rows.filter(|(row, _)| row.starts_with(digest));
     let last = rows.map(|(_, body)| decode(body)).max_by_key(|entry| entry.number);

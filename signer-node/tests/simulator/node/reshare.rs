@@ -14,9 +14,9 @@ use quorate_core::reshare::{self, Certificate, Output, Prepared, Request, Setup}
 use quorate_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
 use zeroize::Zeroizing;
 
-use super::{Context, Key, Made, Memory, Node, ROUND_MS, Session, Then};
+use super::{AfterSync, Context, Key, Memory, Node, ProtocolOutput, ROUND_MS, Session};
 use crate::bug::Bug;
-use crate::disk::{Change, Image, Table};
+use crate::disk::{Change, DiskImage, Table};
 use crate::memo;
 use crate::wire::{Address, Body, ReshareCall, RunKind, RunName, short};
 
@@ -39,13 +39,13 @@ pub(crate) fn encode_lineage(key: &Key) -> Vec<u8> {
 }
 
 /// Reads the prepared state of a sharing from a disk.
-pub(crate) fn prepared(image: &Image, key: &KeyId, sharing: &Sharing) -> Option<Rc<Prepared>> {
+pub(crate) fn prepared(image: &DiskImage, key: &KeyId, sharing: &Sharing) -> Option<Rc<Prepared>> {
     let bytes = image.get(Table::Shares, &row_of(key, sharing))?;
     Some(memo::prepared(bytes))
 }
 
 /// Returns the share of a lineage's active sharing, if a reshare created that sharing.
-pub(crate) fn active_share(image: &Image, lineage: &Lineage) -> Option<Arc<KeyShare>> {
+pub(crate) fn active_share(image: &DiskImage, lineage: &Lineage) -> Option<Arc<KeyShare>> {
     let certificate = lineage.chain().last()?;
     let row = row_of(&lineage.key_id(), &lineage.sharing());
     memo::share(image.get(Table::Shares, &row)?, certificate)
@@ -71,7 +71,7 @@ impl Node {
     ) -> Result<(), String> {
         let key_id = request.key_id();
         match context.orders.get(&name.request) {
-            None if self.bug == Bug::IgnoresOrders => {}
+            None if self.bug == Bug::IgnoresApprovals => {}
             None => return Err("no operator has approved it".to_owned()),
             // The IDs of the sessions that this node joined were lost, so it may already have
             // joined this one.
@@ -103,9 +103,9 @@ impl Node {
             return Ok(());
         }
         if let Err(refusal) = key.lineage.admit(request, &me)
-            && !self.bug.overlooks(&refusal)
+            && !self.bug.ignores_refusal(&refusal)
         {
-            self.stand(key_id, context);
+            self.report_sharing(key_id, context);
             return Err(refusal.to_string());
         }
         let share = match (&key.share, request.is_dealer(&me)) {
@@ -139,7 +139,7 @@ impl Node {
                 let key = self.key(&request.key_id()).ok_or("no such key")?;
                 let done = key.lineage.prepare(sharing, &request, &me, prepared.holds_share());
                 if let Err(refusal) = done
-                    && !bug.overlooks(&refusal)
+                    && !bug.ignores_refusal(&refusal)
                 {
                     return Err(refusal.to_string());
                 }
@@ -156,7 +156,8 @@ impl Node {
                 Ok(changes)
             }
             WriteKind::Certificate => {
-                let certificate = memo::certificate(write.bytes()).expect("this session's certificate decodes");
+                let certificate =
+                    memo::certificate(write.bytes()).expect("this session's certificate decodes");
                 self.learn(certificate).map_err(|refusal| refusal.to_string())
             }
             _ => Ok(vec![Change::Append(Table::Replay, write.bytes().to_vec(), Vec::new())]),
@@ -201,7 +202,7 @@ impl Node {
     }
 
     /// Starts using the active sharing's share, now that the sharing is durable.
-    pub(super) fn take_over(&mut self, key_id: KeyId, context: &mut Context<'_>) {
+    pub(super) fn use_active_share(&mut self, key_id: KeyId, context: &mut Context<'_>) {
         let memory = self.memory.as_mut().expect("a running node");
         let Some(key) = memory.keys.get_mut(&key_id) else {
             return;
@@ -235,14 +236,14 @@ impl Node {
                 .unwrap_or_default();
             for to in everybody.into_iter().filter(|to| *to != self.place) {
                 let body = Body::Activate { key: key_id, certificate: certificate.clone() };
-                context.out.push(super::Out::Send(Address::Node(to), body));
+                context.out.push(super::NodeEffect::Send(Address::Node(to), body));
             }
         }
-        self.stand(key_id, context);
+        self.report_sharing(key_id, context);
     }
 
     /// Reports the active sharing to the coordinator.
-    pub(super) fn stand(&mut self, key_id: KeyId, context: &mut Context<'_>) {
+    pub(super) fn report_sharing(&mut self, key_id: KeyId, context: &mut Context<'_>) {
         let Some(key) = self.memory().keys.get(&key_id) else {
             context.tell(Body::Standing {
                 key: key_id,
@@ -266,7 +267,7 @@ impl Node {
         let is_known =
             chain.is_none_or(|chain| chain.last().is_some_and(|last| last.encode() == bytes));
         if is_known {
-            return self.stand(key, context);
+            return self.report_sharing(key, context);
         }
         match memo::certificate(bytes) {
             Ok(certificate) => self.move_up(key, certificate, context),
@@ -284,12 +285,12 @@ impl Node {
     ) {
         let row = row_of(&key_id, sharing);
         let Some(bytes) = self.disk.synced().get(Table::Shares, &row) else {
-            return self.stand(key_id, context);
+            return self.report_sharing(key_id, context);
         };
         let prepared = Prepared::dangerous_from_bytes(bytes).expect("a stored row decodes");
         let active = self.memory().keys.get(&key_id).map(|key| key.lineage.sharing());
         if active.is_some_and(|active| active.place() >= sharing.place()) {
-            return self.stand(key_id, context);
+            return self.report_sharing(key_id, context);
         }
         match prepared.finish(parts) {
             Ok(output) => self.move_up(key_id, output.certificate, context),
@@ -300,11 +301,11 @@ impl Node {
     fn move_up(&mut self, key: KeyId, certificate: Certificate, context: &mut Context<'_>) {
         let write = Write::new(WriteKind::Certificate, Zeroizing::new(certificate.encode()));
         match self.learn(certificate) {
-            Ok(changes) if changes.is_empty() => self.stand(key, context),
+            Ok(changes) if changes.is_empty() => self.report_sharing(key, context),
             Ok(changes) => {
                 let effects = Effects { send: Vec::new(), output: Some(key) };
                 if let Ready::AfterWrite(write, held) = Step::after(write, effects).split() {
-                    self.submit(changes, Some(write), Then::Moved(Box::new(held)));
+                    self.submit(changes, Some(write), AfterSync::Moved(Box::new(held)));
                 }
             }
             Err(refusal) => context.say(format!("a certificate is refused: {refusal}")),
@@ -324,7 +325,7 @@ impl Node {
             }
         }
         for key in keys {
-            self.stand(key, context);
+            self.report_sharing(key, context);
         }
     }
 }
@@ -349,19 +350,19 @@ impl Key {
     }
 }
 
-impl Made for Output {
-    fn wait(name: RunName, held: Held<Effects<Self>>) -> Then {
-        Then::Reshare(name, Box::new(held))
+impl ProtocolOutput for Output {
+    fn wait(name: RunName, held: Held<Effects<Self>>) -> AfterSync {
+        AfterSync::Reshare(name, Box::new(held))
     }
 
     fn arrive(self, node: &mut Node, _name: RunName, context: &mut Context<'_>) {
         let key = self.certificate.request().key_id();
-        node.take_over(key, context);
+        node.use_active_share(key, context);
     }
 }
 
 /// Loads the keys that have a stored lineage.
-pub(super) fn load(image: &Image, memory: &mut Memory, bug: Bug) {
+pub(super) fn load(image: &DiskImage, memory: &mut Memory, bug: Bug) {
     for (key_id, row) in image.rows(Table::Lineage) {
         let key_id = KeyId::from_bytes(key_id.try_into().expect("32 bytes"));
         let (request, unconfirmed, lineage) = (*memo::lineage(row)).clone();

@@ -10,14 +10,14 @@ use quorate_core::id::KeyId;
 use quorate_core::lineage::Sharing;
 
 use super::reshare::row_of;
-use super::{Context, Memory, Node, Out, Then};
-use crate::disk::{Image, Table};
+use super::{AfterSync, Context, Memory, Node, NodeEffect};
+use crate::disk::{DiskImage, Table};
 use crate::memo;
 use crate::wire::{Address, Body};
 
 /// Returns the disk contents that restoring a backup of this disk would produce.
-pub(crate) fn backup(disk: &Image) -> Image {
-    let mut image = Image::default();
+pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
+    let mut image = DiskImage::default();
     for (request, bytes) in disk.rows(Table::Pending) {
         let Some(certificate) = disk.get(Table::Certified, request) else {
             continue;
@@ -31,7 +31,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
         if !is_active {
             continue;
         }
-        let share = memo::born(bytes, certificate);
+        let share = memo::generated_share(bytes, certificate);
         let lineage = quorate_core::lineage::Lineage::new(share.public().clone(), true);
         let mut row = request.to_vec();
         row.push(1);
@@ -73,7 +73,7 @@ impl Node {
                 cluster.members_of(key.lineage.active()).into_iter().filter(|peer| *peer != me)
             {
                 let body = Body::Attest { key: *id, challenge: memory.boot };
-                context.out.push(Out::Send(Address::Node(peer), body));
+                context.out.push(NodeEffect::Send(Address::Node(peer), body));
             }
         }
     }
@@ -96,7 +96,7 @@ impl Node {
             .iter()
             .map(|certificate| Body::Activate { key, certificate: certificate.encode() });
         for body in std::iter::once(body).chain(ahead) {
-            context.out.push(Out::Send(Address::Node(from), body));
+            context.out.push(NodeEffect::Send(Address::Node(from), body));
         }
     }
 
@@ -132,7 +132,7 @@ impl Node {
         key.unconfirmed = false;
         let changes = vec![key.change()];
         context.say("peers have confirmed the restored sharing");
-        self.submit(changes, None, Then::Nothing);
+        self.submit(changes, None, AfterSync::Nothing);
     }
 }
 

@@ -20,7 +20,7 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use zeroize::Zeroizing;
 
 use super::ledger::{self, Entry, Role, View};
-use super::{Context, Node, Note, Out, Released, Then};
+use super::{AfterSync, Context, Node, NodeEffect, NodeEvent, Released};
 use crate::bug::Bug;
 use crate::disk::{Change, Table};
 use crate::wire::{Body, SignCall};
@@ -43,7 +43,7 @@ pub(super) struct Ready {
 }
 
 /// A request to evaluate, either for signing or for a reservation proof.
-pub(super) struct Question<'a> {
+pub(super) struct PolicyQuery<'a> {
     pub(super) intent: &'a SignedIntent,
     pub(super) approvals: &'a [SignedStatement],
     pub(super) public: &'a PublicKeyPackage,
@@ -57,7 +57,7 @@ pub(super) struct Refusal {
     /// Retrying will not help.
     is_final: bool,
     /// The call would succeed if other nodes had reserved more of the request.
-    pub(super) lacks_room: bool,
+    pub(super) lacks_quota: bool,
 }
 
 impl From<&str> for Refusal {
@@ -97,7 +97,7 @@ impl Node {
         }
         self.memory().seen.insert(digest, now);
         let row = Change::Append(Table::Seen, digest.to_vec(), now.to_be_bytes().to_vec());
-        self.submit(vec![row], None, Then::Nothing);
+        self.submit(vec![row], None, AfterSync::Nothing);
     }
 
     pub(super) fn on_prepare(
@@ -128,13 +128,13 @@ impl Node {
     pub(super) fn on_sign(&mut self, call: &SignCall, context: &mut Context<'_>) {
         if let Err(refusal) = self.decide(call, context) {
             if matches!(refusal.why.as_str(), "need-cert" | "stale") {
-                self.stand(call.key, context);
+                self.report_sharing(call.key, context);
             }
             context.tell(Body::Refused {
                 digest: call.intent.digest(),
                 attempt: call.attempt,
                 is_final: refusal.is_final,
-                lacks_room: refusal.lacks_room,
+                lacks_quota: refusal.lacks_quota,
                 why: refusal.why,
             });
         }
@@ -143,7 +143,7 @@ impl Node {
     /// Evaluates a request against the policy and returns the ledger entry to reserve for it.
     pub(super) fn judge(
         &mut self,
-        question: &Question<'_>,
+        question: &PolicyQuery<'_>,
         context: &Context<'_>,
     ) -> Result<(Box<Approved>, Entry), Refusal> {
         let (now_ms, bug, cluster) = (self.clock(context), self.bug, Rc::clone(&self.cluster));
@@ -159,7 +159,7 @@ impl Node {
             highest: threshold.max(cluster.threshold),
             role: question.role,
             bug,
-            lacks_room: Cell::new(false),
+            lacks_quota: Cell::new(false),
         };
         let facts = Facts {
             now_ms,
@@ -182,8 +182,8 @@ impl Node {
             Verdict::Denied(denied) => (denied.reasons[0].to_string(), denied.reasons.len() == 1),
             Verdict::Needs(_) => ("approvals are missing".to_owned(), false),
         };
-        let lacks_room = is_alone && view.lacks_room.get();
-        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_room, lacks_room })
+        let lacks_quota = is_alone && view.lacks_quota.get();
+        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_quota, lacks_quota })
     }
 
     fn decide(&mut self, call: &SignCall, context: &mut Context<'_>) -> Result<(), Refusal> {
@@ -205,7 +205,7 @@ impl Node {
         let share = Arc::clone(share);
         let public = share.public();
         let vouchers = self.open_vouchers(call, now)?;
-        let question = Question {
+        let question = PolicyQuery {
             intent: &call.intent,
             approvals: &call.approvals,
             public,
@@ -250,10 +250,10 @@ impl Node {
             let waiting = Waiting { digest, attempt: call.attempt };
             if bug == Bug::SignsBeforeSync {
                 let effects = held.release(write.stored()).expect("the write's own commit token");
-                self.submit(changes, None, Then::Nothing);
+                self.submit(changes, None, AfterSync::Nothing);
                 self.on_debited(waiting, Ok(effects), context);
             } else {
-                let then = Then::Release(waiting, Box::new(held));
+                let then = AfterSync::Release(waiting, Box::new(held));
                 self.submit(changes, Some(write), then);
             }
         }
@@ -274,7 +274,7 @@ impl Node {
         });
         context.tell(match result {
             Ok(envelope) => Body::Share { digest, attempt, envelope },
-            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_room: false, why },
+            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_quota: false, why },
         });
     }
 
@@ -305,7 +305,7 @@ impl Node {
         };
         let share = frost::sign(ready.nonces, &ready.share, package);
         let share = share.map_err(|error| error.to_string())?;
-        context.out.push(Out::Note(Note::Released(note)));
+        context.out.push(NodeEffect::NodeEvent(NodeEvent::Released(note)));
         let request = RequestId::from_bytes(*approved.digest());
         wire::seal_share(&self.identity, package, request, Attempt(ready.attempt), &share)
             .map_err(|error| error.to_string())

@@ -7,40 +7,40 @@ use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_proto::link::Voucher;
 
 use super::ledger::{self, Role};
-use super::sign::{Question, Refusal};
-use super::{Context, Node, Then};
+use super::sign::{PolicyQuery, Refusal};
+use super::{AfterSync, Context, Node};
 use crate::bug::Bug;
-use crate::keeper::Asked;
 use crate::memo;
+use crate::quota::LimitQuery;
 use crate::treasury::{CLUSTER, LIMIT, meter};
-use crate::wire::{Body, SignCall, VouchCall};
+use crate::wire::{Body, ReserveCall, SignCall};
 
 /// Lifetime of a reservation proof, by the verifier's clock.
 const VOUCHER_MS: u64 = 300_000;
 
 impl Node {
     /// Reports the remaining quota for a request.
-    pub(super) fn on_room_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
+    pub(super) fn on_quota_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         let (meter, now_ms) = (meter(), self.clock(context));
-        let asked = Asked { request: &digest, version: &digest, meter: &meter, now_ms };
+        let asked = LimitQuery { request: &digest, version: &digest, meter: &meter, now_ms };
         let keeper = &self.memory().ledger.keeper;
         let share = keeper.share(Amount::from_u64(LIMIT), &asked);
         let room = keeper.room(&asked, share);
         context.tell(Body::Room { digest, room });
     }
 
-    pub(super) fn on_vouch(&mut self, call: &VouchCall, context: &mut Context<'_>) {
+    pub(super) fn on_vouch(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
         match self.vouch(call, context) {
             Ok(()) => {}
             // Report the remaining quota, so that the coordinator can use other nodes.
-            Err(refusal) if refusal.lacks_room => {
-                self.on_room_query(call.intent.digest(), context);
+            Err(refusal) if refusal.lacks_quota => {
+                self.on_quota_query(call.intent.digest(), context);
             }
             Err(refusal) => context.say(format!("reservation refused: {}", refusal.why)),
         }
     }
 
-    fn vouch(&mut self, call: &VouchCall, context: &mut Context<'_>) -> Result<(), Refusal> {
+    fn vouch(&mut self, call: &ReserveCall, context: &mut Context<'_>) -> Result<(), Refusal> {
         let now_ms = self.clock(context);
         let public = memo::package(&call.package).ok_or("invalid public key package")?;
         let key_id = public.key_id();
@@ -49,7 +49,7 @@ impl Node {
             return Err("stale".into());
         }
         let (approved, entry) = self.judge(
-            &Question {
+            &PolicyQuery {
                 intent: &call.intent,
                 approvals: &call.approvals,
                 public: &public,
@@ -75,11 +75,11 @@ impl Node {
         let change = ledger::vouched(&digest, &entry);
         self.memory().ledger.record(digest, entry);
         let body = Body::Voucher { digest, voucher: voucher.encode() };
-        if self.bug == Bug::VouchesBeforeSync {
+        if self.bug == Bug::ProvesBeforeSync {
             context.tell(body);
-            self.submit(vec![change], None, Then::Nothing);
+            self.submit(vec![change], None, AfterSync::Nothing);
         } else {
-            self.submit(vec![change], None, Then::Tell(Box::new(body)));
+            self.submit(vec![change], None, AfterSync::Tell(Box::new(body)));
         }
         Ok(())
     }

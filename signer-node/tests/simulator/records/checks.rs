@@ -6,9 +6,9 @@ use quorate_policy::governance::Phase;
 use quorate_policy::records::{Moment, RecordId};
 
 use super::SKEW_MS;
-use super::facts::{Facts, What};
+use super::facts::{Facts, RecordContent};
+use super::governors::{LOOSEN_MS, RESUME_MS};
 use super::node::Node;
-use super::people::{LOOSEN_MS, RESUME_MS};
 
 /// Returns the policy in force at a node.
 pub(super) fn policy(node: &Node, now: &Moment) -> Option<RecordId> {
@@ -25,12 +25,12 @@ pub(super) fn check(
     now_ms: u64,
 ) -> Result<(), String> {
     let number = node.number;
-    let over = |judged_ms: Option<u64>, wait_ms: u64| {
-        judged_ms.is_some_and(|judged_ms| judged_ms + wait_ms <= now_ms + SKEW_MS)
+    let over = |evaluated_ms: Option<u64>, wait_ms: u64| {
+        evaluated_ms.is_some_and(|evaluated_ms| evaluated_ms + wait_ms <= now_ms + SKEW_MS)
     };
     for (id, record, at) in node.book().records() {
-        let judged_ms = facts.0[id].judged_ms;
-        let is_early = judged_ms.is_none_or(|judged_ms| at.wall_ms + SKEW_MS < judged_ms);
+        let evaluated_ms = facts.0[id].evaluated_ms;
+        let is_early = evaluated_ms.is_none_or(|evaluated_ms| at.wall_ms + SKEW_MS < evaluated_ms);
         if is_early && !record.only_stops() {
             return Err(format!(
                 "node {number} dates a record before any honest node evaluated it"
@@ -40,7 +40,7 @@ pub(super) fn check(
     let in_force = policy(node, now);
     let chain = || in_force.into_iter().flat_map(move |policy| facts.chain(policy));
     for (draft, loosens, fact) in chain() {
-        if loosens && !over(fact.judged_ms, LOOSEN_MS) {
+        if loosens && !over(fact.evaluated_ms, LOOSEN_MS) {
             return Err(format!(
                 "node {number} follows version {} before its delay is over",
                 draft.version
@@ -54,24 +54,26 @@ pub(super) fn check(
         }
         let fact = &facts.0[id];
         match fact.what {
-            What::Freeze => {
+            RecordContent::Freeze => {
                 let stops = standing.iter().any(|one| one.record == *id);
                 let mut lifts = facts.lifts(*id, SKEW_MS);
-                if !stops && !lifts.any(|lift| over(lift.judged_ms, RESUME_MS)) {
+                if !stops && !lifts.any(|lift| over(lift.evaluated_ms, RESUME_MS)) {
                     return Err(format!("node {number} is not stopped by a freeze that it knows"));
                 }
             }
-            What::Suspend(holder) => {
+            RecordContent::Suspend(holder) => {
                 let Some(policy) = node.book().in_force(now) else {
                     continue;
                 };
                 let counts = policy.document().credential(holder, "laptop").is_some();
                 let reinstated = chain().any(|(draft, ..)| draft.reinstates.contains(id));
                 if counts && !reinstated {
-                    return Err(format!("node {number} accepts the suspended credential of {holder}"));
+                    return Err(format!(
+                        "node {number} accepts the suspended credential of {holder}"
+                    ));
                 }
             }
-            What::Retire(key) if !node.retired().contains(&[key; 32]) => {
+            RecordContent::Retire(key) if !node.retired().contains(&[key; 32]) => {
                 return Err(format!("node {number} signs with key {key}, which was retired there"));
             }
             _ => {}

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::records::{Origin, RecordId};
 
-use super::facts::What;
-use super::people::{self, Draft, GOVERNORS};
+use super::facts::RecordContent;
+use super::governors::{self, Draft, GOVERNORS};
 use super::world::World;
 use super::{DAY_MS, MINUTE_MS, checks};
 
@@ -19,8 +19,8 @@ impl World {
             self.node(node).restart(now_ms, true);
         }
         self.older.clear();
-        self.believe_clocks()?;
-        let told = self.told_to_enough();
+        self.check_clocks_trusted()?;
+        let told = self.required_actions();
         self.exchange()?;
         for node in self.honest() {
             let book = self.node(node).book();
@@ -36,7 +36,7 @@ impl World {
 
     /// Checks that all clocks are trusted again. A clock that was wrong for less than a day
     /// recovers by itself; after longer, the host's operator settles it.
-    fn believe_clocks(&mut self) -> Result<(), String> {
+    fn check_clocks_trusted(&mut self) -> Result<(), String> {
         if let Some((node, _)) = self.wrong {
             self.set_clock(node);
         }
@@ -59,7 +59,7 @@ impl World {
     /// honest nodes, and freezes and suspensions accepted by one. If a signer was ever suspended,
     /// only freezes and suspensions accepted by a threshold are required, since the suspension may
     /// have reached a node first.
-    fn told_to_enough(&self) -> Vec<RecordId> {
+    fn required_actions(&self) -> Vec<RecordId> {
         let suspended = self.facts.suspended();
         let honest = self.honest();
         let told = self.facts.0.iter().filter(|(id, fact)| {
@@ -72,7 +72,7 @@ impl World {
                 (false, true) => false,
                 _ => count >= self.threshold,
             };
-            let is_order = !matches!(fact.what, What::Policy(..));
+            let is_order = !matches!(fact.what, RecordContent::Policy(..));
             is_order && enough
         });
         told.map(|(id, _)| *id).collect()
@@ -113,7 +113,7 @@ impl World {
     fn agree(&mut self) -> Result<(), String> {
         let honest = self.honest();
         let facts = self.facts.0.iter();
-        let suspensions = facts.filter(|(_, fact)| matches!(fact.what, What::Suspend(_)));
+        let suspensions = facts.filter(|(_, fact)| matches!(fact.what, RecordContent::Suspend(_)));
         let reinstates: Vec<RecordId> = suspensions.map(|(id, _)| *id).collect();
         // Increase the version until it exceeds the longest branch of a fork.
         for _ in 0..self.facts.0.len() {
@@ -128,7 +128,7 @@ impl World {
                 reinstates: reinstates.clone(),
             };
             let record = draft.sign(&GOVERNORS, self.now_ms);
-            self.publish(What::Policy(draft.clone(), true), &GOVERNORS, record.clone());
+            self.publish(RecordContent::Policy(draft.clone(), true), &GOVERNORS, record.clone());
             for node in &honest {
                 self.hand_in(*node, &record);
             }
@@ -162,8 +162,8 @@ impl World {
             }
             let freezes: Vec<RecordId> = standing.iter().copied().collect();
             self.signed += 1;
-            let record = people::resume(&GOVERNORS, &freezes, self.signed, now_ms);
-            self.publish(What::Resume(Some(standing)), &GOVERNORS, record.clone());
+            let record = governors::resume(&GOVERNORS, &freezes, self.signed, now_ms);
+            self.publish(RecordContent::Resume(Some(standing)), &GOVERNORS, record.clone());
             for node in honest {
                 self.hand_in(*node, &record);
             }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::records::{Record, RecordId};
 
-use super::people::Draft;
+use super::governors::Draft;
 
 /// The content of a record.
 #[derive(Clone, Debug)]
-pub(super) enum What {
+pub(super) enum RecordContent {
     /// A policy, and whether it loosens its predecessor.
     Policy(Draft, bool),
     Freeze,
@@ -23,25 +23,31 @@ pub(super) enum What {
 #[derive(Clone, Debug)]
 pub(super) struct Fact {
     pub(super) record: Record,
-    pub(super) what: What,
+    pub(super) what: RecordContent,
     pub(super) by: Vec<&'static str>,
     pub(super) signed_ms: u64,
     /// The earliest time at which an honest node evaluated it: by that node's clock, or the true
     /// time if the clock was ahead.
-    pub(super) judged_ms: Option<u64>,
+    pub(super) evaluated_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Facts(pub(super) BTreeMap<RecordId, Fact>);
 
 impl Facts {
-    pub(super) fn add(&mut self, what: What, by: &[&'static str], record: &Record, now_ms: u64) {
+    pub(super) fn add(
+        &mut self,
+        what: RecordContent,
+        by: &[&'static str],
+        record: &Record,
+        now_ms: u64,
+    ) {
         let fact = Fact {
             record: record.clone(),
             what,
             by: by.to_vec(),
             signed_ms: now_ms,
-            judged_ms: None,
+            evaluated_ms: None,
         };
         self.0.insert(record.id(), fact);
     }
@@ -49,7 +55,7 @@ impl Facts {
     /// Records that an honest node has evaluated a directly submitted record.
     pub(super) fn judged(&mut self, id: &RecordId, at_ms: u64) {
         let fact = self.0.get_mut(id).expect("the record was published");
-        fact.judged_ms = Some(fact.judged_ms.map_or(at_ms, |first| first.min(at_ms)));
+        fact.evaluated_ms = Some(fact.evaluated_ms.map_or(at_ms, |first| first.min(at_ms)));
     }
 
     /// Returns a policy and its predecessors, newest first.
@@ -57,7 +63,7 @@ impl Facts {
         let mut next = Some(newest);
         core::iter::from_fn(move || {
             let fact = self.0.get(&next?)?;
-            let What::Policy(draft, loosens) = &fact.what else {
+            let RecordContent::Policy(draft, loosens) = &fact.what else {
                 return None;
             };
             next = draft.before;
@@ -69,8 +75,8 @@ impl Facts {
     pub(super) fn lifts(&self, freeze: RecordId, skew_ms: u64) -> impl Iterator<Item = &Fact> {
         let signed_ms = self.0[&freeze].signed_ms;
         self.0.values().filter(move |fact| match &fact.what {
-            What::Resume(Some(named)) => named.contains(&freeze),
-            What::Resume(None) => signed_ms <= fact.signed_ms + skew_ms,
+            RecordContent::Resume(Some(named)) => named.contains(&freeze),
+            RecordContent::Resume(None) => signed_ms <= fact.signed_ms + skew_ms,
             _ => false,
         })
     }
@@ -78,7 +84,7 @@ impl Facts {
     /// Returns every holder whose credential was ever suspended.
     pub(super) fn suspended(&self) -> BTreeSet<&'static str> {
         let suspended = self.0.values().filter_map(|fact| match fact.what {
-            What::Suspend(holder) => Some(holder),
+            RecordContent::Suspend(holder) => Some(holder),
             _ => None,
         });
         suspended.collect()

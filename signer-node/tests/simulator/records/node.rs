@@ -35,7 +35,7 @@ impl Host {
 
 /// Records and attestations that a node or coordinator sends.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shown {
+pub(super) struct ReplicationBatch {
     pub(super) records: Vec<Record>,
     pub(super) said: Vec<Testimony>,
 }
@@ -103,7 +103,7 @@ impl Node {
         let reading = self.host.reading(now_ms);
         let others_ms = self.witnesses.time(self.cluster.threshold, reading.boot_ms);
         let now = self.clock.now_among(reading, others_ms).ok()?;
-        if !self.keeps(Rule::BorneOut) {
+        if !self.keeps(Rule::TimeConfirmed) {
             // Wrongly trust a single reading.
             let _ = self.clock.settle(reading, reading);
         }
@@ -160,23 +160,23 @@ impl Node {
     }
 
     /// Returns the data to send to a peer that already has these records.
-    pub(super) fn show(&mut self, have: &[RecordId], now_ms: u64) -> Shown {
+    pub(super) fn show(&mut self, have: &[RecordId], now_ms: u64) -> ReplicationBatch {
         let Some(own) = self.testimony(now_ms) else {
-            return Shown::default();
+            return ReplicationBatch::default();
         };
-        let all = self.keeps(Rule::AllHandedOn);
+        let all = self.keeps(Rule::AllReplicated);
         let records = self.book.records();
         let records = records.filter(|(id, record, _)| {
             !have.contains(id) && (all || record.kind() == StatementKind::Policy)
         });
-        Shown {
+        ReplicationBatch {
             records: records.map(|(_, record, _)| record.clone()).collect(),
             said: core::iter::once(own).chain(self.heard.values().cloned()).collect(),
         }
     }
 
     /// Accepts the records that enough nodes attest, as of the attested time.
-    pub(super) fn take(&mut self, shown: Shown, now_ms: u64) {
+    pub(super) fn take(&mut self, shown: ReplicationBatch, now_ms: u64) {
         let Some(now) = self.now(now_ms) else {
             return;
         };
@@ -210,10 +210,12 @@ impl Node {
                     *at_ms = times(id).into_iter().min().unwrap_or(*at_ms);
                 }
             }
-            Some(Rule::JudgedAsOfThen) => {
+            Some(Rule::VerifiedAtAttestedTime) => {
                 records.retain(|record| self.book.with(record.clone(), now.into()).is_ok());
             }
-            Some(Rule::OneStops) => records.retain(|it| times(&it.id()).len() >= threshold),
+            Some(Rule::OneAttestationStops) => {
+                records.retain(|it| times(&it.id()).len() >= threshold)
+            }
             _ => {}
         }
         let result = self.book.replicate(records, &said, Role::Node, now.into());
@@ -230,7 +232,7 @@ impl Node {
         self.clock = Clock::resume(ClockLimits::default(), mark, self.host.reading(now_ms));
         self.witnesses = Witnesses::default();
         self.heard.clear();
-        let all = self.keeps(Rule::KeptForEver);
+        let all = self.keeps(Rule::SurvivesRestart);
         self.rows.retain(|(record, _)| all || record.kind() == StatementKind::Policy);
         let rows = self.rows.iter().cloned();
         let rows = rows.map(|(record, decision)| (record, decision.at(), Some(decision)));

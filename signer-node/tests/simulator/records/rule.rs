@@ -9,28 +9,28 @@ pub(super) enum Rule {
     /// A record is dated by the `t`-th earliest attested time, where `t` is the threshold.
     LatestOfEnough,
     /// Signatures are verified as of that time, not the current time.
-    JudgedAsOfThen,
+    VerifiedAtAttestedTime,
     /// One attestation is enough for a record that only stops signing.
-    OneStops,
+    OneAttestationStops,
     /// Every kind of record is replicated.
-    AllHandedOn,
+    AllReplicated,
     /// Accepted records survive a restart.
-    KeptForEver,
+    SurvivesRestart,
     /// Delays are measured in witnessed time.
     WitnessedWaits,
     /// A time becomes certain only when peers confirm it or a day has passed.
-    BorneOut,
+    TimeConfirmed,
 }
 
 impl Rule {
     pub(super) const ALL: [Self; 8] = [
         Self::EnoughWitnesses,
-        Self::JudgedAsOfThen,
-        Self::OneStops,
-        Self::AllHandedOn,
-        Self::KeptForEver,
+        Self::VerifiedAtAttestedTime,
+        Self::OneAttestationStops,
+        Self::AllReplicated,
+        Self::SurvivesRestart,
         Self::WitnessedWaits,
-        Self::BorneOut,
+        Self::TimeConfirmed,
         Self::LatestOfEnough,
     ];
 }

@@ -7,13 +7,13 @@ use quorate_policy::records::{Moment, Origin, Record, RecordId, Testimony};
 use quorate_proto::versions::{GREETING, RECORDS, Versions};
 
 use super::checks;
-use super::facts::{Facts, What};
-use super::node::{Host, Node, Shown};
-use super::people::{self, APPROVER, Draft, GOVERNORS};
+use super::facts::{Facts, RecordContent};
+use super::governors::{self, APPROVER, Draft, GOVERNORS};
+use super::node::{Host, Node, ReplicationBatch};
 use super::rule::Rule;
 use super::{DAY_MS, HOUR_MS, LIFE_MS, MINUTE_MS, START_MS};
 use crate::Report;
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// Steps per run.
 const MOVES: usize = 50;
@@ -26,7 +26,7 @@ struct Coordinator {
 }
 
 pub(super) struct World {
-    dice: Dice,
+    dice: SeededRng,
     pub(super) now_ms: u64,
     pub(super) threshold: usize,
     pub(super) nodes: Vec<Node>,
@@ -49,15 +49,15 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
-        let mut world = Self::new(Dice::new(seed), broken);
+        let mut world = Self::new(SeededRng::new(seed), broken);
         let found = (0..MOVES).find_map(|_| world.step().err());
         Report { broken: found.or_else(|| world.end().err()), trace: world.trace }
     }
 
-    fn new(mut dice: Dice, broken: Option<Rule>) -> Self {
+    fn new(mut dice: SeededRng, broken: Option<Rule>) -> Self {
         let count = dice.between(3, 4) as u16;
         let threshold = count / 2 + 1;
-        let cluster = people::cluster(threshold);
+        let cluster = governors::cluster(threshold);
         let everybody: Vec<u16> = (1..=count).collect();
         let liars = dice.below(threshold.into()) as usize;
         let hostile = dice.some(&everybody, liars).into_iter().collect();
@@ -91,7 +91,7 @@ impl World {
         let first =
             Draft { number: 0, version: 1, before: None, most: 1_000, reinstates: Vec::new() };
         let record = first.sign(&GOVERNORS, world.now_ms);
-        world.publish(What::Policy(first, false), &GOVERNORS, record.clone());
+        world.publish(RecordContent::Policy(first, false), &GOVERNORS, record.clone());
         for node in everybody {
             world.hand_in(node, &record);
         }
@@ -123,7 +123,7 @@ impl World {
         match self.dice.below(100) {
             0..14 => self.decide(),
             14..31 => self.deliver(one),
-            31..36 => self.hurry(one),
+            31..36 => self.submit_policy_then_skew_clock(one),
             36..50 => self.relay(one),
             50..64 => self.meet(one, other),
             64..76 => self.wait(),
@@ -161,7 +161,7 @@ impl World {
 
     // Governors' actions.
 
-    pub(super) fn publish(&mut self, what: What, by: &[&'static str], record: Record) {
+    pub(super) fn publish(&mut self, what: RecordContent, by: &[&'static str], record: Record) {
         self.say(&format!("{by:?} sign {} {what:?}", record.id()));
         self.facts.add(what, by, &record, self.now_ms);
         let which = self.dice.place(2);
@@ -183,8 +183,8 @@ impl World {
                 self.write_policy(node, &now, &two);
             }
             4..6 => {
-                let record = people::freeze(one[0], nonce, now_ms);
-                self.publish(What::Freeze, &one, record);
+                let record = governors::freeze(one[0], nonce, now_ms);
+                self.publish(RecordContent::Freeze, &one, record);
             }
             6..9 => {
                 let standing = self.node(node).book().standing(&now);
@@ -195,19 +195,19 @@ impl World {
                 if self.dice.chance(300) {
                     freezes.clear();
                 }
-                let record = people::resume(&two, &freezes, nonce, now_ms);
+                let record = governors::resume(&two, &freezes, nonce, now_ms);
                 let named = (!freezes.is_empty()).then(|| freezes.into_iter().collect());
-                self.publish(What::Resume(named), &two, record);
+                self.publish(RecordContent::Resume(named), &two, record);
             }
             9 => {
                 let key = self.dice.below(4) as u8;
-                let record = people::retire(key, &two, nonce, now_ms);
-                self.publish(What::Retire(key), &two, record);
+                let record = governors::retire(key, &two, nonce, now_ms);
+                self.publish(RecordContent::Retire(key), &two, record);
             }
             _ => {
                 let holder = if self.dice.chance(700) { APPROVER } else { two[1] };
-                let record = people::suspend(holder, one[0], nonce, now_ms);
-                self.publish(What::Suspend(holder), &one, record);
+                let record = governors::suspend(holder, one[0], nonce, now_ms);
+                self.publish(RecordContent::Suspend(holder), &one, record);
             }
         }
     }
@@ -233,12 +233,12 @@ impl World {
         };
         let by = if loosens { by } else { &by[..1] };
         let record = draft.sign(by, self.now_ms);
-        self.publish(What::Policy(draft, loosens), by, record.clone());
+        self.publish(RecordContent::Policy(draft, loosens), by, record.clone());
         Some(record)
     }
 
     /// Has a node evaluate a new policy, then makes its clock wrong.
-    fn hurry(&mut self, node: u16) {
+    fn submit_policy_then_skew_clock(&mut self, node: u16) {
         let now_ms = self.now_ms;
         let Some(now) = self.node(node).moment(now_ms) else {
             return;
@@ -296,9 +296,9 @@ impl World {
         let (records, said): (Vec<Record>, _) = (records.values().cloned().collect(), said.clone());
         let awake = self.awake();
         let to = *self.dice.pick(&awake);
-        if self.speaks(to) {
+        if self.supports_records(to) {
             let (records, said) = (self.some_of(records), self.some_of(said));
-            self.take(to, Shown { records, said });
+            self.take(to, ReplicationBatch { records, said });
         }
     }
 
@@ -314,7 +314,7 @@ impl World {
     }
 
     /// Returns whether a node's protocol version supports governance records.
-    fn speaks(&self, node: u16) -> bool {
+    fn supports_records(&self, node: u16) -> bool {
         let highest = if self.older.contains(&node) { GREETING } else { RECORDS };
         let theirs = Versions::said(GREETING, highest);
         Versions::OURS.common(theirs).is_ok_and(|common| common >= RECORDS)
@@ -322,12 +322,12 @@ impl World {
 
     /// Returns the data that a node sends. A malicious node has every signed record and attests
     /// arbitrary times.
-    fn shown_by(&mut self, node: u16, have: &[RecordId]) -> Shown {
+    fn shown_by(&mut self, node: u16, have: &[RecordId]) -> ReplicationBatch {
         let now_ms = self.now_ms;
         // An attestation made while the clock is ahead would mask the node's later ones.
         let is_wrong = self.wrong.is_some_and(|(wrong, _)| wrong == node);
-        if is_wrong || !self.speaks(node) {
-            return Shown::default();
+        if is_wrong || !self.supports_records(node) {
+            return ReplicationBatch::default();
         }
         let mut shown = self.node(node).show(have, now_ms);
         if self.hostile.contains(&node) {
@@ -349,7 +349,7 @@ impl World {
         shown
     }
 
-    fn take(&mut self, node: u16, shown: Shown) {
+    fn take(&mut self, node: u16, shown: ReplicationBatch) {
         let now_ms = self.now_ms;
         // A record learned while the clock is wrong would get a wrong time.
         if self.wrong.is_some_and(|(wrong, _)| wrong == node) {
@@ -367,7 +367,7 @@ impl World {
 
     /// Replicates from `other` to `one` in a peer session.
     pub(super) fn meet(&mut self, one: u16, other: u16) {
-        if one == other || !self.speaks(one) || !self.speaks(other) {
+        if one == other || !self.supports_records(one) || !self.supports_records(other) {
             return;
         }
         let have: Vec<RecordId> = self.node(one).book().records().map(|(id, ..)| *id).collect();

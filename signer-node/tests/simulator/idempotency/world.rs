@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::node::{Node, Request};
 use super::rule::Rule;
-use super::{DAY_MS, HOUR_MS, NAMES_MS, START_MS};
+use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS};
 use crate::Report;
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
 /// Steps per run.
 const MOVES: usize = 120;
@@ -44,7 +44,7 @@ static SETTINGS: [Setting; 5] = [
 ];
 
 pub(super) struct World {
-    dice: Dice,
+    dice: SeededRng,
     setting: &'static Setting,
     now_ms: u64,
     nodes: Vec<Node>,
@@ -63,12 +63,12 @@ impl World {
     /// Performs one run. The seed also selects the setting.
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
         let setting = &SETTINGS[seed as usize % SETTINGS.len()];
-        let mut world = Self::new(Dice::new(seed), setting, broken);
+        let mut world = Self::new(SeededRng::new(seed), setting, broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
         Report { broken, trace: world.trace }
     }
 
-    fn new(mut dice: Dice, setting: &'static Setting, broken: Option<Rule>) -> Self {
+    fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
         let everybody: Vec<u16> = (1..=setting.nodes).collect();
         let keepers: BTreeSet<u16> = (1..=setting.keepers).collect();
         let nodes = everybody.iter().map(|node| Node::new(*node, &keepers, broken));
@@ -161,7 +161,7 @@ impl World {
         let other = others.find(|other| {
             other.name == request.name
                 && other.number != request.number
-                && now_ms < other.made_ms + NAMES_MS
+                && now_ms < other.made_ms + RETENTION_MS
         });
         if let Some(other) = other {
             return Err(format!("{other:?} and {request:?} are signed"));
@@ -171,7 +171,7 @@ impl World {
     }
 
     fn wait(&mut self) {
-        let times = [HOUR_MS, DAY_MS, 10 * DAY_MS, NAMES_MS - DAY_MS];
+        let times = [HOUR_MS, DAY_MS, 10 * DAY_MS, RETENTION_MS - DAY_MS];
         self.now_ms += *self.dice.pick(&times);
     }
 

@@ -5,9 +5,9 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
 /// A seeded random number generator.
-pub(crate) struct Dice(ChaCha20Rng);
+pub(crate) struct SeededRng(ChaCha20Rng);
 
-impl Dice {
+impl SeededRng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(rng(seed))
     }

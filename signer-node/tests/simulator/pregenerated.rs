@@ -13,25 +13,25 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::session::WriteKind;
 use quorate_core::testing::Simulator;
 
-use crate::disk::{Image, Table};
+use crate::disk::{DiskImage, Table};
 use crate::treasury::Treasury;
 
 /// A key and its members' disk contents.
-pub(crate) struct MadeKey {
+pub(crate) struct PregeneratedKey {
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) request: [u8; 32],
     pub(crate) package: PublicKeyPackage,
-    pub(crate) disks: Vec<Image>,
+    pub(crate) disks: Vec<DiskImage>,
     pub(crate) parts: Vec<Vec<u8>>,
     pub(crate) treasury: Rc<Treasury>,
 }
 
 thread_local! {
-    static KEYS: RefCell<BTreeMap<(u8, u16, u16), Rc<MadeKey>>> = const { RefCell::new(BTreeMap::new()) };
+    static KEYS: RefCell<BTreeMap<(u8, u16, u16), Rc<PregeneratedKey>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Returns the key of this shape, generating it on first use.
-pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<MadeKey> {
+pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<PregeneratedKey> {
     let kind = (purpose.as_str().len() as u8, threshold, parties);
     let known = KEYS.with_borrow(|keys| keys.get(&kind).cloned());
     known.unwrap_or_else(|| {
@@ -41,7 +41,7 @@ pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<MadeKey>
     })
 }
 
-fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
+fn make(purpose: Purpose, threshold: u16, parties: u16) -> PregeneratedKey {
     let seed = u64::from(threshold) * 100 + u64::from(parties);
     let mut simulator = Simulator::start(purpose, threshold, parties, seed);
     simulator.run();
@@ -49,7 +49,7 @@ fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
     let (mut disks, mut parts) = (Vec::new(), Vec::new());
     for index in 1..=parties {
         let node = simulator.committee.node(index);
-        let mut disk = Image::default();
+        let mut disk = DiskImage::default();
         for stored in &simulator.stores[&node] {
             match stored.kind {
                 WriteKind::Share => {
@@ -64,7 +64,7 @@ fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
         disks.push(disk);
     }
     let package = simulator.output(1).share.public().clone();
-    MadeKey {
+    PregeneratedKey {
         identities: simulator.committee.identities.clone(),
         request,
         treasury: Rc::new(Treasury::new(&package.key_id(), purpose)),

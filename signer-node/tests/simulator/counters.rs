@@ -2,21 +2,21 @@
 
 use core::fmt;
 
-macro_rules! figures {
+macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
         /// The counters of one or more schedules.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-        pub(crate) struct Figures {
+        pub(crate) struct Counters {
             $($(#[$doc])* pub(crate) $name: u64,)*
         }
 
-        impl Figures {
+        impl Counters {
             pub(crate) fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
             }
         }
 
-        impl fmt::Display for Figures {
+        impl fmt::Display for Counters {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 let all = [$((stringify!($name), self.$name)),*];
                 for (at, (name, count)) in all.iter().enumerate() {
@@ -29,7 +29,7 @@ macro_rules! figures {
     };
 }
 
-figures! {
+counters! {
     /// Events: message deliveries, completed disk writes and timer ticks.
     steps,
     crashes,

@@ -13,20 +13,20 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The start time of every run.
 const START_MS: u64 = 1_000 * DAY_MS;
 /// Retention of an idempotency key; longer than any request's lifetime.
-const NAMES_MS: u64 = 40 * DAY_MS;
+const RETENTION_MS: u64 = 40 * DAY_MS;
 
 /// Number of runs with no rule broken.
 const RUNS: u64 = 1_500;
 
 #[test]
-fn no_name_is_signed_twice() {
-    let found = include_str!("names/seeds.txt");
+fn no_idempotency_key_is_signed_twice() {
+    let found = include_str!("idempotency/seeds.txt");
     crate::every_run("no_idempotency_key_is", found, RUNS, |seed| World::play(seed, None));
 }
 
 #[test]
-fn every_broken_rule_of_names_is_found() {
+fn every_broken_idempotency_rule_is_found() {
     for rule in Rule::ALL {
-        crate::is_found(&format!("{rule:?}"), |seed| World::play(seed, Some(rule)));
+        crate::assert_detected(&format!("{rule:?}"), |seed| World::play(seed, Some(rule)));
     }
 }

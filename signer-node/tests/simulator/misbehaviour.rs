@@ -7,7 +7,7 @@ use quorate_policy::part::Part;
 use quorate_proto::link::Voucher;
 
 use crate::cluster::Cluster;
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 use crate::treasury::CLUSTER;
 use crate::wire::{Address, Body, RunName};
 
@@ -26,20 +26,20 @@ enum Plan {
 
 /// The misbehaviour of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Treason {
+pub(crate) struct Misbehaviour {
     plans: BTreeMap<RunName, Plan>,
     changed: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-impl Treason {
+impl Misbehaviour {
     /// Returns the message to send instead of `body`, if any.
-    pub(crate) fn twist(
+    pub(crate) fn tamper(
         &mut self,
         cluster: &Cluster,
         place: usize,
         to: Address,
         body: Body,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) -> Option<Body> {
         match body {
             Body::Peer { run, envelope } => {
@@ -78,7 +78,7 @@ impl Treason {
 }
 
 impl Plan {
-    fn draw(dice: &mut Dice) -> Self {
+    fn draw(dice: &mut SeededRng) -> Self {
         let round = dice.between(1, 3) as u8;
         match dice.below(8) {
             0 => Self::Silent(round),
@@ -108,7 +108,7 @@ fn round_of(bytes: &[u8]) -> u8 {
 }
 
 /// Flips a bit of the body, usually near the end where the shares are, and signs again.
-fn change(cluster: &Cluster, place: usize, bytes: &[u8], dice: &mut Dice) -> Vec<u8> {
+fn change(cluster: &Cluster, place: usize, bytes: &[u8], dice: &mut SeededRng) -> Vec<u8> {
     let all: Vec<usize> = (0..cluster.nodes.len()).collect();
     let Ok(envelope) = Envelope::open(&cluster.roster(&all), bytes) else {
         return bytes.to_vec();

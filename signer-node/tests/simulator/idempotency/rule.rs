@@ -7,22 +7,22 @@ pub(super) enum Rule {
     /// the key.
     MoreThanHalf,
     /// A key stays bound after its request has expired.
-    Outlives,
+    OutlivesRequest,
     /// A new quota holder, or one that lost its store, does not count until it has copied the
     /// earlier keys.
     CopiedFirst,
     /// It copies them from a majority of the previous quota holders.
     FromMoreThanHalf,
     /// A key on which those holders disagree is blocked for all requests.
-    DifferingNames,
+    ConflictsBlockKey,
 }
 
 impl Rule {
     pub(super) const ALL: [Self; 5] = [
         Self::MoreThanHalf,
-        Self::Outlives,
+        Self::OutlivesRequest,
         Self::CopiedFirst,
         Self::FromMoreThanHalf,
-        Self::DifferingNames,
+        Self::ConflictsBlockKey,
     ];
 }

@@ -10,13 +10,13 @@ use quorate_policy::part::Part;
 use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
-use super::node::{Case, Key, Node, Request};
+use super::node::{Key, Node, Request, RequestContext};
 use super::{START_MS, WINDOW_MS};
 
 /// The number of limits.
 const METERS: usize = 2;
 
-pub(super) struct Purse {
+pub(super) struct HonestCoordinator {
     nodes: Vec<Node>,
     keys: Vec<Key>,
     meters: Vec<Meter>,
@@ -27,7 +27,7 @@ pub(super) struct Purse {
     paid: Vec<(u64, [u64; METERS])>,
 }
 
-impl Purse {
+impl HonestCoordinator {
     /// Creates one key per committee, all with the same threshold.
     pub(super) fn new(nodes: usize, threshold: u16, committees: &[Vec<usize>], limit: u64) -> Self {
         let key = |(number, members): (u8, &Vec<usize>)| Key {
@@ -80,7 +80,7 @@ impl Purse {
             made_ms: self.now_ms,
             expires_ms: self.now_ms + WINDOW_MS,
         };
-        let case = Case {
+        let case = RequestContext {
             request: &request,
             key: &self.keys[key],
             nodes: self.nodes.len(),

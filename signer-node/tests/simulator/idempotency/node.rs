@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::keepers::Keepers;
 
-use super::NAMES_MS;
+use super::RETENTION_MS;
 use super::rule::Rule;
 
 /// A request of one initiator.
@@ -21,7 +21,7 @@ pub(super) struct Request {
 
 /// The binding of an idempotency key to a request.
 #[derive(Clone, Copy, Debug)]
-struct Note {
+struct KeyBinding {
     /// The request; `None` blocks the key for all requests.
     request: Option<u64>,
     expires_ms: u64,
@@ -30,8 +30,8 @@ struct Note {
 
 /// A node's answer to a peer that copies earlier idempotency keys.
 #[derive(Clone, Debug)]
-pub(super) struct Told {
-    names: BTreeMap<u64, Note>,
+pub(super) struct KeyListing {
+    names: BTreeMap<u64, KeyBinding>,
     /// The sender's set of keys is complete.
     knows: bool,
 }
@@ -40,9 +40,9 @@ pub(super) struct Told {
 pub(super) struct Node {
     number: u16,
     keepers: Keepers,
-    names: BTreeMap<u64, Note>,
+    names: BTreeMap<u64, KeyBinding>,
     /// The creation time of its store; zero if that is as old as the cluster.
-    blind_ms: u64,
+    history_start_ms: u64,
     /// The time up to which it has copied earlier keys.
     copied_ms: Option<u64>,
     /// For each peer that has sent all its keys, whether its set was complete. `asked_ms` is the
@@ -58,7 +58,7 @@ impl Node {
             number,
             keepers: Keepers::default(),
             names: BTreeMap::new(),
-            blind_ms: 0,
+            history_start_ms: 0,
             copied_ms: None,
             told: BTreeMap::new(),
             asked_ms: 0,
@@ -81,14 +81,14 @@ impl Node {
     pub(super) fn restore(&mut self, now_ms: u64) {
         self.names.clear();
         self.told.clear();
-        (self.blind_ms, self.copied_ms) = (now_ms, None);
+        (self.history_start_ms, self.copied_ms) = (now_ms, None);
     }
 
     fn forget(&mut self, now_ms: u64) {
-        let outlives = self.keeps(Rule::Outlives);
+        let outlives = self.keeps(Rule::OutlivesRequest);
         self.names.retain(|_, note| {
             let is_live = now_ms < note.expires_ms;
-            now_ms < note.noted_ms + NAMES_MS && (outlives || is_live)
+            now_ms < note.noted_ms + RETENTION_MS && (outlives || is_live)
         });
     }
 
@@ -98,7 +98,7 @@ impl Node {
         if now_ms >= request.expires_ms {
             return false;
         }
-        let note = Note {
+        let note = KeyBinding {
             request: Some(request.number),
             expires_ms: request.expires_ms,
             noted_ms: now_ms,
@@ -110,14 +110,14 @@ impl Node {
     /// Returns the time since which every request was announced to this node directly.
     fn told_since(&self, now_ms: u64) -> u64 {
         let kept = self.keepers.since(self.number, now_ms);
-        kept.unwrap_or_default().max(self.blind_ms)
+        kept.unwrap_or_default().max(self.history_start_ms)
     }
 
     /// Returns whether it knows all retained idempotency keys.
     pub(super) fn knows_names(&self, now_ms: u64) -> bool {
         let since_ms = self.told_since(now_ms);
         since_ms == 0
-            || now_ms - since_ms >= NAMES_MS
+            || now_ms - since_ms >= RETENTION_MS
             || self.copied_ms.is_some_and(|copied_ms| copied_ms >= since_ms)
             || !self.keeps(Rule::CopiedFirst)
     }
@@ -158,20 +158,20 @@ impl Node {
     }
 
     /// Answers a peer that copies earlier keys.
-    pub(super) fn tell(&mut self, now_ms: u64) -> Told {
+    pub(super) fn tell(&mut self, now_ms: u64) -> KeyListing {
         self.forget(now_ms);
-        Told { names: self.names.clone(), knows: self.knows_names(now_ms) }
+        KeyListing { names: self.names.clone(), knows: self.knows_names(now_ms) }
     }
 
     /// Merges the keys received from a peer.
-    pub(super) fn hear(&mut self, from: u16, told: Told, now_ms: u64) {
+    pub(super) fn hear(&mut self, from: u16, told: KeyListing, now_ms: u64) {
         let asked = self.asks(now_ms);
         if !asked.contains(&from) {
             return;
         }
         for (name, note) in told.names {
-            let differs = self.keeps(Rule::DifferingNames);
-            let known = self.names.entry(name).or_insert(Note { noted_ms: now_ms, ..note });
+            let differs = self.keeps(Rule::ConflictsBlockKey);
+            let known = self.names.entry(name).or_insert(KeyBinding { noted_ms: now_ms, ..note });
             if known.request != note.request && differs {
                 known.request = None;
             }
