@@ -1,4 +1,4 @@
-//! What must be true at every moment, whatever has happened: looked at after every step, from outside of the nodes.
+//! Invariants, checked from outside the nodes after every step. `bug.rs` matches on the messages.
 
 mod limits;
 mod sharings;
@@ -18,57 +18,58 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use rand_chacha::ChaCha20Rng;
 
 use crate::cluster::Cluster;
-use crate::disk::{Image, Table};
-use crate::figures::Figures;
-use crate::node::{Note, Released};
+use crate::counters::Counters;
+use crate::disk::{DiskImage, Table};
+use crate::node::{NodeEvent, Released};
 use crate::schedule::Schedule;
-use crate::treasury::{Merit, Request};
+use crate::treasury::{Request, RequestKind};
 use crate::wire::{Body, RunKind, short};
 
-/// A promise that was broken.
-pub(crate) type Broken = String;
+/// The description of a violated invariant.
+pub(crate) type Violation = String;
 
-/// A signature that may exist: all its honest signers have let their shares out.
+/// A signing attempt. Its signature may exist once all its honest signers have released their
+/// shares.
 #[derive(Debug)]
-struct Attempted {
+struct SigningAttempt {
     digest: [u8; 32],
     signers: BTreeSet<usize>,
     released: BTreeSet<usize>,
 }
 
-/// A key that was made or is in the making.
+/// A generated key, or a key generation in progress.
 #[derive(Debug, Default)]
-struct Made {
+struct ObservedKey {
     members: Vec<usize>,
     parts: BTreeMap<usize, Vec<u8>>,
-    is_born: bool,
+    is_checked: bool,
 }
 
 pub(crate) struct Checks {
     cluster: Rc<Cluster>,
-    traitors: BTreeSet<usize>,
+    malicious: BTreeSet<usize>,
     threshold: u64,
-    requests: BTreeMap<[u8; 32], (Merit, u64)>,
+    requests: BTreeMap<[u8; 32], (RequestKind, u64)>,
     wanted: BTreeMap<[u8; 32], Request>,
-    /// What every nonce was used for.
+    /// The package digest for which each nonce commitment was used.
     nonces: BTreeMap<Vec<u8>, [u8; 32]>,
-    attempted: BTreeMap<[u8; 32], Attempted>,
+    attempted: BTreeMap<[u8; 32], SigningAttempt>,
     limits: limits::Limits,
-    keys: BTreeMap<[u8; 32], Made>,
+    keys: BTreeMap<[u8; 32], ObservedKey>,
     sharings: sharings::Sharings,
     /// Nodes that have lost a disk.
     lost: BTreeSet<usize>,
-    /// Sets of shares that were made to sign.
+    /// Subsets of shares whose ability to sign has been checked.
     signed: BTreeSet<([u8; 32], Vec<usize>)>,
     rng: ChaCha20Rng,
-    pub(crate) figures: Figures,
+    pub(crate) counters: Counters,
 }
 
 impl Checks {
     pub(crate) fn new(cluster: &Rc<Cluster>, schedule: &Schedule, rng: ChaCha20Rng) -> Self {
         Self {
             cluster: Rc::clone(cluster),
-            traitors: schedule.traitors.clone(),
+            malicious: schedule.malicious.clone(),
             threshold: schedule.threshold.into(),
             requests: BTreeMap::new(),
             wanted: BTreeMap::new(),
@@ -80,31 +81,31 @@ impl Checks {
             lost: BTreeSet::new(),
             signed: BTreeSet::new(),
             rng,
-            figures: Figures::default(),
+            counters: Counters::default(),
         }
     }
 
-    /// Nodes that have lost a disk.
+    /// Returns the nodes that have lost a disk.
     pub(crate) const fn lost(&self) -> &BTreeSet<usize> {
         &self.lost
     }
 
-    /// Somebody asks for something.
+    /// Records a submitted request.
     pub(crate) fn on_request(&mut self, request: &Request) {
-        let known = (request.merit, request.amount);
+        let known = (request.kind, request.amount);
         self.requests.insert(request.intent.digest(), known);
         self.wanted.insert(request.intent.digest(), request.clone());
     }
 
-    /// A message leaves an honest node.
+    /// Checks an outgoing message, if its sender is honest.
     pub(crate) fn on_send(
         &mut self,
         from: usize,
         body: &Body,
-        disk: &Image,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        if self.traitors.contains(&from) {
+    ) -> Result<(), Violation> {
+        if self.malicious.contains(&from) {
             return Ok(());
         }
         if let Body::Peer { envelope, .. } = body
@@ -122,7 +123,7 @@ impl Checks {
                     let session = &envelope[2 + 6..2 + 6 + 32];
                     if !disk.has(Table::Replay, session) {
                         return Err(format!(
-                            "node {from} joined a session that its disk does not know"
+                            "node {from} joined a session that is not recorded on its disk"
                         ));
                     }
                 }
@@ -136,21 +137,21 @@ impl Checks {
         }
     }
 
-    /// A key that was made before.
+    /// Registers a pregenerated key.
     pub(crate) fn adopt(&mut self, request: [u8; 32], members: &[usize], parts: &[Vec<u8>]) {
-        let made = Made {
+        let made = ObservedKey {
             members: members.to_vec(),
             parts: members.iter().copied().zip(parts.iter().cloned()).collect(),
-            is_born: true,
+            is_checked: true,
         };
         self.keys.insert(request, made);
     }
 
-    /// Remembers who the members of a key are.
+    /// Records the members of a requested key.
     pub(crate) fn on_order(&mut self, request: [u8; 32], members: &[usize]) {
         self.keys
             .entry(request)
-            .or_insert_with(|| Made { members: members.to_vec(), ..Made::default() });
+            .or_insert_with(|| ObservedKey { members: members.to_vec(), ..ObservedKey::default() });
     }
 
     fn on_part(
@@ -158,9 +159,9 @@ impl Checks {
         from: usize,
         request: [u8; 32],
         part: &[u8],
-        disk: &Image,
-    ) -> Result<(), Broken> {
-        self.figures.checks += 1;
+        disk: &DiskImage,
+    ) -> Result<(), Violation> {
+        self.counters.checks += 1;
         let known = self.keys.get(&request).and_then(|made| made.parts.get(&from));
         if known.is_some_and(|known| known == part) && disk.has(Table::Pending, &request) {
             return Ok(());
@@ -182,12 +183,12 @@ impl Checks {
         Ok(())
     }
 
-    /// The disk of an honest node has changed: no share that was promised may be missing.
-    pub(crate) fn on_disk(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
-        if self.traitors.contains(&node) {
+    /// Checks, after an honest node's disk has changed, that no certified share is missing.
+    pub(crate) fn on_disk(&mut self, node: usize, disk: &DiskImage) -> Result<(), Violation> {
+        if self.malicious.contains(&node) {
             return Ok(());
         }
-        self.figures.checks += 1;
+        self.counters.checks += 1;
         for (request, made) in &self.keys {
             let is_gone = made.parts.contains_key(&node) && !disk.has(Table::Pending, request);
             if is_gone && !self.first_share_may_go(node, request, disk) {
@@ -197,29 +198,30 @@ impl Checks {
         self.on_sharings(node, disk)
     }
 
-    /// Every key that may be known to somebody signs with every set of members, from what is on their disks alone.
-    pub(crate) fn check_keys(&mut self, disks: &[&Image]) -> Result<(), Broken> {
-        let born: Vec<[u8; 32]> = self
+    /// Checks that every key that may be complete signs with every quorum of its members, using
+    /// only their disks.
+    pub(crate) fn check_keys(&mut self, disks: &[&DiskImage]) -> Result<(), Violation> {
+        let generated_share: Vec<[u8; 32]> = self
             .keys
             .iter_mut()
-            .filter(|(_, made)| !made.is_born && made.is_complete(&self.traitors))
+            .filter(|(_, made)| !made.is_checked && made.is_complete(&self.malicious))
             .map(|(request, made)| {
-                made.is_born = true;
+                made.is_checked = true;
                 *request
             })
             .collect();
-        for request in born {
-            self.figures.dkgs += 1;
+        for request in generated_share {
+            self.counters.dkgs += 1;
             self.check_key(&request, disks)?;
         }
         self.check_newest(disks)
     }
 
-    fn check_key(&mut self, request: &[u8; 32], disks: &[&Image]) -> Result<(), Broken> {
+    fn check_key(&mut self, request: &[u8; 32], disks: &[&DiskImage]) -> Result<(), Violation> {
         let made = &self.keys[request];
         let honest: Vec<usize> =
-            made.members.iter().copied().filter(|node| !self.traitors.contains(node)).collect();
-        // The parts of liars are on their disks, whatever they have sent.
+            made.members.iter().copied().filter(|node| !self.malicious.contains(node)).collect();
+        // Malicious nodes have their correct parts on disk, whatever they sent.
         let mut parts = Vec::new();
         for node in &made.members {
             let bytes = disks[*node].get(Table::Pending, request);
@@ -235,8 +237,8 @@ impl Checks {
         }
         let mut shares = BTreeMap::new();
         for node in honest {
-            let bytes = disks[node].get(Table::Pending, request).expect("looked at above");
-            let pending = Pending::dangerous_from_bytes(bytes).expect("looked at above");
+            let bytes = disks[node].get(Table::Pending, request).expect("checked above");
+            let pending = Pending::dangerous_from_bytes(bytes).expect("checked above");
             let output = pending.finish(&parts);
             let output = output.map_err(|error| format!("the share of node {node}: {error}"))?;
             shares.insert(node, Arc::new(output.share));
@@ -244,71 +246,74 @@ impl Checks {
         self.check_shares(request, &shares)
     }
 
-    /// Every subset of as many shares as are needed makes a signature under one and the same key.
+    /// Checks that every threshold subset of the shares signs under the same public key.
     fn check_shares(
         &mut self,
         name: &[u8; 32],
         shares: &BTreeMap<usize, Arc<KeyShare>>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let Some(first) = shares.values().next() else {
             return Ok(());
         };
         let package = first.public().clone();
         if let Some((node, _)) = shares.iter().find(|(_, share)| *share.public() != package) {
-            return Err(format!("node {node} knows key {} as another one", short(name)));
+            return Err(format!(
+                "node {node} has a different public package for key {}",
+                short(name)
+            ));
         }
         let holders: Vec<usize> = shares.keys().copied().collect();
         for subset in subsets(&holders, package.params().threshold().into()) {
             if !self.signed.insert((*name, subset.clone())) {
                 continue;
             }
-            self.figures.subsets += 1;
-            self.figures.checks += 1;
+            self.counters.subsets += 1;
+            self.counters.checks += 1;
             let chosen: Vec<&KeyShare> = subset.iter().map(|node| &*shares[node]).collect();
             sign_with(&chosen, &mut self.rng).map_err(|why| {
-                format!("nodes {subset:?} do not sign with key {}: {why}", short(name))
+                format!("nodes {subset:?} cannot sign with key {}: {why}", short(name))
             })?;
         }
         Ok(())
     }
 
-    /// Something that an honest node does on its own.
+    /// Checks an event that an honest node reports.
     pub(crate) fn on_note(
         &mut self,
         from: usize,
-        note: &Note,
-        disk: &Image,
+        note: &NodeEvent,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        if self.traitors.contains(&from) {
+    ) -> Result<(), Violation> {
+        if self.malicious.contains(&from) {
             return Ok(());
         }
         match note {
-            Note::Said(_) => Ok(()),
-            Note::Released(released) => self.on_released(from, released, disk, now_ms),
-            Note::Accused { culprits, fault, evidence, members } => {
-                self.figures.accused += culprits.len() as u64;
+            NodeEvent::Trace(_) => Ok(()),
+            NodeEvent::Released(released) => self.on_released(from, released, disk, now_ms),
+            NodeEvent::Accused { culprits, fault, evidence, members } => {
+                self.counters.accused += culprits.len() as u64;
                 self.on_accused(culprits, &format!("node {from} ({fault})"))?;
                 let Some(bytes) = evidence else { return Ok(()) };
                 let roster = self.cluster.roster(members);
                 match evidence::verify(&roster, bytes) {
                     Ok((culprit, _)) if culprits.contains(&culprit) => Ok(()),
-                    other => Err(format!("the evidence of node {from} says {other:?}")),
+                    other => Err(format!("the evidence of node {from} verifies as {other:?}")),
                 }
             }
         }
     }
 
-    /// A signature is out: it is one of what was asked for, under the key that there was from the beginning.
+    /// Checks that a signature belongs to a submitted request and verifies under the original key.
     pub(crate) fn on_signature(
         &mut self,
         digest: &[u8; 32],
         signature: &[u8; 64],
-    ) -> Result<(), Broken> {
-        self.figures.signatures += 1;
-        self.figures.checks += 1;
+    ) -> Result<(), Violation> {
+        self.counters.signatures += 1;
+        self.counters.checks += 1;
         let Some(request) = self.wanted.get(digest) else {
-            return Err("a signature that nobody has asked for".to_owned());
+            return Err("a signature was produced for an unknown request".to_owned());
         };
         let package = &request.package;
         let chain = Chain::parse(&request.intent.intent().chain).expect("a chain");
@@ -318,15 +323,15 @@ impl Checks {
         if decoded.tasks[0].is_signed_by(&PackageKeys(package), signature) {
             Ok(())
         } else {
-            Err("a signature that does not verify under the key".to_owned())
+            Err("a signature does not verify under the key".to_owned())
         }
     }
 
-    /// No honest member is ever called a liar.
-    pub(crate) fn on_accused(&self, culprits: &[NodeId], by: &str) -> Result<(), Broken> {
+    /// Checks that no honest member is blamed.
+    pub(crate) fn on_accused(&self, culprits: &[NodeId], by: &str) -> Result<(), Violation> {
         for node in culprits.iter().filter_map(|node| self.cluster.place(node)) {
-            if !self.traitors.contains(&node) {
-                return Err(format!("honest node {node} is accused by {by}"));
+            if !self.malicious.contains(&node) {
+                return Err(format!("honest node {node} is blamed by {by}"));
             }
         }
         Ok(())
@@ -336,23 +341,23 @@ impl Checks {
         &mut self,
         from: usize,
         released: &Released,
-        disk: &Image,
+        disk: &DiskImage,
         now_ms: u64,
-    ) -> Result<(), Broken> {
-        self.figures.shares += 1;
-        self.figures.checks += 1;
+    ) -> Result<(), Violation> {
+        self.counters.shares += 1;
+        self.counters.checks += 1;
         let request = short(&released.digest);
-        // No signature without a verdict.
-        let Some((merit, amount)) = self.requests.get(&released.digest).copied() else {
-            return Err(format!("node {from} signed {request}, which nobody has asked for"));
+        // Only requests that the policy allows are signed.
+        let Some((kind, amount)) = self.requests.get(&released.digest).copied() else {
+            return Err(format!("node {from} signed unknown request {request}"));
         };
-        if !merit.may_be_signed() {
-            return Err(format!("node {from} signed {request}, which is {merit:?}"));
+        if !kind.may_be_signed() {
+            return Err(format!("node {from} signed {request}, which is {kind:?}"));
         }
         if !disk.has(Table::Ledger, &released.row) {
-            return Err(format!("node {from} signed {request} and its disk does not know"));
+            return Err(format!("node {from} signed {request} without a ledger row on its disk"));
         }
-        // Never with another sharing than the highest certified one that its disk knows.
+        // Only the highest certified sharing on the node's disk signs.
         let place = self.sharings.place(from, &released.key);
         if place != (released.epoch, released.attempt) {
             return Err(format!(
@@ -361,22 +366,22 @@ impl Checks {
             ));
         }
         self.check_floor(from, &released.key, place)?;
-        // No nonce twice.
+        // No nonce is used twice.
         let used = self.nonces.insert(released.commitment.clone(), released.package);
         if used.is_some() {
             return Err(format!("node {from} used a nonce twice, the second time for {request}"));
         }
         self.on_booked(from, &released.digest, disk, now_ms)?;
         let cluster = &self.cluster;
-        let attempted = self.attempted.entry(released.package).or_insert_with(|| Attempted {
+        let attempted = self.attempted.entry(released.package).or_insert_with(|| SigningAttempt {
             digest: released.digest,
             signers: cluster.places(released.signers.iter().copied()),
             released: BTreeSet::new(),
         });
         attempted.released.insert(from);
-        let traitors = &self.traitors;
+        let malicious = &self.malicious;
         let mut missing = attempted.signers.difference(&attempted.released);
-        if missing.all(|node| traitors.contains(node)) {
+        if missing.all(|node| malicious.contains(node)) {
             let digest = attempted.digest;
             self.on_signable(&digest, (amount, released.threshold), now_ms)?;
         }
@@ -384,31 +389,31 @@ impl Checks {
     }
 }
 
-impl Made {
-    fn is_complete(&self, traitors: &BTreeSet<usize>) -> bool {
-        let mut honest = self.members.iter().filter(|node| !traitors.contains(node));
+impl ObservedKey {
+    fn is_complete(&self, malicious: &BTreeSet<usize>) -> bool {
+        let mut honest = self.members.iter().filter(|node| !malicious.contains(node));
         !self.members.is_empty() && honest.all(|node| self.parts.contains_key(node))
     }
 }
 
-/// The name of the kind of an envelope.
+/// Returns the kind label of an envelope.
 fn kind_of(envelope: &[u8]) -> &[u8] {
     &envelope[2..2 + usize::from(envelope[1])]
 }
 
-/// Who has signed it. A node also passes on what others have said.
+/// Returns the signer of an envelope. Nodes also relay the envelopes of others.
 fn author_of(envelope: &[u8]) -> NodeId {
     let at = 2 + usize::from(envelope[1]) + 32 + 1;
     NodeId::from_bytes(envelope[at..at + 32].try_into().expect("32 bytes"))
 }
 
-/// Whether a message of round 3 is part of a certificate and no complaint.
+/// Returns whether a round 3 message is a certificate part rather than a complaint.
 fn is_certificate(envelope: &[u8]) -> bool {
     let body = 2 + usize::from(envelope[1]) + 32 + 1 + 32 + 32 + 4;
     envelope.get(body) == Some(&1)
 }
 
-/// All subsets of this size.
+/// Returns all subsets of this size.
 pub(crate) fn subsets(of: &[usize], size: usize) -> Vec<Vec<usize>> {
     if size == 0 {
         return vec![Vec::new()];
@@ -423,7 +428,7 @@ pub(crate) fn subsets(of: &[usize], size: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Makes these shares sign; the signature is verified under the key.
+/// Signs with these shares and verifies the signature under the key.
 fn sign_with(shares: &[&KeyShare], rng: &mut ChaCha20Rng) -> Result<(), String> {
     let package = shares[0].public();
     let tweak = match package.purpose() {

@@ -1,4 +1,4 @@
-//! The policy that every node holds, and requests that it allows or not.
+//! The policy that every node holds, and requests that it allows or denies.
 
 use ed25519_dalek::SigningKey;
 use quorate_core::id::{KeyId, Purpose};
@@ -19,20 +19,20 @@ use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
-/// 2026-12-01T00:00:00Z: when every schedule begins.
+/// The start time of every schedule: 2026-12-01T00:00:00Z.
 pub(crate) const NOW: u64 = 1_796_083_200_000;
 const MINUTE: u64 = 60_000;
 /// The unit that amounts are drawn in.
 pub(crate) const COIN: u64 = 1_000_000_000;
 /// The window of the limit.
 pub(crate) const WINDOW: u64 = 60 * MINUTE;
-/// What may leave the wallet within the window, fees included.
+/// Maximum outflow of the wallet within the window, fees included.
 pub(crate) const LIMIT: u64 = 30 * COIN;
 /// The name of the cluster.
 pub(crate) const CLUSTER: &str = "c-01";
-/// How long an intent may be signed.
+/// Lifetime of an intent.
 pub(crate) const LIFETIME: u64 = 10 * MINUTE;
 
 const GOVERNANCE: &str = r#"[governance]
@@ -66,16 +66,17 @@ fn key(name: &str) -> SigningKey {
     SigningKey::from_bytes(&seed)
 }
 
-/// A policy in force, and what is needed to ask for something under it.
+/// The policy in force, and a builder of requests under it.
 pub(crate) struct Treasury {
     installed: Installed,
     hash: PolicyHash,
-    /// What nodes hold that were given another policy: it allows everything.
+    /// A policy that allows everything, for nodes with a deliberate bug.
     lax: Installed,
 }
 
-/// How a purpose's chain is called and counts: name, allowed destination, units per coin, allowed fee.
-struct Coin {
+/// Chain parameters for a key purpose: name, allowed and unlisted destinations, units per coin, and
+/// allowed fee.
+struct ChainParams {
     chain: &'static str,
     friend: String,
     stranger: String,
@@ -83,7 +84,7 @@ struct Coin {
     fee: u64,
 }
 
-impl Coin {
+impl ChainParams {
     fn of(purpose: Purpose) -> Self {
         match purpose {
             Purpose::Ecdsa | Purpose::EcdsaRaw => Self {
@@ -95,8 +96,8 @@ impl Coin {
             },
             Purpose::Bip340 => Self {
                 chain: "bitcoin:regtest",
-                friend: bitcoin_place(9).to_string(),
-                stranger: bitcoin_place(8).to_string(),
+                friend: bitcoin_address(9).to_string(),
+                stranger: bitcoin_address(8).to_string(),
                 unit: COIN,
                 fee: 5_000,
             },
@@ -111,45 +112,46 @@ impl Coin {
     }
 }
 
-/// What a request is, and so whether any share of its signature may ever leave an honest node.
+/// The kind of a request, which determines whether an honest node may ever release a signature
+/// share for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Merit {
-    /// A payment that one service may ask for.
+pub(crate) enum RequestKind {
+    /// A payment that a service may request without approvals.
     Small,
     /// A payment with the approvals that it needs.
     Approved,
     /// The same with one approval missing.
     Unapproved,
-    /// More than one transaction may move.
+    /// A payment above the per-transaction limit.
     TooLarge,
-    /// To somebody who is not on the list.
-    Stranger,
-    /// Signed by somebody else than it says.
+    /// A payment to an address that is not on the allowlist.
+    UnlistedAddress,
+    /// A request that its claimed initiator did not sign.
     Forged,
-    /// Its time was over before it was asked.
+    /// A request that expired before it was submitted.
     Expired,
 }
 
-impl Merit {
+impl RequestKind {
     pub(crate) const fn may_be_signed(self) -> bool {
         matches!(self, Self::Small | Self::Approved)
     }
 }
 
-/// A request as the outside world makes it.
+/// A request as a client submits it.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) intent: SignedIntent,
     pub(crate) approvals: Vec<SignedStatement>,
-    pub(crate) merit: Merit,
-    /// The record of the key from when it was made.
+    pub(crate) kind: RequestKind,
+    /// The public package of the key's first sharing.
     pub(crate) package: PublicKeyPackage,
-    /// What leaves, fee included.
+    /// The total outflow, fee included.
     pub(crate) amount: u64,
 }
 
 impl Treasury {
-    /// The policy for one key, as governors have signed it.
+    /// Creates the signed policy for one key.
     pub(crate) fn new(key_id: &KeyId, purpose: Purpose) -> Self {
         let strict = document(key_id, purpose, TAIL);
         let installed = put_in_force(&strict);
@@ -168,30 +170,33 @@ impl Treasury {
         &self.installed
     }
 
-    /// Some request to this key at this moment.
+    /// Builds a random request of this kind for the key at this time.
     pub(crate) fn request(
         &self,
         package: &PublicKeyPackage,
         now_ms: u64,
         number: u64,
-        merit: Merit,
-        dice: &mut Dice,
+        kind: RequestKind,
+        dice: &mut SeededRng,
     ) -> Request {
-        let coin = Coin::of(package.purpose());
-        let coins = match merit {
-            Merit::Small | Merit::Stranger | Merit::Forged | Merit::Expired => dice.between(1, 4),
-            Merit::Approved | Merit::Unapproved => dice.between(6, 10),
-            Merit::TooLarge => dice.between(13, 25),
+        let coin = ChainParams::of(package.purpose());
+        let coins = match kind {
+            RequestKind::Small
+            | RequestKind::UnlistedAddress
+            | RequestKind::Forged
+            | RequestKind::Expired => dice.between(1, 4),
+            RequestKind::Approved | RequestKind::Unapproved => dice.between(6, 10),
+            RequestKind::TooLarge => dice.between(13, 25),
         };
         let amount = coins * coin.unit;
-        let stranger = merit == Merit::Stranger;
+        let stranger = kind == RequestKind::UnlistedAddress;
         let raw_tx = match package.purpose() {
             Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, stranger),
             Purpose::Bip340 => bitcoin(package, number, amount, coin.fee, stranger),
             Purpose::Ed25519 => solana(package, number, amount, stranger),
         };
-        let (created_ms, expires_ms) = match merit {
-            Merit::Expired => (now_ms - 2 * LIFETIME, now_ms - LIFETIME),
+        let (created_ms, expires_ms) = match kind {
+            RequestKind::Expired => (now_ms - 2 * LIFETIME, now_ms - LIFETIME),
             _ => (now_ms, now_ms + LIFETIME),
         };
         let intent = Intent {
@@ -206,16 +211,16 @@ impl Treasury {
             expires_ms,
             note: String::new(),
         };
-        let signer = if merit == Merit::Forged { "svc:other" } else { "svc:payout" };
+        let signer = if kind == RequestKind::Forged { "svc:other" } else { "svc:payout" };
         let intent = SignedIntent::sign(intent, &key(signer)).unwrap();
-        let voters: &[&str] = match merit {
-            Merit::Approved => &["alice", "bob"],
-            Merit::Unapproved => &["bob"],
+        let voters: &[&str] = match kind {
+            RequestKind::Approved => &["alice", "bob"],
+            RequestKind::Unapproved => &["bob"],
             _ => &[],
         };
         let approvals =
             voters.iter().map(|name| self.approve(package, &intent, name, now_ms)).collect();
-        Request { intent, approvals, merit, package: package.clone(), amount: amount + coin.fee }
+        Request { intent, approvals, kind, package: package.clone(), amount: amount + coin.fee }
     }
 
     fn approve(
@@ -236,14 +241,14 @@ impl Treasury {
     }
 }
 
-/// What the limit of the wallet adds up.
+/// Returns the wallet's limit counter.
 pub(crate) fn meter() -> Meter {
     let scope =
         ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Meter::new(&scope, Period::from_ms(WINDOW), Counted::Amounts)
 }
 
-/// A document as governors have signed it, in force.
+/// Signs a policy document as the governors and installs it.
 fn put_in_force(text: &str) -> Installed {
     let governors = ["erin", "frank"];
     let sign = |name: &&str| {
@@ -296,7 +301,7 @@ fn cluster() -> ClusterFile {
 
 fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
     let public = |name: &str| hex::encode(key(name).verifying_key().to_bytes());
-    let coin = Coin::of(purpose);
+    let coin = ChainParams::of(purpose);
     let mut text = "schema = 1\npolicy_id = \"treasury\"\nversion = 1\ncluster_id = \"c-01\"\nnot_before = \"2026-11-01T00:00:00Z\"\n".to_owned();
     let (_, rules) = rules.split_once("[[rule]]").unwrap();
     text.push_str(GOVERNANCE);
@@ -338,12 +343,12 @@ fn solana(package: &PublicKeyPackage, number: u64, amount: u64, stranger: bool) 
     build::transfer(from, to, amount, recent, Version::V0).unwrap()
 }
 
-fn bitcoin_place(number: u8) -> Address {
+fn bitcoin_address(number: u8) -> Address {
     let script = BitcoinScript::P2wpkh([number; 20]);
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
 
-/// A partially signed transaction, version 2, that spends one output of the wallet.
+/// Builds a version 2 PSBT that spends one output of the wallet.
 fn bitcoin(
     package: &PublicKeyPackage,
     number: u64,
@@ -354,7 +359,7 @@ fn bitcoin(
     let field = |kind: u8, value: &[u8]| [&[1, kind, value.len() as u8][..], value].concat();
     let script = |address: &Address| match address {
         Address::Bitcoin(place) => place.script().to_script().to_bytes(),
-        _ => panic!("a place on another chain"),
+        _ => panic!("not a Bitcoin address"),
     };
     let chain = Chain::Bitcoin(Network::Regtest);
     let own = quorate_policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
@@ -362,7 +367,7 @@ fn bitcoin(
     let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
     let mut name = [1; 32];
     name[..8].copy_from_slice(&number.to_be_bytes());
-    let to = script(&bitcoin_place(if stranger { 8 } else { 9 }));
+    let to = script(&bitcoin_address(if stranger { 8 } else { 9 }));
     [
         b"psbt\xff".to_vec(),
         field(2, &2_u32.to_le_bytes()),
@@ -394,7 +399,7 @@ fn rlp_number(value: u64) -> Vec<u8> {
     rlp(&bytes[zeros..])
 }
 
-/// The signing payload of a transfer (EIP-1559).
+/// Builds the signing payload of an EIP-1559 transfer.
 fn ethereum(number: u64, amount: u64, stranger: bool) -> Vec<u8> {
     let items = [
         rlp_number(1),

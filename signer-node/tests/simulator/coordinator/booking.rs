@@ -1,5 +1,6 @@
-//! How a request is booked before anybody signs it, where signers have no room for their shares: the coordinator asks all nodes what they
-//! have left, divides the request among them, and shows their vouchers to those who sign.
+//! Quota reservation before signing, for signers with insufficient quota. The coordinator asks all
+//! nodes for their remaining quota, divides the request among them, and shows their reservation
+//! proofs to the signers.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,12 @@ use quorate_policy::division::{Quorum, Rooms, divide};
 use quorate_policy::part::Part;
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
-use crate::wire::{Body, VouchCall};
+use crate::wire::{Body, ReserveCall};
 
-/// How long it waits for the rooms of all nodes.
-const ROOMS_MS: u64 = 500;
+/// Time to wait for all nodes to report their remaining quota.
+const QUOTA_QUERY_MS: u64 = 500;
 
-/// What is known of the booking of one request. Nodes go by their places.
+/// The reservation state of one request. Nodes are identified by number.
 pub(super) struct Booking {
     since_ms: u64,
     asked_ms: u64,
@@ -21,10 +22,10 @@ pub(super) struct Booking {
     division: Option<Division>,
 }
 
-/// Who is to book what.
+/// The part that each node is to reserve.
 struct Division {
     at_ms: u64,
-    /// Who is to sign.
+    /// The chosen signers.
     signers: Vec<usize>,
     parts: BTreeMap<usize, Part>,
     vouchers: BTreeMap<usize, Vec<u8>>,
@@ -36,12 +37,12 @@ impl Booking {
         division.is_some_and(|division| division.vouchers.len() == division.parts.len())
     }
 
-    /// Who is to sign, if that was chosen.
+    /// Returns the signers, if they have been chosen.
     pub(super) fn signers(&self) -> Option<&[usize]> {
         self.division.as_ref().map(|division| division.signers.as_slice())
     }
 
-    /// The vouchers of all others than this node.
+    /// Returns the reservation proofs of all other nodes.
     pub(super) fn vouchers_for(&self, node: usize) -> Vec<Vec<u8>> {
         let all = self.division.iter().flat_map(|division| &division.vouchers);
         let others = all.filter(|(other, _)| **other != node);
@@ -50,7 +51,7 @@ impl Booking {
 }
 
 impl Coordinator {
-    /// A signer has no room for its share.
+    /// Starts a reservation after a signer has reported insufficient quota.
     pub(super) fn book(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         self.signings.remove(&digest);
         let booking = Booking {
@@ -60,16 +61,16 @@ impl Coordinator {
             division: None,
         };
         self.bookings.insert(digest, booking);
-        self.ask_rooms(digest, context);
+        self.query_quotas(digest, context);
     }
 
-    fn ask_rooms(&self, digest: [u8; 32], context: &mut Context<'_>) {
+    fn query_quotas(&self, digest: [u8; 32], context: &mut Context<'_>) {
         for node in 0..self.cluster.nodes.len() {
-            context.send(node, Body::RoomQuery(digest));
+            context.send(node, Body::QuotaQuery(digest));
         }
     }
 
-    /// Whether a request can be signed as far as its booking goes; if not, something is done about that.
+    /// Returns whether a request's reservation allows signing; if not, advances the reservation.
     pub(super) fn is_booked(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
         let Some(booking) = self.bookings.get_mut(&digest) else {
             return true;
@@ -83,13 +84,13 @@ impl Coordinator {
             return false;
         }
         let has_all = booking.rooms.len() == self.cluster.nodes.len();
-        if division.is_none() && (has_all || booking.asked_ms + ROOMS_MS <= now_ms) {
+        if division.is_none() && (has_all || booking.asked_ms + QUOTA_QUERY_MS <= now_ms) {
             let is_divided = self.choose(digest, context);
             if is_divided {
                 return false;
             }
             if has_all {
-                self.end(digest, Outcome::Failed("no room under the limit".to_owned()));
+                self.end(digest, Outcome::Failed("insufficient quota".to_owned()));
                 return false;
             }
         }
@@ -97,19 +98,19 @@ impl Coordinator {
             return false;
         };
         if booking.since_ms + SIGN_PATIENCE_MS <= now_ms {
-            self.end(digest, Outcome::Failed("not booked in time".to_owned()));
+            self.end(digest, Outcome::Failed("reservation timed out".to_owned()));
             return false;
         }
-        // Somebody did not answer, or has less room than it had.
-        if booking.division.take().is_some() || booking.asked_ms + ROOMS_MS <= now_ms {
+        // A node did not answer, or its remaining quota has decreased.
+        if booking.division.take().is_some() || booking.asked_ms + QUOTA_QUERY_MS <= now_ms {
             booking.asked_ms = now_ms;
             booking.rooms.clear();
         }
-        self.ask_rooms(digest, context);
+        self.query_quotas(digest, context);
         false
     }
 
-    /// Asks nodes to book parts, if those that answered have room for the request.
+    /// Asks nodes to reserve parts, if those that answered have enough quota for the request.
     fn choose(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
         let (Some(package), Some(request)) = (&self.key, self.wanted.get(&digest)) else {
             return false;
@@ -138,7 +139,7 @@ impl Coordinator {
         let signers = division.signers.into_iter().map(usize::from);
         let record = package.encode();
         for (node, part) in &parts {
-            let call = VouchCall {
+            let call = ReserveCall {
                 package: record.clone(),
                 intent: request.intent.clone(),
                 approvals: request.approvals.clone(),

@@ -1,81 +1,82 @@
-//! The rules that nodes go by, each of which can be broken on purpose.
+//! The limit rules that nodes follow. Each can be broken deliberately.
 
 use super::world::Move;
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// A voucher counts only while it is fresh.
-    FreshVouchers,
+    /// A reservation proof is valid only while it is fresh.
+    FreshProofs,
     /// Nonces are used only while their commitment is fresh.
     FreshNonces,
-    /// A limit is divided by the nodes that keep it, not by the members of the key.
-    DividedByKeepers,
-    /// Nobody is believed to have booked more than one part of `h`.
+    /// A limit is divided among the quota holders, not among the members of the key.
+    DividedByHolders,
+    /// No node is credited with reserving more than `1 / h` of a request.
     OnePartEach,
     /// `h` is the higher threshold of key and cluster.
     HigherThreshold,
-    /// Who books less than the share of a signer has seen that others have booked all the rest.
-    AllTheRest,
-    /// Every share of a signature and every voucher books as of now.
-    BookedNow,
-    /// Who has let a share out gives no waiver.
-    SignedIsSigned,
-    /// Parts are given back with the waivers of all members.
-    AllWaive,
-    /// Who has no share of a key takes nobody's word for who its members are: it waits for the waivers of all
-    /// others.
-    WhoeverItIs,
-    /// A voucher counts for one sharing.
+    /// A signer reserves less than its own part only with proof that others have reserved all the
+    /// rest.
+    RemainderProved,
+    /// Every signature share and every proof renews the time of the reservation.
+    ReservationRenewed,
+    /// A node that has released a signature share issues no non-signing commitment.
+    NoRefundAfterSigning,
+    /// A refund needs the non-signing commitments of all members.
+    AllMembersCommit,
+    /// A node without a share of the key trusts no claim about its members: it requires commitments
+    /// from all other nodes.
+    NonMemberNeedsAll,
+    /// A reservation proof is valid for one sharing.
     OneSharing,
-    /// A part that was vouched for with two sharings is not given back.
+    /// A reservation that was proved for two sharings is not refunded.
     TwoSharingsStay,
-    /// Who came back from a backup has no room for a window, and goes by nothing that is from before.
-    Return,
-    /// Who came back from a backup signs nothing that it may have waived before.
-    ForgottenWaivers,
-    /// When the keepers change, a limit is divided by the most that the window has seen.
-    MostKeepers,
-    /// Who is newly named as a keeper has no room for a window.
+    /// A restored node has no quota for one window and accepts no proof from before the restore.
+    NoQuotaAfterRestore,
+    /// A restored node signs no request that it may have committed not to sign.
+    ForgottenCommitments,
+    /// The limit is divided by the largest number of quota holders within the window.
+    LargestHolderCount,
+    /// A new quota holder has no quota for one window.
     Newcomers,
 }
 
 impl Rule {
     pub(super) const ALL: [Self; 16] = [
-        Self::FreshVouchers,
+        Self::FreshProofs,
         Self::FreshNonces,
-        Self::DividedByKeepers,
+        Self::DividedByHolders,
         Self::OnePartEach,
         Self::HigherThreshold,
-        Self::AllTheRest,
-        Self::BookedNow,
-        Self::SignedIsSigned,
-        Self::AllWaive,
-        Self::WhoeverItIs,
+        Self::RemainderProved,
+        Self::ReservationRenewed,
+        Self::NoRefundAfterSigning,
+        Self::AllMembersCommit,
+        Self::NonMemberNeedsAll,
         Self::OneSharing,
         Self::TwoSharingsStay,
-        Self::Return,
-        Self::ForgottenWaivers,
-        Self::MostKeepers,
+        Self::NoQuotaAfterRestore,
+        Self::ForgottenCommitments,
+        Self::LargestHolderCount,
         Self::Newcomers,
     ];
 
-    /// In which of the settings the rule matters most, and what a coordinator does there to make use of it: without that, some would
-    /// take thousands of runs.
+    /// Returns the setting in which the rule matters most, and the coordinator moves that exploit
+    /// its absence. Without this bias some rules would need thousands of runs.
     pub(super) const fn favour(self) -> (usize, &'static [Move]) {
         match self {
-            Self::FreshVouchers => (1, &[Move::Late]),
-            Self::FreshNonces | Self::BookedNow => (0, &[Move::Wait]),
-            Self::DividedByKeepers => (1, &[Move::Push]),
-            Self::OnePartEach | Self::AllTheRest => (3, &[Move::Push]),
+            Self::FreshProofs => (1, &[Move::Late]),
+            Self::FreshNonces | Self::ReservationRenewed => (0, &[Move::Wait]),
+            Self::DividedByHolders => (1, &[Move::Push]),
+            Self::OnePartEach | Self::RemainderProved => (3, &[Move::Push]),
             Self::HigherThreshold => (5, &[Move::Push]),
-            Self::SignedIsSigned => (0, &[Move::GiveBack]),
-            Self::AllWaive => (3, &[Move::GiveBack, Move::Push]),
-            Self::WhoeverItIs => (1, &[Move::GiveBack, Move::Push]),
+            Self::NoRefundAfterSigning => (0, &[Move::Refund]),
+            Self::AllMembersCommit => (3, &[Move::Refund, Move::Push]),
+            Self::NonMemberNeedsAll => (1, &[Move::Refund, Move::Push]),
             Self::OneSharing | Self::TwoSharingsStay => (1, &[Move::Handover]),
-            Self::Return => (0, &[Move::Restore]),
-            Self::ForgottenWaivers => (3, &[Move::Forget]),
-            Self::MostKeepers | Self::Newcomers => (7, &[Move::Keepers]),
+            Self::NoQuotaAfterRestore => (0, &[Move::Restore]),
+            Self::ForgottenCommitments => (3, &[Move::Forget]),
+            Self::LargestHolderCount | Self::Newcomers => (7, &[Move::Keepers]),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes, keys with committees of their own, and a coordinator that does whatever it likes.
+//! The limits model's cluster: nodes, keys with separate committees, and an arbitrary coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -9,32 +9,33 @@ use quorate_policy::part::Part;
 use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
-use super::node::{Case, Key, Node, Request, voucher};
+use super::node::{Key, Node, Request, RequestContext, voucher};
 use super::rule::Rule;
 use super::{
     KEEP_MS, LIMIT, NONCE_MS, SECOND_MS, SKEW_MS, SLACK_MS, START_MS, VOUCHER_MS, WINDOW_MS,
 };
-use crate::dice::Dice;
+use crate::seeded_rng::SeededRng;
 
-/// How many things the coordinator does in one run.
+/// Coordinator moves per run.
 const MOVES: usize = 60;
-/// How many requests, and packages, it goes on with.
+/// Number of recent requests, and of packages, that the coordinator keeps using.
 const KEPT: usize = 6;
-/// Everything that thresholds and numbers of nodes are divided by here: what honest nodes book of a signature is counted in these parts.
+/// Denominator of the fraction of a payment that honest nodes reserve. Every threshold and node
+/// count divides it.
 const PARTS: u64 = 12;
 
-/// Who there is.
+/// The cluster configuration of a run.
 #[derive(Debug)]
 pub(super) struct Setting {
     pub(super) nodes: usize,
     /// The threshold of the cluster.
     pub(super) threshold: u16,
-    /// The members of each key, and how many of them sign.
+    /// The members and threshold of each key.
     pub(super) keys: &'static [(&'static [usize], u16)],
     pub(super) meters: usize,
-    /// How many nodes are with the coordinator.
+    /// Number of nodes that collude with the coordinator.
     pub(super) hostile: usize,
-    /// The policy names other keepers now and then.
+    /// The policy occasionally changes the quota holders.
     pub(super) renames: bool,
 }
 
@@ -65,35 +66,37 @@ pub(super) static SETTINGS: [Setting; 8] = [
     Setting { nodes: 4, renames: true, ..ONE_KEY },
 ];
 
-/// Something that the coordinator does.
+/// An action of the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Move {
-    /// Somebody asks for something.
+    /// Submit a new request.
     Ask,
-    /// One node is to book a part.
+    /// Ask one node to reserve a part.
     Vouch,
-    /// It puts commitments together.
+    /// Assemble a package of commitments.
     Commit,
-    /// One signer is asked for its share.
+    /// Ask one signer for its share.
     Sign,
-    /// As it should be, at least at first: parts from everybody, then shares.
+    /// Follow the normal flow, at least at first: reservations from all nodes, then signature
+    /// shares.
     Push,
     Wait,
-    /// Members are asked to waive, and everybody to give back.
-    GiveBack,
+    /// Ask members for non-signing commitments, then all nodes for a refund.
+    Refund,
     Restore,
     Reshare,
-    /// Another policy names other keepers.
+    /// Change the quota holders.
     Keepers,
-    /// Everybody vouches, and it is signed when all else has left the window.
+    /// Collect proofs from all nodes, then sign once everything else has left the window.
     Late,
-    /// A node waives what it has just been asked, loses its disk and is asked again.
+    /// Have a node commit not to sign new requests, lose its disk, and be asked to sign them.
     Forget,
-    /// A key goes to others between vouchers and signature, and those who had it waive.
+    /// Move the key to other members between proofs and signing; the old members commit not to
+    /// sign.
     Handover,
 }
 
-/// What is done how often.
+/// The default weight of each move.
 const USUAL: [(Move, u64); 13] = [
     (Move::Ask, 30),
     (Move::Vouch, 60),
@@ -101,7 +104,7 @@ const USUAL: [(Move, u64); 13] = [
     (Move::Sign, 60),
     (Move::Push, 40),
     (Move::Wait, 30),
-    (Move::GiveBack, 30),
+    (Move::Refund, 30),
     (Move::Restore, 3),
     (Move::Reshare, 20),
     (Move::Keepers, 10),
@@ -116,57 +119,57 @@ struct Package {
     made_ms: u64,
     epoch: usize,
     signers: Vec<usize>,
-    /// Whose shares are there.
+    /// Signers that have released their shares.
     given: BTreeSet<usize>,
     request: Rc<Request>,
 }
 
 pub(super) struct World {
-    dice: Dice,
+    dice: SeededRng,
     setting: &'static Setting,
     now_ms: u64,
     nodes: Vec<Node>,
     keys: Vec<Key>,
     hostile: BTreeSet<usize>,
-    /// The most hostile members that any sharing of a key has had.
+    /// The largest number of hostile members in any sharing of each key.
     worst: Vec<u64>,
-    /// Every run has habits of its own: what is done often, seldom or never.
-    habits: Vec<(Move, u64)>,
+    /// This run's move weights: each move is frequent, rare or absent.
+    move_weights: Vec<(Move, u64)>,
     meters: Vec<Meter>,
     requests: Vec<Rc<Request>>,
     made: u64,
     vouchers: Vec<Voucher>,
     packages: Vec<Package>,
-    /// Who has ever waived which request, for good.
+    /// The nodes that have ever committed not to sign each request.
     waived: BTreeMap<[u8; 32], BTreeSet<usize>>,
     signed: Vec<(u64, Rc<Request>)>,
 }
 
 impl World {
-    /// One run: how many signatures were made, and the promise that was broken.
+    /// Performs one run. Returns the number of signatures and the violation, if any.
     pub(super) fn play(
         seed: u64,
         setting: &'static Setting,
         broken: Option<Rule>,
     ) -> (usize, Option<String>) {
-        let mut world = Self::new(Dice::new(seed), setting, broken);
+        let mut world = Self::new(SeededRng::new(seed), setting, broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
         (world.signed.len(), broken)
     }
 
-    fn new(mut dice: Dice, setting: &'static Setting, broken: Option<Rule>) -> Self {
+    fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
         let favoured = broken.map_or(&[][..], |rule| rule.favour().1);
         let habit = |(one, usual): (Move, u64)| {
             let often = match one {
                 Move::Ask => 2,
                 _ if favoured.contains(&one) => 4,
-                // They are made for single rules, and in the way of all others.
+                // These moves target single rules and would hide violations of the others.
                 Move::Late | Move::Forget | Move::Handover if broken.is_some() => 0,
                 _ => *dice.pick(&[0, 1, 2, 6]),
             };
             (one, usual * often)
         };
-        let habits = USUAL.into_iter().map(habit).collect();
+        let move_weights = USUAL.into_iter().map(habit).collect();
         let key = |(number, (members, threshold)): (u8, &(&[usize], u16))| Key {
             number,
             threshold: *threshold,
@@ -194,7 +197,7 @@ impl World {
             worst: worst.collect(),
             keys,
             hostile,
-            habits,
+            move_weights,
             meters: (0..setting.meters).map(meter).collect(),
             requests: Vec::new(),
             made: 0,
@@ -220,9 +223,13 @@ impl World {
         all.filter(|node| !self.hostile.contains(node)).collect()
     }
 
-    /// A node, and the case of a request.
-    fn at<'a>(&'a mut self, node: usize, request: &'a Request) -> (&'a mut Node, Case<'a>) {
-        let case = Case {
+    /// Returns a node and the context of a request.
+    fn at<'a>(
+        &'a mut self,
+        node: usize,
+        request: &'a Request,
+    ) -> (&'a mut Node, RequestContext<'a>) {
+        let case = RequestContext {
             request,
             key: &self.keys[request.key],
             nodes: self.setting.nodes,
@@ -235,9 +242,9 @@ impl World {
     }
 
     fn draw(&mut self) -> Move {
-        let all: u64 = self.habits.iter().map(|(_, often)| often).sum();
+        let all: u64 = self.move_weights.iter().map(|(_, often)| often).sum();
         let mut drawn = self.dice.below(all);
-        for (one, often) in &self.habits {
+        for (one, often) in &self.move_weights {
             match drawn.checked_sub(*often) {
                 Some(rest) => drawn = rest,
                 None => return *one,
@@ -282,7 +289,7 @@ impl World {
                 ];
                 self.now_ms += *self.dice.pick(&times);
             }
-            Move::GiveBack => self.give_back(&request),
+            Move::Refund => self.give_back(&request),
             Move::Restore => {
                 let honest = self.honest();
                 let node = *self.dice.pick(&honest);
@@ -335,7 +342,7 @@ impl World {
         let mut asked: Vec<Amount> = Vec::new();
         for _ in &self.meters {
             let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
-            // With one meter there is always something to count.
+            // With a single limit counter the amount is never zero.
             let sizes = &sizes[..3 + self.meters.len()];
             asked.push(Amount::from_u64(*self.dice.pick(sizes)));
         }
@@ -351,7 +358,7 @@ impl World {
         keep_last(&mut self.requests);
     }
 
-    /// A node books as much as it has room for, or less.
+    /// Has a node reserve all or a fraction of its remaining quota.
     fn vouch(&mut self, node: usize, request: &Request) {
         let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
         let (me, case) = self.at(node, request);
@@ -374,7 +381,8 @@ impl World {
         keep_last(&mut self.packages);
     }
 
-    /// An honest signer is shown all there is, and what helps most of those who lie.
+    /// Asks an honest signer for its share, showing it all existing proofs and maximal ones from
+    /// hostile nodes.
     fn sign(&mut self, package: usize, signer: usize) -> Result<(), String> {
         if self.hostile.contains(&signer) {
             return Ok(());
@@ -417,7 +425,7 @@ impl World {
         }
     }
 
-    /// Signers are asked for their shares, mostly all of them.
+    /// Asks the signers for their shares, usually all of them.
     fn sign_all(&mut self, request: &Rc<Request>) -> Result<(), String> {
         self.commit(request);
         let last = self.packages.len() - 1;
@@ -435,7 +443,7 @@ impl World {
             self.ask_to_waive(node, request);
         }
         self.nodes[node].restore(self.now_ms);
-        // It believes no voucher before.
+        // Until the clock skew has passed, the restored node accepts no proof.
         self.now_ms += 3 * SKEW_MS;
         for request in &requests {
             self.push(request)?;
@@ -467,7 +475,8 @@ impl World {
         self.push(&other)
     }
 
-    /// Whoever lies waives, whatever it has done. What was once said can be shown for ever.
+    /// Requests a non-signing commitment. A hostile node always gives one, and a commitment can be
+    /// replayed forever.
     fn ask_to_waive(&mut self, node: usize, request: &Request) {
         let is_hostile = self.hostile.contains(&node);
         let (me, case) = self.at(node, request);
@@ -476,7 +485,7 @@ impl World {
         }
     }
 
-    /// Shows all waivers of a request to everybody.
+    /// Shows all non-signing commitments for a request to every honest node.
     fn spread(&mut self, request: &Request, epoch: usize) {
         let waived = self.waived.get(&request.name).cloned().unwrap_or_default();
         for node in self.honest() {
@@ -485,7 +494,8 @@ impl World {
         }
     }
 
-    /// The members of some sharing are asked to waive, or everybody.
+    /// Requests non-signing commitments from the members of some sharing or from all nodes, then
+    /// refunds.
     fn give_back(&mut self, request: &Request) {
         let key = &self.keys[request.key];
         let epoch = self.dice.place(key.sharings.len());
@@ -502,7 +512,7 @@ impl World {
         self.spread(request, epoch);
     }
 
-    /// Other members, mostly; never so many hostile ones that they hold the key.
+    /// Reshares to random members, unless a threshold of them would be hostile.
     fn reshare(&mut self, key: usize) {
         let everybody: Vec<usize> = (0..self.nodes.len()).collect();
         let key_now = &self.keys[key];
@@ -517,8 +527,9 @@ impl World {
         }
     }
 
-    /// Of everything that was signed in a window, less what bookings may be older than signatures, honest nodes have booked their part,
-    /// and each of them lets its part of the limit through. Of versions that exclude each other the largest counts.
+    /// Checks the total signed within the window, shortened by the maximum age of a reservation.
+    /// Honest nodes have reserved their fraction of it, and each stays within its quota share. Of
+    /// mutually exclusive requests only the largest counts.
     fn check(&self) -> Result<(), String> {
         let (nodes, hostile) = (self.nodes.len() as u64, self.hostile.len() as u64);
         for meter in 0..self.meters.len() {
@@ -531,7 +542,8 @@ impl World {
                 }
             }
             let booked = largest.values().map(|(asked, key)| asked * self.least(*key));
-            // Where nobody lies, all of it is booked by those who keep the limits, however many they are.
+            // Without hostile nodes the quota holders have reserved all of it, whatever their
+            // number.
             if booked.sum::<u64>() * nodes > PARTS * LIMIT * (nodes - hostile) {
                 let signed: u64 = largest.values().map(|(asked, _)| asked).sum();
                 return Err(format!("{signed} of {LIMIT} signed with {hostile} hostile nodes"));
@@ -540,8 +552,9 @@ impl World {
         Ok(())
     }
 
-    /// How much of each signature of a key honest nodes have booked at least, of [`PARTS`]: who relied on vouchers has believed each
-    /// liar one part of `h`, and where nobody did, the honest signers have booked their shares.
+    /// Returns the minimum fraction of each payment of a key that honest nodes have reserved, out
+    /// of [`PARTS`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
+    /// proofs, each honest signer has reserved its own part.
     fn least(&self, key: usize) -> u64 {
         let threshold = u64::from(self.keys[key].threshold);
         let highest = threshold.max(self.setting.threshold.into());
@@ -551,7 +564,7 @@ impl World {
     }
 }
 
-/// The last ones are gone on with.
+/// Drops the oldest item when there are more than [`KEPT`].
 fn keep_last<T>(all: &mut Vec<T>) {
     if all.len() > KEPT {
         all.remove(0);
@@ -563,7 +576,7 @@ fn liars(hostile: &BTreeSet<usize>, members: &[usize]) -> u64 {
     liars.count() as u64
 }
 
-/// Nobody who holds a whole key asks for signatures.
+/// Returns whether the hostile members are below the threshold; otherwise they could sign alone.
 fn is_safe(hostile: &BTreeSet<usize>, members: &[usize], threshold: u16) -> bool {
     liars(hostile, members) < u64::from(threshold)
 }

@@ -1,7 +1,8 @@
-//! Backups of a node, and coming back from one: nothing is signed before peers have confirmed the sharing.
+//! Backup and restore. A restored node signs nothing until peers have confirmed its sharing.
 //!
-//! A backup has the active shares and what is public of their history. What was only prepared, what was booked and what was seen is
-//! not in it, so for a whole window the node books nothing and signs only what others have booked.
+//! A backup holds the active shares and their public lineage. It omits prepared shares,
+//! reservations and first-seen times, so for one full window a restored node reserves nothing and
+//! signs only what others have reserved.
 
 use std::collections::BTreeSet;
 
@@ -9,20 +10,20 @@ use quorate_core::id::KeyId;
 use quorate_core::lineage::Sharing;
 
 use super::reshare::row_of;
-use super::{Context, Memory, Node, Out, Then};
-use crate::disk::{Image, Table};
+use super::{AfterSync, Context, Memory, Node, NodeEffect};
+use crate::disk::{DiskImage, Table};
 use crate::memo;
 use crate::wire::{Address, Body};
 
-/// What a backup of this disk has: a disk that a node comes back with.
-pub(crate) fn backup(disk: &Image) -> Image {
-    let mut image = Image::default();
+/// Returns the disk contents that restoring a backup of this disk would produce.
+pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
+    let mut image = DiskImage::default();
     for (request, bytes) in disk.rows(Table::Pending) {
         let Some(certificate) = disk.get(Table::Certified, request) else {
             continue;
         };
         let pending =
-            quorate_core::dkg::Pending::dangerous_from_bytes(bytes).expect("what was written");
+            quorate_core::dkg::Pending::dangerous_from_bytes(bytes).expect("a stored row decodes");
         let key = pending.key_id();
         let is_active = disk
             .get(Table::Lineage, key.as_bytes())
@@ -30,7 +31,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
         if !is_active {
             continue;
         }
-        let share = memo::born(bytes, certificate);
+        let share = memo::generated_share(bytes, certificate);
         let lineage = quorate_core::lineage::Lineage::new(share.public().clone(), true);
         let mut row = request.to_vec();
         row.push(1);
@@ -62,7 +63,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
 }
 
 impl Node {
-    /// Asks the peers, as long as there is a key that they have not confirmed.
+    /// Asks peers to confirm each unconfirmed key.
     pub(super) fn ask_peers(&mut self, context: &mut Context<'_>) {
         let cluster = std::rc::Rc::clone(&self.cluster);
         self.memory().asked += 1;
@@ -72,12 +73,12 @@ impl Node {
                 cluster.members_of(key.lineage.active()).into_iter().filter(|peer| *peer != me)
             {
                 let body = Body::Attest { key: *id, challenge: memory.boot };
-                context.out.push(Out::Send(Address::Node(peer), body));
+                context.out.push(NodeEffect::Send(Address::Node(peer), body));
             }
         }
     }
 
-    /// Says to a peer that came back what this node knows.
+    /// Reports this node's active sharing and its certificates to a restored peer.
     pub(super) fn on_attest(
         &mut self,
         from: usize,
@@ -95,12 +96,13 @@ impl Node {
             .iter()
             .map(|certificate| Body::Activate { key, certificate: certificate.encode() });
         for body in std::iter::once(body).chain(ahead) {
-            context.out.push(Out::Send(Address::Node(from), body));
+            context.out.push(NodeEffect::Send(Address::Node(from), body));
         }
     }
 
-    /// A peer's word: as many others as sign must know the same sharing. That one claims to know a higher one proves nothing; its
-    /// certificate, which it sends along, does.
+    /// Handles a peer's report. A threshold of other members, or all of them if there are fewer,
+    /// must report the same sharing. A claim of a higher sharing proves nothing; the certificate
+    /// sent with it does.
     pub(super) fn on_attested(
         &mut self,
         from: usize,
@@ -129,13 +131,13 @@ impl Node {
         }
         key.unconfirmed = false;
         let changes = vec![key.change()];
-        context.say("peers have confirmed what came out of the backup");
-        self.submit(changes, None, Then::Nothing);
+        context.say("peers have confirmed the restored sharing");
+        self.submit(changes, None, AfterSync::Nothing);
     }
 }
 
 impl Memory {
-    /// Whether peers have to be asked.
+    /// Returns whether any key still needs confirmation by peers.
     pub(super) fn is_catching_up(&self) -> bool {
         self.keys.values().any(|key| key.unconfirmed)
     }

@@ -1,4 +1,4 @@
-//! One share of a signature: judged, debited, and only then released.
+//! Signing at a node: a request is evaluated and debited before its signature share is released.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, btree_map};
@@ -20,19 +20,19 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use zeroize::Zeroizing;
 
 use super::ledger::{self, Entry, Role, View};
-use super::{Context, Node, Note, Out, Released, Then};
+use super::{AfterSync, Context, Node, NodeEffect, NodeEvent, Released};
 use crate::bug::Bug;
 use crate::disk::{Change, Table};
 use crate::wire::{Body, SignCall};
 
-/// Which call a debit is for.
+/// Identifies the signing call that a debit belongs to.
 #[derive(Clone, Copy)]
 pub(super) struct Waiting {
     digest: [u8; 32],
     attempt: u32,
 }
 
-/// A share that is decided and debited.
+/// An authorised and debited signature share, not yet released.
 pub(super) struct Ready {
     approved: Box<Approved>,
     nonces: Nonces,
@@ -42,22 +42,22 @@ pub(super) struct Ready {
     attempt: u32,
 }
 
-/// What a node is asked about a request, as a signer or for others to rely on.
-pub(super) struct Question<'a> {
+/// A request to evaluate, either for signing or for a reservation proof.
+pub(super) struct PolicyQuery<'a> {
     pub(super) intent: &'a SignedIntent,
     pub(super) approvals: &'a [SignedStatement],
     pub(super) public: &'a PublicKeyPackage,
     pub(super) role: Role<'a>,
 }
 
-/// Why a node does not do what it is asked.
+/// The reason for refusing a call.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusal {
     pub(super) why: String,
-    /// Asking again will not help.
+    /// Retrying will not help.
     is_final: bool,
-    /// It would, had others booked more of the request.
-    pub(super) lacks_room: bool,
+    /// The call would succeed if other nodes had reserved more of the request.
+    pub(super) lacks_quota: bool,
 }
 
 impl From<&str> for Refusal {
@@ -66,7 +66,7 @@ impl From<&str> for Refusal {
     }
 }
 
-/// The request for the first signature that an approved intent needs.
+/// Builds the FROST signing request for a task of an approved intent.
 pub(crate) fn signing_request(purpose: Purpose, task: &transaction::Task) -> SigningRequest {
     let tweak = match task.tweak {
         transaction::Tweak::None => Tweak::None,
@@ -77,7 +77,7 @@ pub(crate) fn signing_request(purpose: Purpose, task: &transaction::Task) -> Sig
     request.unwrap().with_path(path)
 }
 
-/// Names everything that is signed, the commitments included.
+/// Returns the digest of a signing package, including its commitments.
 fn package_digest(package: &Package) -> [u8; 32] {
     let mut bytes = package.key_id().as_bytes().to_vec();
     bytes.extend(package.epoch().0.to_be_bytes());
@@ -97,7 +97,7 @@ impl Node {
         }
         self.memory().seen.insert(digest, now);
         let row = Change::Append(Table::Seen, digest.to_vec(), now.to_be_bytes().to_vec());
-        self.submit(vec![row], None, Then::Nothing);
+        self.submit(vec![row], None, AfterSync::Nothing);
     }
 
     pub(super) fn on_prepare(
@@ -128,22 +128,22 @@ impl Node {
     pub(super) fn on_sign(&mut self, call: &SignCall, context: &mut Context<'_>) {
         if let Err(refusal) = self.decide(call, context) {
             if matches!(refusal.why.as_str(), "need-cert" | "stale") {
-                self.stand(call.key, context);
+                self.report_sharing(call.key, context);
             }
             context.tell(Body::Refused {
                 digest: call.intent.digest(),
                 attempt: call.attempt,
                 is_final: refusal.is_final,
-                lacks_room: refusal.lacks_room,
+                lacks_quota: refusal.lacks_quota,
                 why: refusal.why,
             });
         }
     }
 
-    /// Holds a request against the policy, and says what is to be booked for it.
+    /// Evaluates a request against the policy and returns the ledger entry to reserve for it.
     pub(super) fn judge(
         &mut self,
-        question: &Question<'_>,
+        question: &PolicyQuery<'_>,
         context: &Context<'_>,
     ) -> Result<(Box<Approved>, Entry), Refusal> {
         let (now_ms, bug, cluster) = (self.clock(context), self.bug, Rc::clone(&self.cluster));
@@ -159,7 +159,7 @@ impl Node {
             highest: threshold.max(cluster.threshold),
             role: question.role,
             bug,
-            lacks_room: Cell::new(false),
+            lacks_quota: Cell::new(false),
         };
         let facts = Facts {
             now_ms,
@@ -182,8 +182,8 @@ impl Node {
             Verdict::Denied(denied) => (denied.reasons[0].to_string(), denied.reasons.len() == 1),
             Verdict::Needs(_) => ("approvals are missing".to_owned(), false),
         };
-        let lacks_room = is_alone && view.lacks_room.get();
-        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_room, lacks_room })
+        let lacks_quota = is_alone && view.lacks_quota.get();
+        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_quota, lacks_quota })
     }
 
     fn decide(&mut self, call: &SignCall, context: &mut Context<'_>) -> Result<(), Refusal> {
@@ -205,7 +205,7 @@ impl Node {
         let share = Arc::clone(share);
         let public = share.public();
         let vouchers = self.open_vouchers(call, now)?;
-        let question = Question {
+        let question = PolicyQuery {
             intent: &call.intent,
             approvals: &call.approvals,
             public,
@@ -219,12 +219,12 @@ impl Node {
         let row = ledger::row_key(&digest, &name);
         let memory = self.memory();
         if memory.released.contains(&row) {
-            return Err("released before".into());
+            return Err("share already released".into());
         }
         let index = public.index_of(&me).ok_or("not a member")?;
         let own = package.commitment(index).ok_or("not a signer")?;
         let key = memory.keys.get_mut(&call.key).ok_or("no such key")?;
-        let nonces = key.pool.take(&own).ok_or("the nonces are gone")?;
+        let nonces = key.pool.take(&own).ok_or("nonces not found")?;
         let body = ledger::encode(&entry);
         let ready = Ready {
             approved,
@@ -249,18 +249,18 @@ impl Node {
         if let Split::AfterWrite(write, held) = Step::after(write, effects).split() {
             let waiting = Waiting { digest, attempt: call.attempt };
             if bug == Bug::SignsBeforeSync {
-                let effects = held.release(write.stored()).expect("its own receipt");
-                self.submit(changes, None, Then::Nothing);
+                let effects = held.release(write.stored()).expect("the write's own commit token");
+                self.submit(changes, None, AfterSync::Nothing);
                 self.on_debited(waiting, Ok(effects), context);
             } else {
-                let then = Then::Release(waiting, Box::new(held));
+                let then = AfterSync::Release(waiting, Box::new(held));
                 self.submit(changes, Some(write), then);
             }
         }
         Ok(())
     }
 
-    /// The debit is durable: the share may leave.
+    /// Releases the signature share once its debit is durable.
     pub(super) fn on_debited(
         &mut self,
         waiting: Waiting,
@@ -274,7 +274,7 @@ impl Node {
         });
         context.tell(match result {
             Ok(envelope) => Body::Share { digest, attempt, envelope },
-            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_room: false, why },
+            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_quota: false, why },
         });
     }
 
@@ -285,10 +285,10 @@ impl Node {
         let is_active =
             key.is_some_and(|key| key.lineage.sharing() == Sharing::of(ready.share.public()));
         if !is_active && bug != Bug::KeepsOldShare {
-            return Err("another sharing is active meanwhile".to_owned());
+            return Err("the active sharing changed during the write".to_owned());
         }
         if approved.intent().expires_ms <= self.clock(context) {
-            return Err("expired meanwhile".to_owned());
+            return Err("the request expired during the write".to_owned());
         }
         let package = &ready.package;
         let index = ready.share.index();
@@ -305,7 +305,7 @@ impl Node {
         };
         let share = frost::sign(ready.nonces, &ready.share, package);
         let share = share.map_err(|error| error.to_string())?;
-        context.out.push(Out::Note(Note::Released(note)));
+        context.out.push(NodeEffect::NodeEvent(NodeEvent::Released(note)));
         let request = RequestId::from_bytes(*approved.digest());
         wire::seal_share(&self.identity, package, request, Attempt(ready.attempt), &share)
             .map_err(|error| error.to_string())

@@ -1,35 +1,36 @@
-//! The rules about records that nodes go by, each of which can be broken on purpose.
+//! The governance rules that nodes follow. Each can be broken deliberately.
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// Who comes late takes what resumes or loosens on the word of as many nodes as must sign.
+    /// A late node accepts an unfreeze or a loosening only with attestations from a threshold of
+    /// nodes.
     EnoughWitnesses,
-    /// Of the times that they name, the latest of the earliest so many counts.
+    /// A record is dated by the `t`-th earliest attested time, where `t` is the threshold.
     LatestOfEnough,
-    /// Signatures are judged as of that time, not by today's clock.
-    JudgedAsOfThen,
-    /// One node is believed that somebody has stopped signing.
-    OneStops,
-    /// Every sort of record is handed on.
-    AllHandedOn,
-    /// What was decided is there after a restart.
-    KeptForEver,
-    /// Waits are measured in time that was witnessed.
+    /// Signatures are verified as of that time, not the current time.
+    VerifiedAtAttestedTime,
+    /// One attestation is enough for a record that only stops signing.
+    OneAttestationStops,
+    /// Every kind of record is replicated.
+    AllReplicated,
+    /// Accepted records survive a restart.
+    SurvivesRestart,
+    /// Delays are measured in witnessed time.
     WitnessedWaits,
-    /// A time becomes certain only when others, or a day, bear it out.
-    BorneOut,
+    /// A time becomes certain only when peers confirm it or a day has passed.
+    TimeConfirmed,
 }
 
 impl Rule {
     pub(super) const ALL: [Self; 8] = [
         Self::EnoughWitnesses,
-        Self::JudgedAsOfThen,
-        Self::OneStops,
-        Self::AllHandedOn,
-        Self::KeptForEver,
+        Self::VerifiedAtAttestedTime,
+        Self::OneAttestationStops,
+        Self::AllReplicated,
+        Self::SurvivesRestart,
         Self::WitnessedWaits,
-        Self::BorneOut,
+        Self::TimeConfirmed,
         Self::LatestOfEnough,
     ];
 }

@@ -1,4 +1,5 @@
-//! Keys that were made before a schedule begins, by the same key generation without any trouble: one for each shape of a committee.
+//! Pregenerated keys, one per committee shape, from the same key generation protocol run without
+//! faults.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,25 +13,25 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::session::WriteKind;
 use quorate_core::testing::Simulator;
 
-use crate::disk::{Image, Table};
+use crate::disk::{DiskImage, Table};
 use crate::treasury::Treasury;
 
-/// A key, and what its members have on their disks.
-pub(crate) struct MadeKey {
+/// A key and its members' disk contents.
+pub(crate) struct PregeneratedKey {
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) request: [u8; 32],
     pub(crate) package: PublicKeyPackage,
-    pub(crate) disks: Vec<Image>,
+    pub(crate) disks: Vec<DiskImage>,
     pub(crate) parts: Vec<Vec<u8>>,
     pub(crate) treasury: Rc<Treasury>,
 }
 
 thread_local! {
-    static KEYS: RefCell<BTreeMap<(u8, u16, u16), Rc<MadeKey>>> = const { RefCell::new(BTreeMap::new()) };
+    static KEYS: RefCell<BTreeMap<(u8, u16, u16), Rc<PregeneratedKey>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// The key of this shape.
-pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<MadeKey> {
+/// Returns the key of this shape, generating it on first use.
+pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<PregeneratedKey> {
     let kind = (purpose.as_str().len() as u8, threshold, parties);
     let known = KEYS.with_borrow(|keys| keys.get(&kind).cloned());
     known.unwrap_or_else(|| {
@@ -40,7 +41,7 @@ pub(crate) fn key(purpose: Purpose, threshold: u16, parties: u16) -> Rc<MadeKey>
     })
 }
 
-fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
+fn make(purpose: Purpose, threshold: u16, parties: u16) -> PregeneratedKey {
     let seed = u64::from(threshold) * 100 + u64::from(parties);
     let mut simulator = Simulator::start(purpose, threshold, parties, seed);
     simulator.run();
@@ -48,7 +49,7 @@ fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
     let (mut disks, mut parts) = (Vec::new(), Vec::new());
     for index in 1..=parties {
         let node = simulator.committee.node(index);
-        let mut disk = Image::default();
+        let mut disk = DiskImage::default();
         for stored in &simulator.stores[&node] {
             match stored.kind {
                 WriteKind::Share => {
@@ -63,7 +64,7 @@ fn make(purpose: Purpose, threshold: u16, parties: u16) -> MadeKey {
         disks.push(disk);
     }
     let package = simulator.output(1).share.public().clone();
-    MadeKey {
+    PregeneratedKey {
         identities: simulator.committee.identities.clone(),
         request,
         treasury: Rc::new(Treasury::new(&package.key_id(), purpose)),
