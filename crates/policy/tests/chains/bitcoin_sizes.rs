@@ -5,7 +5,7 @@ use bitcoin::{Witness, policy::MAX_STANDARD_TX_WEIGHT};
 use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 
-use crate::psbt::{CHAIN, Case, Input, Output, script, third_party};
+use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
 
 /// A wallet's transaction with so many inputs and payments, each payment larger than the one
 /// before, and change.
@@ -19,7 +19,7 @@ fn many(scheme: Scheme, inputs: usize, payments: u64) -> (Case, Transaction) {
     };
     case.inputs = (0..inputs).map(input).collect();
     let payment = |number: u64| Output {
-        script: third_party((number % 40) as u8),
+        script: stranger((number % 40) as u8),
         satoshi: 1_000_000 + number,
         hint: None,
     };

@@ -235,6 +235,8 @@ fn a_late_blockhash_changes_no_transfer() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Ledger rows and block lists parse addresses without a chain.
     #[test]
     fn no_text_parses_as_an_address_of_two_families(

@@ -383,8 +383,8 @@ fn a102_types_that_are_not_signed() {
         (3_u8, "they carry blobs"),
         (4, "they hand the account over to a contract"),
         // What EIP-7702 hashes for an authorisation starts with 5.
-        (5, "the type is not known here"),
-        (0, "the type is not known here"),
+        (5, "the type is not supported"),
+        (0, "the type is not supported"),
     ] {
         let mut raw = Draft::new(2).write();
         raw[0] = kind;

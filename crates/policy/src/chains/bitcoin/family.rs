@@ -95,7 +95,7 @@ impl ChainFamily for Bitcoin {
 
     #[cfg(not(feature = "bitcoin"))]
     fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, Refusal> {
-        network_and_scheme(wallet).and(Err(super::Refusal.into()))
+        network_and_scheme(wallet).and(Err(super::decoder::Refusal.into()))
     }
 
     #[cfg(feature = "bitcoin")]
@@ -115,7 +115,7 @@ impl ChainFamily for Bitcoin {
         _: &[u8],
         _: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        Ok(network_and_scheme(wallet).and(Err(super::Refusal.into()))?)
+        Ok(network_and_scheme(wallet).and(Err(super::decoder::Refusal.into()))?)
     }
 
     #[cfg(feature = "bitcoin")]

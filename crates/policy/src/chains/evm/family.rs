@@ -93,7 +93,7 @@ impl ChainFamily for Evm {
 
     #[cfg(not(feature = "ethereum"))]
     fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, Refusal> {
-        wallet.public_key(Scheme::Ecdsa).and(Err(super::Refusal.into()))
+        wallet.public_key(Scheme::Ecdsa).and(Err(super::decoder::Refusal.into()))
     }
 
     #[cfg(feature = "ethereum")]
@@ -114,7 +114,7 @@ impl ChainFamily for Evm {
         _: &[u8],
         _: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        Ok(wallet.public_key(Scheme::Ecdsa).and(Err(super::Refusal.into()))?)
+        Ok(wallet.public_key(Scheme::Ecdsa).and(Err(super::decoder::Refusal.into()))?)
     }
 
     fn transaction_hash(&self, signed: &[u8]) -> Option<String> {

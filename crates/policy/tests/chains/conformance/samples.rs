@@ -22,19 +22,17 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// Returns `None` for a sample of a family that is not in this build.
-    fn parse(line: &str) -> Option<Self> {
+    fn parse(line: &str) -> Self {
         let fields: Vec<_> = line.split(' ').collect();
         let [chain, scheme, path, to, amount, raw] = fields.try_into().unwrap();
-        families().find(|family| chain.split(':').next() == Some(family.info().prefix))?;
-        Some(Self {
+        Self {
             chain: Chain::parse(chain).unwrap(),
             signer: Signer::new(Scheme::parse(scheme).unwrap(), 7),
             path: path.split('/').skip(1).map(|step| step.parse().unwrap()).collect(),
             to: Address::parse(to).unwrap(),
             amount: Amount::parse(amount).unwrap(),
             raw: hex::decode(raw).unwrap(),
-        })
+        }
     }
 
     /// Decodes `raw` for the sample's wallet.
@@ -48,7 +46,10 @@ pub(super) fn samples() -> &'static [Sample] {
         let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/chains")).unwrap();
         let files = folders.map(|folder| folder.unwrap().path().join("samples.txt"));
         let text: String = files.filter_map(|file| fs::read_to_string(file).ok()).collect();
-        text.lines().filter(|line| !line.starts_with('#')).filter_map(Sample::parse).collect()
+        // Skips comments, and the samples of families that are not in this build.
+        let is_built =
+            |line: &&str| families().any(|it| line.split(':').next() == Some(it.info().prefix));
+        text.lines().filter(is_built).map(Sample::parse).collect()
     });
     &SAMPLES
 }

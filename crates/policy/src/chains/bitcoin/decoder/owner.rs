@@ -35,12 +35,12 @@ impl<'k> Wallet<'k> {
 
     /// Returns the wallet key that a script pays: the key at the wallet's path, or one of the
     /// hinted keys.
-    pub(super) fn owner(&self, script: BitcoinScript, hint: &[KeyHint]) -> Option<OwnedKey> {
+    pub(super) fn owner(&self, script: BitcoinScript, hints: &[KeyHint]) -> Option<OwnedKey> {
         if script == self.own.script {
             return Some(self.own.clone());
         }
         // Filtering first costs one hash for each third-party key, instead of a derivation.
-        let paid = hint.iter().filter(|hint| self.is_paid(script, hint));
+        let paid = hints.iter().filter(|hint| self.is_paid(script, hint));
         paid.filter_map(|hint| self.find(hint)).next()
     }
 

@@ -115,7 +115,7 @@ fn bip_370() {
             "invalid" => assert!(found.is_err(), "{case}"),
             // Some valid vectors have a final script, which the decoder refuses as already signed.
             "valid" => {
-                assert!(matches!(found, Ok(_) | Err(Refusal::Field(8))), "{case}: {found:?}")
+                assert!(matches!(found, Ok(_) | Err(Refusal::Field(8))), "{case}: {found:?}");
             }
             lock_time => {
                 let found = found.unwrap().tx.lock_time.to_consensus_u32();
