@@ -1,5 +1,5 @@
-//! Which time this node believes. The rules are those of [`quorate_proto::clock`]; here is what the operator of the node's host can say to it: that the
-//! host's clock is right.
+//! The node's trusted time. The rules are in [`quorate_proto::clock`]; this module adds the
+//! operator's confirmation that the host's clock is right.
 
 use quorate_core::id::NodeId;
 pub use quorate_proto::clock::{
@@ -15,20 +15,22 @@ impl From<MalformedMark> for Malformed {
     }
 }
 
-/// An operator's word that the clock of a node's host was right at one reading, for that node alone.
+/// An operator's confirmation that a host's clock was right at one reading. It is valid for one
+/// node only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settlement {
-    /// For which node.
+    /// The node that it is for.
     pub node: NodeId,
-    /// What the host's clocks said.
+    /// The reading of the host's clocks.
     pub reading: Reading,
 }
 
 impl Settlement {
-    /// The ending of the file that hands it to the node, in the folder of [`host`](crate::host).
+    /// The extension of the file that submits it to the node, in the folder of
+    /// [`host`](crate::host).
     pub const ENDING: &'static str = "clock";
 
-    /// Encodes it for that file.
+    /// Encodes the contents of that file.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         Writer::new()
@@ -40,7 +42,7 @@ impl Settlement {
             .finish()
     }
 
-    /// Decodes it; total on any bytes.
+    /// Decodes a confirmation. Never panics.
     ///
     /// # Errors
     /// [`Malformed`] for bytes that are not exactly one encoding.

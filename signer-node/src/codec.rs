@@ -1,10 +1,11 @@
-//! The one byte form of everything this node stores: fixed-size integers, and byte strings behind a 32-bit length.
+//! The canonical encoding of everything that this node stores: fixed-size integers, and byte
+//! strings with a 32-bit length prefix.
 //!
-//! Decoding is total and strict: what is left over is an error, so every value has exactly one encoding.
+//! Decoding never panics and rejects trailing bytes, so every value has exactly one encoding.
 
 use zeroize::Zeroizing;
 
-/// The bytes are not an encoding of what was expected.
+/// The bytes are not a valid encoding of the expected type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {0}")]
 pub struct Malformed(pub &'static str);
@@ -42,20 +43,21 @@ impl Writer {
         self
     }
 
-    /// Bytes whose length the reader knows.
+    /// Appends bytes whose length the reader knows.
     #[must_use]
     pub(crate) fn fixed(mut self, bytes: &[u8]) -> Self {
         self.0.extend_from_slice(bytes);
         self
     }
 
-    /// Bytes behind their length. A field of 4 GiB or more does not occur; its length would saturate and fail to decode.
+    /// Appends length-prefixed bytes. Fields of 4 GiB or more do not occur; their length would
+    /// saturate and fail to decode.
     #[must_use]
     pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
         self.u32(u32::try_from(bytes.len()).unwrap_or(u32::MAX)).fixed(bytes)
     }
 
-    /// A list of byte strings behind its count.
+    /// Appends a count-prefixed list of byte strings.
     #[must_use]
     pub(crate) fn list<T: AsRef<[u8]>>(self, items: &[T]) -> Self {
         let count = self.u32(u32::try_from(items.len()).unwrap_or(u32::MAX));
@@ -67,7 +69,7 @@ impl Writer {
     }
 }
 
-/// Takes fields off the front of a slice.
+/// Reads fields from the front of a slice.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     what: &'static str,
@@ -107,7 +109,7 @@ impl<'a> Reader<'a> {
         Ok(head)
     }
 
-    /// Bytes behind a length of one byte.
+    /// Reads bytes with a one-byte length prefix.
     pub(crate) fn short(&mut self) -> Result<&'a [u8], Malformed> {
         let length = usize::from(self.u8()?);
         let (head, rest) = self.rest.split_at_checked(length).ok_or(Malformed(self.what))?;
@@ -126,7 +128,7 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn list(&mut self) -> Result<Vec<&'a [u8]>, Malformed> {
         let count = self.u32()?;
-        // The count comes from the bytes: nothing is allocated for items that are not there.
+        // The count is untrusted, so nothing is allocated in advance.
         (0..count).map(|_| self.bytes()).collect()
     }
 

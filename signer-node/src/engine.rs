@@ -1,16 +1,18 @@
-//! What the node does with what a coordinator asks.
+//! Handles coordinator requests.
 //!
-//! Every call is decided here from this node's own state: its policy, its clock, its ledger, its keys. Nothing that the
-//! coordinator claims is believed unless a person, an initiator or another node signed it. A call is a short step under
-//! one lock, then, where something must survive a crash, a durable write, and only then an answer.
+//! Every call is decided from this node's own state: its policy, clock, ledger and keys. A
+//! coordinator's claim is trusted only if an approver, an initiator or another node signed it. A
+//! call takes a short step under one lock, then durably writes anything that must survive a crash,
+//! and only then answers.
 //!
-//! [`Engine`] only wires the components, dispatches calls and peer messages to them, and ticks. Each
-//! component holds the components below it that it uses, and none knows the engine.
+//! [`Engine`] only wires the components, dispatches calls and peer messages to them, and ticks.
+//! Each component holds the components below it that it uses, and none knows the engine.
 //! `tests/structure.rs` lists the allowed imports.
 //!
 //! # Lock order
 //!
-//! A task takes locks in this order, and may skip any. It holds a synchronous lock across no `await`.
+//! A task takes locks in this order, and may skip any. It never holds a synchronous lock across an
+//! `await`.
 //!
 //! | | lock | owner | guards |
 //! |---|---|---|---|
@@ -155,7 +157,8 @@ struct Components {
     resharer: Arc<Resharer>,
     exporter: Arc<ShareExporter>,
     restorer: Arc<RestoreConfirmation>,
-    /// Last, here and in every component, so that the audit log is free by the time the store is.
+    /// Declared last, here and in every component, so that the audit log is released before the
+    /// store.
     state: Arc<SharedState>,
 }
 
@@ -170,7 +173,7 @@ impl fmt::Debug for Engine {
 }
 
 impl Engine {
-    /// Opens the store and takes up where the node stopped. Nonces and sessions of an earlier start are gone.
+    /// Opens the store and restores the node's state. Nonces and sessions do not survive a restart.
     ///
     /// # Errors
     /// [`OpenError`].
@@ -332,46 +335,51 @@ impl Engine {
         ))
     }
 
-    /// The seals of the store, and how they are.
+    /// The store's seals and their health.
     #[must_use]
     pub fn seals(&self) -> &Watch {
         &self.0.seals
     }
 
-    /// Writes this node's audit log.
+    /// The writer of this node's audit log.
     #[must_use]
     pub fn recorder(&self) -> &Recorder {
         self.0.audit.recorder()
     }
 
-    /// The node's state; with a clock that is not believed, policy and freeze are left out and `clock_ms` is 0.
+    /// Returns the node's status. If the clock is not trusted, policy and freeze are omitted and
+    /// `clock_ms` is 0.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         self.0.status.status()
     }
 
-    /// Decodes a request by this node's own policy and record of the key, and signs the lines.
+    /// Decodes a request under this node's own policy and key record, and signs the transaction
+    /// summary.
     ///
     /// # Errors
-    /// [`Refusal`] for a request that is by no initiator or for no wallet of that policy, or that does not decode.
+    /// [`Refusal`] if the policy does not know the request's initiator or wallet, or the request
+    /// does not decode.
     pub fn read(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
         self.0.announcements.summarize(call)
     }
 
-    /// Connects the frames that the node sends unasked; an earlier receiver gets no more. They are in [`FRAME_VERSION`].
+    /// Returns a receiver for the node's unsolicited frames, in [`FRAME_VERSION`]. It replaces any
+    /// earlier receiver.
     #[must_use]
     pub fn attach(&self) -> mpsc::Receiver<NodeFrame> {
         self.attach_in(FRAME_VERSION)
     }
 
-    /// As [`Self::attach`], with frames in the version that was agreed on with the coordinator.
+    /// Like [`Self::attach`], with frames in the version negotiated with the coordinator.
     #[must_use]
     pub fn attach_in(&self, version: u32) -> mpsc::Receiver<NodeFrame> {
         self.attach_link(0, version)
     }
 
-    /// As [`Self::attach_in`], for one of several links. Only an earlier receiver of the same link gets no more. Sessions with nodes that
-    /// have not been heard yet are tried over the links with the lowest numbers first.
+    /// Like [`Self::attach_in`], for one of several links. Replaces only an earlier receiver of the
+    /// same link. Sessions with nodes that have not been reached yet are tried over the
+    /// lowest-numbered links first.
     #[must_use]
     pub fn attach_link(&self, link: u32, version: u32) -> mpsc::Receiver<NodeFrame> {
         let receiver = self.0.peers.attach(link, version);
@@ -380,21 +388,21 @@ impl Engine {
         receiver
     }
 
-    /// Forgets a link that has ended: sessions with other nodes that travelled over it begin again over another one.
+    /// Removes a link that has ended. Peer sessions that used it restart over another link.
     pub fn detach_link(&self, link: u32) {
         self.0.peers.detach(link);
         self.0.dialer.restart_tunnels(link);
     }
 
-    /// The version of frames that was agreed on with the coordinator: it says what the coordinator knows. With several coordinators it is the
-    /// lowest, and [`FRAME_VERSION`] without one.
+    /// Returns the frame version negotiated with the coordinator, which determines its
+    /// capabilities: the lowest one with several coordinators, and [`FRAME_VERSION`] with none.
     #[must_use]
     pub fn version(&self) -> u32 {
         self.0.peers.version()
     }
 
-    /// The version that this node and another use in their session: it says what the other one knows. `None` without a session, and for
-    /// builds that have no version in common.
+    /// Returns the version of the session with a peer, which determines the peer's capabilities.
+    /// `None` without a session, or if the builds have no version in common.
     #[must_use]
     pub fn peer_version(&self, node: &NodeId) -> Option<u32> {
         self.0.peers.peer_version(node)
@@ -410,7 +418,7 @@ impl Engine {
         self.call_over(0, frame).await
     }
 
-    /// As [`Self::call`], for a frame that came over this link.
+    /// Like [`Self::call`], for a frame received over the given link.
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
         let (call_id, asked) = (frame.call_id, frame.version);
         let spoken = Versions::OURS.include(asked);
@@ -444,7 +452,7 @@ impl Engine {
     ) -> Result<Option<node_frame::Body>, Refusal> {
         use coordinator_frame::Body as Call;
         use node_frame::Body as Answer;
-        // Boxed, or the task of every call would be as large as that of the largest one.
+        // Boxed, or every call's future would be as large as the largest one.
         Ok(Some(match body {
             Call::Announce(call) if !call.parts.is_empty() => {
                 Answer::Receipt(Box::pin(self.0.reservations.reserve_for_signers(&call)).await?)
@@ -517,7 +525,7 @@ impl Engine {
             }
             Call::FillPool(call) => Answer::PoolEntries(self.0.preprocessor.fill_pool(&call)?),
             Call::Export(call) => Answer::Exported(Box::pin(self.0.exporter.export(call)).await?),
-            Call::Challenge(_) => return Err(Refusal::malformed("a challenge after the greeting")),
+            Call::Challenge(_) => return Err(Refusal::malformed("unexpected challenge after the handshake")),
         }))
     }
 
@@ -590,12 +598,13 @@ impl Engine {
         self.0.reservations.archive_finished_requests().await
     }
 
-    /// Writes the audit entries that are due, and those that CLI subcommands have left.
+    /// Writes the audit entries that are due, and those that CLI subcommands have queued.
     pub(crate) async fn tick_audit_log(&self) {
         self.0.audit.tick().await;
     }
 
-    /// Starts what the pools lack and drops what is too old. Call it a few times a second, inside the runtime of the node.
+    /// Starts preprocessing runs to fill the pools, and drops expired entries. Call it a few times
+    /// a second, inside the node's runtime.
     pub fn fill_pools(&self) {
         self.0.preprocessor.fill_pools();
     }
@@ -610,7 +619,7 @@ impl Engine {
         self.0.pools.changed().await;
     }
 
-    /// Gives the figures out until it is dropped.
+    /// Exports metrics until the future is dropped.
     pub(crate) async fn export_metrics(&self, exporter: Exporter, config: &Config) -> Infallible {
         let (engine, config) = (self.clone(), config.clone());
         let cluster = self.0.local.cluster.cluster_id.to_string();
@@ -620,15 +629,17 @@ impl Engine {
         exporter.run(cluster, party, Box::new(fill)).await
     }
 
-    /// Passes the locks and the writer that a call passes. A full disk, a wrong clock or a lost coordinator are no reason for a
-    /// restart, so only a writer that is gone makes it false.
+    /// Checks liveness by going through the same locks and store writer as a call. Returns false
+    /// only if the writer is gone: a full disk, a wrong clock or a lost coordinator is no reason to
+    /// restart.
     pub(crate) async fn answers(self) -> bool {
         drop(self.0.status.status());
         let pending = self.0.state.commit(&self.0.state.lock(), Vec::new());
         pending.answered().await
     }
 
-    /// Writes what is under way and lets go of the store, which is one file then. The node does nothing more.
+    /// Flushes pending writes and closes the store, leaving it as a single file. The node does
+    /// nothing afterwards.
     pub async fn close(&self) {
         self.0.audit.recorder().close().await;
         self.0.state.store().close().await;

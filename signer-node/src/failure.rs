@@ -1,4 +1,5 @@
-//! Why a call was refused: a code the coordinator can act on, words for people, never a secret.
+//! Refusals of calls. Each has a code for the coordinator and a readable message, and never
+//! contains a secret.
 
 use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;
@@ -15,8 +16,8 @@ pub struct Refusal(pub(crate) Box<Failure>, Cause);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     Unspecified,
-    /// The request lacks approvals. Clocks may differ about a delay, but a coordinator that asks
-    /// without the approvals knows better.
+    /// The request lacks approvals. Clocks may disagree about a delay, but a coordinator should
+    /// never ask without the approvals.
     ApprovalsMissing,
 }
 
@@ -41,7 +42,7 @@ impl Refusal {
     pub(crate) fn version(got: u32) -> Self {
         let ours = Versions::OURS;
         let message = format!("a frame in version {got}; this node speaks {ours}");
-        let hint = "use the version that was agreed on in the greeting";
+        let hint = "use the version that was negotiated in the handshake";
         Self::new(FailureCode::Version, message, hint)
     }
 
@@ -78,7 +79,7 @@ impl Refusal {
         self
     }
 
-    /// Names the sharing that is active at this node.
+    /// Adds the sharing that is active at this node.
     pub(crate) fn with_sharing(mut self, sharing: Sharing) -> Self {
         self.0.sharing = Some(Box::new(sharing));
         self
@@ -129,7 +130,7 @@ impl From<ClockFault> for Refusal {
     fn from(fault: ClockFault) -> Self {
         Self::unavailable(
             fault.to_string(),
-            "set this node's clock right; it then goes on by itself",
+            "correct this node's clock; the node then resumes automatically",
         )
     }
 }

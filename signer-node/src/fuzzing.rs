@@ -1,4 +1,5 @@
-//! The decoders of stored bytes, for fuzz targets. They do nothing but decode, and none of these bytes is secret.
+//! The decoders of stored bytes, for fuzz targets. They only decode, and none of these bytes is
+//! secret.
 
 use quorate_core::id::NodeId;
 
@@ -8,10 +9,10 @@ use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::engine::state::limits::ledger::totals::recode_totals;
 use crate::store;
 
-/// Decodes bytes and encodes them again; nothing where they do not decode.
+/// Decodes bytes and re-encodes them; `None` if they do not decode.
 pub type Recode = fn(&[u8]) -> Option<Vec<u8>>;
 
-/// Every record, by name. Whatever decodes must encode to the same bytes.
+/// Every record type, by name. Any input that decodes must re-encode to the same bytes.
 pub const RECORDS: [(&str, Recode); 13] = [
     ("ceremony", decoders::ceremony),
     ("check", decoders::check),
@@ -28,8 +29,8 @@ pub const RECORDS: [(&str, Recode); 13] = [
     ("totals", recode_totals),
 ];
 
-/// Reads what a backup says about a key beside its share, for the node that made it, and writes it again: without the certificates beside
-/// the chain, which nobody has verified.
+/// Decodes a key's history from a backup of node `me`, and re-encodes it without the side-branch
+/// certificates, which are unverified.
 #[must_use]
 pub fn history(bytes: &[u8], me: &NodeId) -> Option<Vec<u8>> {
     decoders::history(bytes, me)

@@ -1,17 +1,18 @@
-//! Holds one share; checks everything again for itself; signs only what its own policy allows.
+//! The signer node. It holds one share of each key, verifies every request itself, and signs only
+//! what its own policy allows.
 //!
-//! | module | what it does |
+//! | module | purpose |
 //! |---|---|
 //! | [`config`] | reads `node.toml` |
-//! | [`harden`] | keeps the process's memory to itself |
+//! | [`harden`] | protects the process's memory |
 //! | [`seal`] | encrypts shares at rest; the only place that sees their bytes |
 //! | [`store`] | the durable state, authenticated row by row |
-//! | [`clock`] | which time is believed |
-//! | [`engine`] | decides every call of a coordinator from this node's own state |
-//! | [`link`] | keeps the connection to the coordinator |
-//! | [`init`] | makes the store of a new node |
+//! | [`clock`] | trusted time |
+//! | [`engine`] | decides every coordinator call from this node's own state |
+//! | [`link`] | maintains the connections to coordinators |
+//! | [`init`] | creates the store of a new node |
 //!
-//! The one function through which a contribution to a signature leaves is in `release`.
+//! Signature shares are released only through the `release` module.
 #![forbid(unsafe_code)]
 
 pub mod clock;
@@ -41,7 +42,7 @@ pub use failure::Refusal;
 
 use clock::{Reading, check_namespace};
 
-/// Why a node stopped.
+/// The error that stopped a node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
@@ -51,10 +52,10 @@ pub enum RunError {
     /// The connection's configuration is unusable.
     #[error(transparent)]
     Link(#[from] link::LinkError),
-    /// The figures cannot be given out.
+    /// The metrics exporter failed to start.
     #[error(transparent)]
     Metrics(#[from] quorate_service::metrics::StartError),
-    /// No device has answered for too long.
+    /// No seal device has responded for too long.
     #[error(transparent)]
     Withdrawn(#[from] seal::Withdrawn),
 }
@@ -66,7 +67,8 @@ pub enum RunError {
 pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
     let running = Arc::new(OnceLock::new());
     let (started, start) = oneshot::channel();
-    // A start is not broken off: a node that cannot start says so, and one that can has it in its log.
+    // Startup is not interrupted, so that a failed start is reported and a successful one is
+    // logged.
     let shutdown = async {
         let _failed = start.await;
         shutdown.await;
@@ -83,8 +85,8 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
     ended
 }
 
-/// Runs a node for ever. An ordinary function that gives a trait object, because the body of an `async fn` is compiled again
-/// in every crate that awaits it, and this one is the whole node.
+/// Runs a node indefinitely. Returns a trait object because the body of an `async fn`, here the
+/// whole node, is compiled again in every crate that awaits it.
 fn serve(
     config: Config,
     running: Arc<OnceLock<Engine>>,
@@ -100,7 +102,7 @@ fn serve(
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
-        // Seals that were changed while it was down come first.
+        // First log the seal changes made while the node was down.
         engine.tick_audit_log().await;
         engine.seals().record_start(engine.recorder());
         let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;

@@ -1,7 +1,8 @@
-//! The connection to each coordinator: dialled from here, proved with the roster key, kept for ever.
+//! The connection to each coordinator. The node dials it, authenticates with its identity key, and
+//! reconnects indefinitely.
 //!
-//! A coordinator is not trusted; losing it is ordinary. Calls are worked on side by side up to a bound, each within its
-//! deadline; bytes of nested sessions are handled in the order in which they came.
+//! A coordinator is not trusted, and losing it is normal. Calls run concurrently up to a limit,
+//! each with a deadline. Tunnel frames are handled in arrival order.
 
 mod reader;
 mod witness;
@@ -35,27 +36,27 @@ use crate::engine::{Engine, FRAME_VERSION, SOFTWARE};
 use crate::failure::Refusal;
 use crate::seal::random;
 
-/// Frames on their way out.
+/// Capacity of the queue of outgoing frames.
 const OUTGOING: usize = 1_024;
-/// How long greeting and proof may take.
+/// Timeout of the handshake.
 const GREETING: Duration = Duration::from_secs(10);
-/// How often the cluster file is looked at.
+/// Interval between checks of the cluster file.
 const LOOK: Duration = Duration::from_secs(1);
-/// How often the pools are looked after.
+/// Interval between pool maintenance runs.
 const FILL: Duration = Duration::from_millis(200);
-/// A connection that lived this long was a good one: the next pause is the first one again.
+/// A connection that lasts this long resets the reconnect backoff.
 const SETTLED: Duration = Duration::from_secs(10);
 
-/// Why the link cannot work at all.
+/// A configuration error that prevents any link.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LinkError {
-    /// The cluster file pins no coordinator key, so none would be believed.
+    /// The cluster file pins no coordinator key, so no coordinator would be accepted.
     #[error("the cluster file pins no coordinator key; add the pin to coordinator.pins")]
     NoPins,
 }
 
-/// Why one connection ended.
+/// The cause of a connection's end.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error(transparent)]
@@ -68,11 +69,11 @@ enum Ended {
     Closed,
     #[error("the coordinator did not greet in time")]
     Silent,
-    #[error("the coordinator broke the greeting: {0}")]
+    #[error("invalid handshake from the coordinator: {0}")]
     Greeting(&'static str),
 }
 
-/// What a coordinator gave as its reason, with what to do next. What the connection itself says has no such hint.
+/// Formats a coordinator's reason with its hint. Transport errors have no hint.
 fn words(status: &tonic::Status) -> String {
     let failure = Failure::from(status);
     if failure.hint.is_empty() {
@@ -88,24 +89,25 @@ impl From<tonic::Status> for Ended {
     }
 }
 
-/// Keeps the connections until `shutdown` resolves.
+/// Maintains the connections until `shutdown` resolves.
 ///
 /// # Errors
-/// [`LinkError`]; a coordinator that is away is not an error.
+/// [`LinkError`]; an unreachable coordinator is not an error.
 pub async fn run(
     engine: &Engine,
     config: &Config,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), LinkError> {
     tokio::select! {
-        // First, so that an unusable configuration is told whatever `shutdown` does.
+        // Polled first, so that an invalid configuration is reported regardless of `shutdown`.
         biased;
         ended = hold(engine, config) => ended,
         () = shutdown => Ok(()),
     }
 }
 
-/// Keeps the connections for ever. A trait object, so that callers in other crates do not compile it again.
+/// Maintains the connections indefinitely. Returns a trait object, so that other crates do not
+/// compile it again.
 pub(crate) fn hold<'a>(
     engine: &'a Engine,
     config: &'a Config,
@@ -119,8 +121,8 @@ pub(crate) fn hold<'a>(
     })
 }
 
-/// Keeps a link to every coordinator that the cluster file names, also to one that is added later. One that is taken out keeps its link for as long
-/// as that lasts.
+/// Maintains a link to every coordinator in the cluster file, including those added later. A
+/// removed coordinator keeps its link until that ends.
 async fn follow(engine: &Engine, config: &Config) {
     let (told, coordinators) = watch::channel(engine.cluster().coordinator.clone());
     let most = usize::try_from(config.limits.concurrent_calls).unwrap_or(usize::MAX);
@@ -157,8 +159,9 @@ async fn follow(engine: &Engine, config: &Config) {
     }
 }
 
-/// Where the coordinators are and how they are recognised, if the cluster file says something else than before: their keys can be renewed, and other
-/// machines can take their places, without a restart here. Nothing else of a changed file counts before the next start.
+/// Returns the coordinators' addresses and pins if they have changed in the cluster file, so that
+/// keys can be rotated and machines replaced without a restart. Other changes to the file take
+/// effect at the next start.
 fn changed(
     engine: &Engine,
     config: &Config,
@@ -179,7 +182,7 @@ fn changed(
         }
         Ok(_) => None,
         Err(reason) => {
-            tracing::warn!(reason, "the cluster file is kept as it was");
+            tracing::warn!(reason, "ignoring the changed cluster file");
             None
         }
     }
@@ -190,19 +193,20 @@ fn changed(
 struct Line {
     engine: Engine,
     config: Arc<Config>,
-    /// What the cluster file says of all of them.
+    /// The cluster file's entry for all coordinators.
     coordinators: watch::Receiver<CoordinatorEntry>,
-    /// Calls worked on, whichever coordinator they came from.
+    /// Limits the concurrent calls of all coordinators together.
     calls: Arc<Semaphore>,
-    /// The addresses of the coordinators that had a stream for readings when they were last reached.
+    /// The addresses of the coordinators that supported the transaction summary stream when last
+    /// reached.
     with_readings: Arc<Mutex<BTreeSet<String>>>,
     addr: String,
-    /// What the engine calls it.
+    /// The link's number in the engine.
     number: u32,
 }
 
 impl Line {
-    /// Keeps the link until the cluster file no longer names the address.
+    /// Maintains the link until the cluster file no longer lists the address.
     async fn keep(self) {
         let times = self.config.link;
         let first = Duration::from_millis(times.retry_first_ms);
@@ -233,11 +237,11 @@ impl Line {
         if let Ok(leaf) = read_leaf(&self.config.tls.cert, &self.engine.cluster().cluster_id) {
             recorder.note_certificate(&leaf);
         }
-        // Before the link, so that a node that is seen as connected can be asked.
+        // Opened before the link, so that a node that appears connected can be asked for summaries.
         let reader = timeout(GREETING, self.offer_readings(channel.clone()));
         let reader = reader.await.map_err(|_| Ended::Silent)??;
         tokio::select! {
-            // Where both end, the link has the reason.
+            // If both end, report the link's error.
             biased;
             ended = self.link(channel.clone()) => ended,
             ended = self.answer_readings(reader) => ended,
@@ -256,7 +260,7 @@ impl Line {
             let mut incoming = client.link(ReceiverStream::new(frames)).await?.into_inner();
             let first = incoming.next().await.ok_or(Ended::Closed)??;
             let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
-                return Err(Ended::Greeting("its first frame is no challenge"));
+                return Err(Ended::Greeting("its first frame is not a challenge"));
             };
             let nonce = challenge
                 .nonce
@@ -318,18 +322,19 @@ impl Line {
             return outgoing.send(refuse(refusal)).await.map_err(|_| Ended::Closed);
         }
         if matches!(frame.body, Some(coordinator_frame::Body::Tunnel(_))) {
-            // In order, and without waiting for anything.
+            // Handled inline to preserve the order; this never waits.
             let _ = self.engine.call_over(self.number, frame).await;
             return Ok(());
         }
         let Ok(permit) = Arc::clone(&self.calls).try_acquire_owned() else {
             let busy =
-                Refusal::unavailable("too many calls at once", "send fewer calls side by side");
+                Refusal::unavailable("send fewer concurrent calls", "send fewer calls side by side");
             return outgoing.send(refuse(busy)).await.map_err(|_| Ended::Closed);
         };
         let (engine, number, outgoing) = (self.engine.clone(), self.number, outgoing.clone());
         let deadline = Duration::from_millis(self.config.limits.call_deadline_ms);
-        // A call that has begun runs to its end, whoever still waits: what it has put on disk must also be taken into memory.
+        // A started call runs to completion even if nobody waits: whatever it has stored must also
+        // be applied in memory.
         let work = tokio::spawn(async move {
             let answer = engine.call_over(number, frame).await;
             drop(permit);
@@ -338,14 +343,14 @@ impl Line {
         tokio::spawn(async move {
             let answer = match timeout(deadline, work).await {
                 Ok(Ok(answer)) => answer,
-                Ok(Err(_)) => Some(refuse(Refusal::internal("the call ended badly"))),
+                Ok(Err(_)) => Some(refuse(Refusal::internal("the call's task failed"))),
                 Err(_) => Some(refuse(Refusal::unavailable(
                     "the call took too long",
                     "ask for the node's status before asking again",
                 ))),
             };
             if let Some(answer) = answer {
-                // A link that is gone takes no answer; the caller asks again.
+                // If the link is gone, the answer is dropped and the caller retries.
                 let _ = outgoing.send(answer).await;
             }
         });
@@ -369,27 +374,28 @@ impl Line {
     }
 }
 
-/// Between half of a pause and all of it, so that nodes do not come back in step.
+/// Returns a random duration between half of `pause` and all of it, so that nodes do not reconnect
+/// simultaneously.
 fn jittered(pause: Duration) -> Duration {
     let mut byte = [0];
-    // Without randomness the pause is merely the same every time.
+    // Without randomness, the pause is simply constant.
     let _ = random(&mut byte);
     let [byte] = byte;
     pause.mul_f64(0.5 + f64::from(byte) / 512.0)
 }
 
-/// Stores the time while no call does, whether or not a coordinator is there.
+/// Stores the clock checkpoint periodically, even without calls or a coordinator.
 async fn keep_time(engine: &Engine, config: &Config) {
     let mut ticks = ticks(config);
     loop {
         ticks.tick().await;
         if let Err(refusal) = engine.tick().await {
-            tracing::error!(reason = %refusal, "the time could not be stored");
+            tracing::error!(reason = %refusal, "failed to store the clock checkpoint");
         }
     }
 }
 
-/// Looks after the pools while there is a coordinator: their runs need one.
+/// Maintains the pools while a coordinator is connected, which their runs require.
 async fn keep_pools(engine: &Engine) {
     let mut ticks = interval(FILL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -410,7 +416,8 @@ fn ticks(config: &Config) -> tokio::time::Interval {
     ticks
 }
 
-/// The version that the coordinator has chosen for what follows the greeting. One that was not offered is no choice.
+/// Returns the version that the coordinator chose for the frames after the handshake. Refuses one
+/// that was not offered.
 fn agreed(challenge: &Challenge) -> Result<u32, Ended> {
     let chosen = Versions::said(challenge.version, challenge.version);
     Versions::OURS.common(chosen).map_err(Ended::Apart)

@@ -1,8 +1,9 @@
-//! The one place where this node's contribution to a signature leaves it.
+//! The only place where this node releases its contribution to a signature.
 //!
-//! What it takes is what must be true: a verdict that only the policy can give, nonces that exist once, and the store's
-//! receipt for the row that records this very share. For ECDSA the contribution is the opening of a pool entry; what is signed
-//! is taken from the verdict here, by the number of the task, and from nowhere else.
+//! The argument types enforce the preconditions: a verdict that only the policy can issue,
+//! single-use nonces, and the store's commit token for the row that records this exact share. For
+//! ECDSA the contribution is the opening of a pool entry, and the signed message comes only from
+//! the verdict, selected by task number.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,8 @@ use crate::engine::state::limits::ledger::row::share_key;
 use crate::failure::Refusal;
 use crate::store::{Change, Receipt, Table};
 
-/// Names a package: which signature of its request it is for, key, epoch, path, message and the exact list of commitments. 32 bytes.
+/// Returns the 32-byte id of a signing package. It covers the task number, key, epoch, path,
+/// message and the exact list of commitments.
 pub(crate) fn package_digest(task: u32, package: &Package) -> [u8; 32] {
     let mut writer = Writer::new()
         .bytes(b"quorate/package/v1")
@@ -40,10 +42,11 @@ pub(crate) fn package_digest(task: u32, package: &Package) -> [u8; 32] {
     Sha256::digest(writer.finish()).into()
 }
 
-/// Signs. The nonces are gone afterwards, whatever the outcome.
+/// Creates a signature share. The nonces are consumed, whatever the outcome.
 ///
 /// # Errors
-/// [`Refusal`] if the receipt is for another row or the pieces do not belong together; both would be faults of this node.
+/// [`Refusal`] if the commit token is for another row or the arguments do not match. Both indicate
+/// a bug in this node.
 pub(crate) fn release_share(
     identity: &IdentityKey,
     (approved, task): (&Approved, u32),
@@ -55,7 +58,7 @@ pub(crate) fn release_share(
 ) -> Result<Vec<u8>, Refusal> {
     let row = share_key(approved.digest(), &package_digest(task, package));
     if !receipt.wrote(Table::Ledger, &row) {
-        return Err(Refusal::internal("the receipt is not for this share"));
+        return Err(Refusal::internal("the commit token is not for this share"));
     }
     let asked = task_of(approved, task)?;
     let request = package.request();
@@ -67,7 +70,7 @@ pub(crate) fn release_share(
         .map_err(Refusal::internal)
 }
 
-/// The signature of a request that a call names.
+/// Returns the signing task with this number.
 pub(crate) fn task_of(approved: &Approved, task: u32) -> Result<&Task, Refusal> {
     usize::try_from(task)
         .ok()
@@ -75,10 +78,10 @@ pub(crate) fn task_of(approved: &Approved, task: u32) -> Result<&Task, Refusal> 
         .ok_or_else(|| Refusal::malformed("the request does not need that many signatures"))
 }
 
-/// What an entry is spent on: the exact request that an approved task makes.
+/// Builds the exact ECDSA signing request of an approved task.
 ///
 /// # Errors
-/// [`Refusal`] if the task is not one for ECDSA, or not one of this key and these signers.
+/// [`Refusal`] if the task is not an ECDSA task, or does not match this key and these signers.
 pub(crate) fn ecdsa_request(
     approved: &Approved,
     task: u32,
@@ -97,14 +100,14 @@ pub(crate) fn ecdsa_request(
         .map_err(Refusal::malformed)
 }
 
-/// A spent entry whose opening waits for the disk.
+/// A spent entry whose opening is held back until its rows are durable.
 pub(crate) struct Spend {
     write: Write,
     held: Held<(Opened, Vec<u8>)>,
     ledger_row: Vec<u8>,
 }
 
-/// Names an opening in the ledger: the entry and the request. 32 bytes.
+/// Returns the 32-byte ledger id of an opening. It covers the entry and the request.
 pub(crate) fn opening_digest(entry: &SessionId, request: &ecdsa::SigningRequest) -> [u8; 32] {
     let bytes = Writer::new()
         .bytes(b"quorate/opening/v1")
@@ -114,10 +117,10 @@ pub(crate) fn opening_digest(entry: &SessionId, request: &ecdsa::SigningRequest)
     Sha256::digest(bytes).into()
 }
 
-/// Spends an entry on an approved task. The entry is gone afterwards, whatever the outcome.
+/// Spends an entry on an approved task. The entry is consumed, whatever the outcome.
 ///
 /// # Errors
-/// [`Refusal`] if the pieces do not belong together, which would be a fault of this node.
+/// [`Refusal`] if the arguments do not match, which indicates a bug in this node.
 pub(crate) fn spend(
     identity: &IdentityKey,
     (approved, task): (&Approved, u32),
@@ -133,21 +136,22 @@ pub(crate) fn spend(
 }
 
 impl Spend {
-    /// The row that makes the entry unusable for ever.
+    /// Returns the row that permanently marks the entry as spent.
     pub(crate) fn burn(&self) -> Change {
         let (entry, request) = self.write.bytes().split_at_checked(32).unwrap_or_default();
         Change::Append { table: Table::Entries, key: entry.to_vec(), body: request.to_vec() }
     }
 
-    /// Gives the opening out, for the receipt of the commit that wrote both the burn and the debit.
+    /// Releases the opening, given the token of the commit that wrote both the spent marker and the
+    /// debit.
     ///
     /// # Errors
-    /// [`Refusal`] if the receipt is for another commit, which would be a fault of this node.
+    /// [`Refusal`] if the token is for another commit, which indicates a bug in this node.
     pub(crate) fn release(self, receipt: &Receipt) -> Result<(Opened, Vec<u8>), Refusal> {
         let entry = self.write.bytes().get(..32).unwrap_or_default();
         if !receipt.wrote(Table::Entries, entry) || !receipt.wrote(Table::Ledger, &self.ledger_row)
         {
-            return Err(Refusal::internal("the receipt is not for this opening"));
+            return Err(Refusal::internal("the commit token is not for this opening"));
         }
         self.held.release(self.write.stored()).map_err(Refusal::internal)
     }

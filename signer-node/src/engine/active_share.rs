@@ -1,4 +1,4 @@
-//! The keys this node holds a share of, and their nonces.
+//! This node's active key shares and their nonces.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,14 +10,16 @@ use rand_core::CryptoRng;
 
 use crate::failure::Refusal;
 
-/// How long after their commitment was given out nonces are used, in milliseconds. What others have booked for a signature counts from
-/// about that time on, so an old commitment must not bring them together with bookings that a window no longer reaches.
+/// Maximum time between issuing a commitment and using its nonces, in milliseconds. Other nodes'
+/// reservations for a signature count from about the time of issue, so an old commitment must not
+/// be combined with reservations that have left the limit window.
 const MAX_AGE_MS: u64 = 900_000;
 
-/// Nonces of one minute are one batch.
+/// Nonces created within one minute form a batch.
 const BATCH_MS: u64 = 60_000;
 
-/// An active share. Its nonces live here and nowhere else: they are never stored, and a restart starts with none.
+/// An active share. Its nonces exist only here: they are never stored, and a restart starts with
+/// none.
 pub(crate) struct ActiveShare {
     /// The share.
     pub(crate) share: Arc<KeyShare>,
@@ -25,14 +27,15 @@ pub(crate) struct ActiveShare {
     batches: Mutex<VecDeque<Batch>>,
 }
 
-/// Nonces that were made at about the same time.
+/// Nonces created at about the same time.
 struct Batch {
-    /// When the first were, on the boot clock.
+    /// Boot-clock time at which the first were created.
     began_ms: u64,
-    /// How often all nonces had been dropped when their coins were drawn. They may have been stored after another time.
+    /// The nonce reset count when their randomness was drawn. Another reset may have occurred
+    /// before they were added.
     losses: u64,
     nonces: Pool,
-    /// The envelopes in which their commitments were given out.
+    /// Their commitments, by the envelope in which each was issued.
     sealed: BTreeMap<Vec<u8>, Commitment>,
 }
 
@@ -41,8 +44,9 @@ impl ActiveShare {
         Self { share: Arc::new(share), batches: Mutex::default() }
     }
 
-    /// Makes nonces and returns their signed commitments. More than `limit` are not kept: if there would be, all are dropped first, since
-    /// whoever had those commitments has not used them. `boot_ms` is the boot clock.
+    /// Creates nonces and returns their signed commitments. If the total would exceed `limit`, all
+    /// existing nonces are dropped first, since their requester has not used them. `boot_ms` is the
+    /// boot clock.
     pub(crate) fn commitments(
         &self,
         identity: &IdentityKey,
@@ -69,7 +73,7 @@ impl ActiveShare {
             });
         }
         let Some(batch) = batches.back_mut() else {
-            return Err(Refusal::internal("there is no batch of nonces"));
+            return Err(Refusal::internal("no nonce batch exists"));
         };
         let made = batch.nonces.generate(&self.share, count.min(limit), &mut rng);
         let made =
@@ -80,7 +84,8 @@ impl ActiveShare {
         Ok(envelopes)
     }
 
-    /// The commitment in an envelope that this node has sealed, byte for byte, the first time that it comes back. Nothing of it needs a check.
+    /// Returns the commitment of an envelope that is byte for byte one that this node sealed, the
+    /// first time it is presented. It needs no verification.
     pub(crate) fn own_commitment(&self, envelope: &[u8]) -> Option<Commitment> {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         batches.iter_mut().find_map(|batch| batch.sealed.remove(envelope))
@@ -92,7 +97,7 @@ impl ActiveShare {
         batches.clear();
     }
 
-    /// Takes the nonces behind a commitment; they are gone from here whatever follows.
+    /// Removes and returns the nonces of a commitment. They are never put back.
     pub(crate) fn take(
         &self,
         commitment: &Commitment,
@@ -106,7 +111,7 @@ impl ActiveShare {
             .find_map(|batch| batch.nonces.take(commitment))
     }
 
-    /// The batches without those that are too old.
+    /// Locks the batches and drops the expired ones.
     fn live(&self, boot_ms: u64) -> MutexGuard<'_, VecDeque<Batch>> {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         batches.retain(|batch| boot_ms.saturating_sub(batch.began_ms) < MAX_AGE_MS);

@@ -111,12 +111,12 @@ impl Announcements {
         }
     }
 
-    /// Decodes a request under this node's own policy, and signs the transaction summary. Nothing is
-    /// stored for it, and nothing is allowed by it.
+    /// Decodes a request under this node's own policy, and signs the transaction summary. This
+    /// stores nothing and authorises nothing.
     pub(crate) fn summarize(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let intent = signed.intent();
-        // Copies, so that no signature waits while a large batch is decoded.
+        // Cloned, so that no signature waits for the lock while a large batch is decoded.
         let (document, policy, public) = {
             let mut state = self.state.lock();
             let now = state.now()?;

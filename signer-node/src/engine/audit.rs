@@ -1,4 +1,4 @@
-//! What this node writes into its audit log.
+//! The entries that this node writes to its audit log.
 
 mod decisions;
 pub(crate) mod imported;
@@ -19,7 +19,8 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::time::TimeSource;
 use crate::failure::Refusal;
 
-/// Opens the node's log. Its key follows from the identity, so a node that comes back from a backup signs as before.
+/// Opens the node's audit log. The log's key is derived from the identity key, so a restored node
+/// signs with the same key as before.
 pub(crate) fn open_recorder(
     config: &Config,
     local: &NodeIdentity,
@@ -40,12 +41,12 @@ pub(crate) fn open_recorder(
         secret: &seed,
     };
     let time = Arc::clone(time);
-    // What the host says, believed or not: a fault of the clock has an entry of its own.
+    // Uses the host's time even if it is not trusted: a clock fault has its own entry.
     let now = move || time().map_or(0, |reading| reading.wall_ms);
     Recorder::open(&start, Box::new(now))
 }
 
-/// What a call is, for the entry of its refusal.
+/// A summary of a call, for the audit entry of its refusal.
 pub(crate) struct CallSummary {
     name: &'static str,
     signed_intent: Option<Bytes>,
@@ -103,13 +104,13 @@ impl AuditLog {
         self.recorder().note_folded(entry.with("call", called.name));
     }
 
-    /// Notes a step in the life of a request.
+    /// Logs a lifecycle event of a request.
     pub(crate) fn note_request(&self, kind: Kind, event: &str, request: [u8; 32]) {
         let entry = self.recorder().entry(kind, event);
         self.recorder().note(entry.request(request));
     }
 
-    /// Notes a step in the life of a key; `place` is the epoch and the attempt of the sharing.
+    /// Logs a lifecycle event of a key; `place` is the sharing's epoch and attempt.
     pub(crate) fn note_key(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) {
         self.recorder().note(self.key_entry(kind, event, key, place));
     }
@@ -122,7 +123,8 @@ impl AuditLog {
             .with("attempt", place.map(|(_, attempt)| attempt))
     }
 
-    /// Notes a refused reshare certificate. A coordinator may show it every second, so repetitions are folded.
+    /// Logs a refused reshare certificate. A coordinator may present it every second, so
+    /// repetitions are aggregated.
     pub(crate) fn note_certificate_refused(&self, key: &[u8], place: (u32, u32), reason: &str) {
         let entry = self.key_entry(Kind::EVIDENCE, "certificate-refused", key, Some(place));
         self.recorder().note_folded(entry.with("reason", reason));
@@ -140,7 +142,7 @@ impl AuditLog {
             .with("name", name)
     }
 
-    /// Notes that a key generation has begun or, with the key, that it is done.
+    /// Logs the start of a key generation or, if `key` is given, its completion.
     pub(crate) fn note_generation(&self, request: &[u8], name: &str, key: Option<&[u8]>) {
         let event = key.map_or("key-start", |_| "key-active");
         let entry = self.generation_entry(event, request, name);
@@ -152,7 +154,7 @@ impl AuditLog {
         self.recorder().note(failed(entry, why));
     }
 
-    /// Notes a sign of foul play, with the node that it is about.
+    /// Logs a sign of misbehaviour and the node concerned.
     pub(crate) fn note_evidence(&self, event: &str, node: Option<&NodeId>, reason: &str) {
         let number = node.and_then(|node| self.local.roster.index(node));
         let entry = self
@@ -168,7 +170,7 @@ impl AuditLog {
         self.recorder().note_folded(entry.with("reason", reason));
     }
 
-    /// Writes counts that are due, and what commands have left.
+    /// Writes the aggregated counts that are due, and the entries that CLI commands have queued.
     pub(crate) async fn tick(&self) {
         self.recorder().tick();
         self.import_left_entries().await;

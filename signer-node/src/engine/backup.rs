@@ -257,7 +257,8 @@ fn restored(
     Ok(changes)
 }
 
-/// Says that secrets were read out of a store or put into one. A backup can be made of a store that is read-only, so this may fail.
+/// Queues an audit entry for a backup or restore. This is best effort, because a read-only store
+/// can be backed up.
 fn leave_backup(store: &Path, event: &str, secrets: &Secrets) {
     let now_ms = Reading::take(Reading::kernel_boot()).map_or(0, |reading| reading.wall_ms);
     let keys = secrets.keys.iter().map(|held| held.name.as_str());
@@ -265,6 +266,6 @@ fn leave_backup(store: &Path, event: &str, secrets: &Secrets) {
         .with("event", event)
         .with("keys", keys.collect::<Vec<_>>());
     if let Err(error) = leave_entry(store, &entry) {
-        tracing::warn!(%error, "the node's audit log is not told of this backup");
+        tracing::warn!(%error, "failed to record this backup in the node's audit log");
     }
 }

@@ -17,7 +17,7 @@ use crate::engine::state::requests::intents::IntentRecord;
 pub(crate) fn ceremony(bytes: &[u8]) -> Option<Vec<u8>> {
     let (record, digest) = DkgRecord::decode(bytes).ok()?;
     let mut again = record.encode();
-    // A stored share comes back without its sealed record, so its digest is not made again.
+    // A stored share is decoded without its sealed record, so its digest cannot be recomputed.
     again.truncate(again.len().saturating_sub(digest.len()));
     again.extend_from_slice(&digest);
     Some(again)

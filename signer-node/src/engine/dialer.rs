@@ -1,4 +1,5 @@
-//! Starts sessions with other nodes, and repeats in each new session what the last one may have lost.
+//! Starts peer sessions, and resends in each new session the messages that the previous one may
+//! have lost.
 
 use std::sync::Arc;
 
@@ -73,10 +74,10 @@ impl Dialer {
         state.governance.summary(now)
     }
 
-    /// Takes a peer's word on what it speaks.
+    /// Handles a peer's announcement of its supported versions.
     pub(crate) fn on_versions(&self, from: NodeId, message: &[u8]) {
         let Ok(theirs) = decode_versions(message) else {
-            tracing::debug!(peer = %from, "what a peer says of its versions was dropped");
+            tracing::debug!(peer = %from, "dropped a peer's malformed version message");
             return;
         };
         self.peers.note_versions(&from, theirs);
@@ -89,7 +90,7 @@ impl Dialer {
         }
     }
 
-    /// Asks a node with which a session has begun, if it is one of those whose names are missing.
+    /// Resumes the idempotency key sync with a newly connected peer, if its keys are still missing.
     fn resume_key_sync(&self, node: &NodeId) {
         let index = self.local.roster.index(node).map(|index| index.get());
         let missing = {

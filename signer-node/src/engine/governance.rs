@@ -21,7 +21,7 @@ use crate::engine::state::governance::policies::with_document;
 use crate::engine::status::StatusReporter;
 use crate::failure::Refusal;
 
-/// The most signatures under one document.
+/// Maximum number of signatures on one document.
 const MAX_SIGNATURES: usize = 64;
 
 /// Maximum number of statements in one governance action.
@@ -185,8 +185,8 @@ impl GovernanceService {
         Ok(())
     }
 
-    /// After people's decisions have changed what holds here: the coordinator is told at once, and who keeps the limits since then asks for the
-    /// names of before while those that know them are there.
+    /// Reacts to a governance change: notifies the coordinators at once and, if this node became a
+    /// quota holder, requests earlier idempotency keys while their holders are still available.
     fn announce_change(&self) {
         self.status.broadcast();
         self.idempotency.sync_in_background();

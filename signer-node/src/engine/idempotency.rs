@@ -38,7 +38,7 @@ impl IdempotencySync {
         })
     }
 
-    /// Asks those that kept the limits before this node for the names of then, if it does not know them.
+    /// Requests missing idempotency keys from the nodes that were quota holders before this one.
     pub(crate) async fn sync(&self) -> Result<(), Refusal> {
         let asked = {
             let mut state = self.state.lock();
@@ -55,7 +55,7 @@ impl IdempotencySync {
         self.finish_if_complete().await
     }
 
-    /// Tells another node some of the names that are noted here.
+    /// Sends a peer one page of this node's idempotency keys.
     fn send_page(&self, to: NodeId, message: &[u8]) -> Result<(), Refusal> {
         let mut reader = Reader::new("question for names", message);
         let from = reader.u16().map_err(Refusal::malformed)?;
@@ -82,7 +82,7 @@ impl IdempotencySync {
         Ok(())
     }
 
-    /// Notes what another node says, and asks for more until it has told all.
+    /// Stores a page of a peer's idempotency keys, and requests the next until the last.
     async fn receive_page(&self, from: NodeId, message: Vec<u8>) -> Result<(), Refusal> {
         let mut reader = Reader::new("names", &message);
         let (knows, next) = (reader.u8(), reader.u16());
@@ -107,7 +107,7 @@ impl IdempotencySync {
         self.finish_if_complete().await
     }
 
-    /// Notes that the names of before are here, once enough nodes have told all that they have.
+    /// Marks the sync as complete once enough nodes have sent all their keys.
     async fn finish_if_complete(&self) -> Result<(), Refusal> {
         let copied = {
             let mut state = self.state.lock();
@@ -118,7 +118,7 @@ impl IdempotencySync {
             return Ok(());
         }
         self.state.commit_now(copied).await?;
-        tracing::info!("the names of earlier requests are known here now");
+        tracing::info!("idempotency key sync complete");
         Ok(())
     }
 
@@ -144,7 +144,7 @@ impl IdempotencySync {
         let this = Arc::clone(self);
         tokio::spawn(async move {
             if let Err(refusal) = this.sync().await {
-                tracing::warn!(%refusal, "the names of earlier requests were not asked for");
+                tracing::warn!(%refusal, "failed to request idempotency keys from peers");
             }
         });
     }

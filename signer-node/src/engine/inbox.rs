@@ -125,7 +125,7 @@ pub(crate) fn open_folder(
         other => File::from(other?),
     };
     if folder.metadata()?.uid() != owner.st_uid {
-        // Another folder may have been given the name of the one that was just made. Only an empty one is handed over.
+        // The new folder may have been swapped for another. Change the owner only if it is empty.
         for file in Dir::read_from(&folder)? {
             if ![c".", c".."].contains(&file?.file_name()) {
                 return Err(refused("does not belong to the owner of the store"));
@@ -150,7 +150,8 @@ pub(crate) fn write_file(folder: &File, name: &str, ending: &str, bytes: &[u8]) 
     folder.sync_all()
 }
 
-/// The files in the folder with this ending, as many as one tick reads. A link in the folder's place is ignored.
+/// Lists the files with this extension, up to the limit per tick. Ignores a link in place of the
+/// folder.
 pub(crate) fn list_files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let (false, Ok(files)) = (folder.is_symlink(), fs::read_dir(folder)) else {
         return Vec::new();

@@ -14,12 +14,12 @@ pub(crate) fn sealed_digest(sealed: &[u8]) -> [u8; 32] {
     Sha256::digest(sealed).into()
 }
 
-/// The place of an active share.
+/// The storage label of an active share.
 pub(crate) const fn share_label(key: [u8; 32], place: SharingPosition) -> Label {
     Label::new(Kind::Share, key, place.0, place.1)
 }
 
-/// The place of what is prepared.
+/// The storage label of a prepared sharing.
 pub(crate) const fn prepared_label(key: [u8; 32], place: SharingPosition) -> Label {
     Label::new(Kind::Prepared, key, place.0, place.1)
 }
@@ -32,7 +32,7 @@ pub(crate) const fn erasures(key: [u8; 32], place: SharingPosition) -> [Change; 
     ]
 }
 
-/// The place of a key's lineage.
+/// The storage label of a key's lineage.
 const fn lineage_label(key: [u8; 32]) -> Label {
     Label::new(Kind::Lineage, key, 0, 0)
 }
@@ -48,7 +48,7 @@ pub(crate) fn seal_lineage(
     Ok((Change::Seal { label, record }, digest))
 }
 
-/// The sealed record of a label, if it is the one that a row was written with.
+/// Returns the sealed record of a label if it matches the digest in a row.
 pub(crate) fn sealed_as<'a>(
     contents: &'a Contents,
     label: &Label,

@@ -1,4 +1,5 @@
-//! The figures of a node. All but the calls are read from its state when somebody asks, under locks that are held as briefly as for a call.
+//! The node's metrics. All except the call metrics are read from its state at scrape time, under
+//! locks held as briefly as for a call.
 
 pub(crate) mod backups;
 pub(crate) mod calls;
@@ -32,7 +33,7 @@ const COORDINATORS: Figure =
 
 const CATCHING_UP: Figure = Figure::gauge(
     "catching_up",
-    "1 while this node has come out of a backup and waits for its peers",
+    "1 while this node is restored from a backup and awaits confirmation by its peers",
 );
 
 const DISAGREEMENTS: Figure = Figure::gauge(
@@ -53,11 +54,11 @@ const POOL: Figure = Figure::gauge(
 );
 
 const RESERVE: Figure =
-    Figure::gauge("disk_reserve_bytes", "With less room on its disk this node takes no new work");
+    Figure::gauge("disk_reserve_bytes", "Free disk space below which this node refuses new work");
 
 const LIMIT: Figure = Figure::gauge(
     "limit_used_ratio",
-    "How much of its part of a windowed limit this node has booked",
+    "Fraction of its quota share of a windowed limit that this node has reserved",
 );
 
 const BACKED_UP: Figure = Figure::gauge(
@@ -72,21 +73,22 @@ const UNSAVED: Figure = Figure::gauge(
 
 const UNSAVED_SINCE: Figure = Figure::gauge(
     "shares_without_backup_since_timestamp_seconds",
-    "Since when the oldest share without a backup is active",
+    "Activation time of the oldest share without a backup",
 );
 
 const SEAL_UP: Figure =
     Figure::gauge("seal_up", "1 if the seal opened the store when it was last tried");
 
-const SEAL_FAILURES: Figure = Figure::counter("seal_failures", "Tries of a seal that failed");
+const SEAL_FAILURES: Figure = Figure::counter("seal_failures", "Failed attempts to open the store with a seal");
 
-/// So many limits are reported, the fullest first: a policy may have thousands of wallets.
+/// Maximum number of limits reported, most used first. A policy may have thousands of wallets.
 const LIMITS: usize = 256;
 
-/// What `KnownKey::word` can say.
+/// The possible results of `KnownKey::word`.
 const KEY_STATES: [&str; 6] = ["active", "lost", "left", "retired", "exported", "conflict"];
 
-/// What limits let through, by the policy and the summary of all records: a restriction adds limits to a policy that stays.
+/// The limit amounts, keyed by the policy hash and the digest of all governance records, because a
+/// restriction adds limits without changing the policy.
 type CachedLimits = ((PolicyHash, [u8; 32]), Arc<BTreeMap<Meter, Amount>>);
 
 /// Reads the metrics from the other components when they are scraped.
@@ -220,7 +222,7 @@ impl MetricsReporter {
             if let Some(thousandths) = self.used(meter, *limit) {
                 used.push((thousandths, meter));
             }
-            // Calls that wait for the lock come first.
+            // Let calls that wait for the lock go first.
             std::thread::yield_now();
         }
         used.sort_by_key(|(thousandths, _)| Reverse(*thousandths));
@@ -236,7 +238,8 @@ impl MetricsReporter {
         }
     }
 
-    /// Those of the policy in force. They are worked out once for each policy, and not under the lock of the state.
+    /// Returns the limits of the policy in force. They are computed once per policy, outside the
+    /// state lock.
     fn standing_limits(&self) -> Option<Arc<BTreeMap<Meter, Amount>>> {
         let known = self.cached_limits.lock();
         let mut known = known.unwrap_or_else(PoisonError::into_inner);
@@ -255,7 +258,8 @@ impl MetricsReporter {
         Some(limits)
     }
 
-    /// Thousandths of this node's part of a limit. `None` where it has no part, or does not know all of the window.
+    /// Returns the used fraction of this node's quota share, in thousandths. `None` if it has no
+    /// share or does not know the whole window.
     fn used(&self, meter: &Meter, limit: Amount) -> Option<u64> {
         let mut state = self.state.lock();
         let now = state.now().ok()?;

@@ -1,13 +1,14 @@
-//! What this node has with every peer, and which peers it never works with again.
+//! This node's pair setup with each peer, and the pairs that are poisoned.
 //!
-//! A setup is prepared with the share of the session that made it, active with the certificate, retired by the next one. A failed
-//! check poisons the pair: in memory before anything else happens, on disk before any answer. A poisoned pair stays poisoned: nothing
-//! retries it, no key generation and no refresh that the policy asks for replaces it. Only a reshare that people ordered after the failure
-//! makes a setup of a higher generation that works again; the failures stay counted. A store that came out of a backup has forgotten
-//! which pairs had failed, so there people have to order the first setup with every peer of old.
+//! A setup is prepared with the share of the session that created it, activated by the certificate,
+//! and retired by the next setup. A failed check poisons the pair: in memory first, and on disk
+//! before any answer. Nothing retries a poisoned pair, and neither a key generation nor a
+//! policy-driven refresh replaces it. Only a reshare that approvers ordered after the failure
+//! creates a working setup of a higher generation; the failure count is kept. A restored store does
+//! not know which pairs had failed, so approvers must order its first setup with each former peer.
 //!
-//! Everything that depends on a setup leaves under a read guard that has looked at the state again; poisoning takes the
-//! write guard. So no message leaves after a failure was seen.
+//! Every message that depends on a setup is sent under a read guard, after rechecking the state.
+//! Poisoning takes the write guard, so no message is sent after a failure was detected.
 
 pub(crate) mod checks;
 pub(crate) mod failure_file;
@@ -80,7 +81,7 @@ impl Pairs {
         })
     }
 
-    /// Says to a peer which start of this node it is, and which setup it uses with it.
+    /// Sends a peer this node's boot id and the setup that it uses with that peer.
     pub(crate) fn greet(&self, peer: &NodeId) {
         let greeting = self.greeting_for(peer).encode();
         self.peers.send_to_peer(peer, &greeting);
@@ -95,8 +96,9 @@ impl Pairs {
         }
     }
 
-    /// Takes a peer's greeting. One that has started anew and has never heard of the setup that this node uses has lost it. A later
-    /// greeting of the same start may only be late: the setup was made, and certified, while it was under way.
+    /// Handles a peer's greeting. A restarted peer that does not know this node's setup has lost
+    /// it. A later greeting with the same boot id may just be delayed: the setup was created and
+    /// certified while it was in transit.
     pub(crate) fn on_greeting(self: &Arc<Self>, from: NodeId, greeting: Greeting) {
         let first = self.pools.lock().greet(from, greeting);
         let lost = {
@@ -112,7 +114,7 @@ impl Pairs {
         self.pools.announce();
     }
 
-    /// The state of the pairs, to be looked at while something that depends on them is sent.
+    /// Locks the pairs for reading. Hold the guard while sending anything that depends on them.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, PairTable> {
         self.table.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -121,7 +123,7 @@ impl Pairs {
         self.table.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a key generation of a committee with pair setups starts from.
+    /// Returns the pair statuses that a key generation with pair setups starts from.
     pub(crate) fn pair_statuses(
         &self,
         committee: &Roster,
@@ -148,10 +150,10 @@ impl Pairs {
         Refusal::new(
             FailureCode::Denied,
             format!(
-                "this node came out of a backup, which does not say whether its pair with node {} had failed",
+                "this node was restored from a backup, which does not record whether its pair with node {} had failed",
                 peer.first().copied().unwrap_or_default()
             ),
-            "have people order a reshare with fresh pairs of a key that both hold",
+            "order a reshare with fresh pairs of a key that both nodes hold",
         )
     }
 
@@ -169,12 +171,12 @@ impl Pairs {
                     .unwrap_or_default(),
                 poison.why
             ),
-            "find out which of the two lies; people may then order another setup (quorate pair renew), and what they ordered before does not count",
+            "find out which of the two nodes is faulty, then order a new setup (quorate pair renew); earlier orders do not count",
         )
         .with_culprits(self.local.indices(&[poison.peer]))
     }
 
-    /// The changes that make setups active. Those that are outdated or whose pair is poisoned are left out.
+    /// Returns the changes that activate setups, except outdated ones and those of poisoned pairs.
     pub(crate) fn activate_pairs(
         &self,
         records: Vec<PairRecord>,
@@ -203,8 +205,9 @@ impl Pairs {
         Ok((changes, wanted))
     }
 
-    /// Never uses the setups with a peer again. Everything that depends on them is dead at once; this says so only after the disk has
-    /// it. While the disk refuses, whoever asks is told no more than that. `also` is written with it.
+    /// Poisons the pair with a peer. Everything that depends on its setups is dropped at once, but
+    /// the failure is reported only after it is durable. Until then callers learn only that a write
+    /// failed. `also` is written in the same commit.
     async fn poison(
         &self,
         peer: NodeId,
@@ -231,10 +234,10 @@ impl Pairs {
         };
         match pending.durable().await {
             Ok(_) => {}
-            // This very failure is on disk already.
+            // This exact failure is already on disk.
             Err(StoreError::Conflict { .. }) => {}
             Err(error) => {
-                tracing::error!(%error, %peer, why = %poison.why, "alert: a check failed, and that is not on disk yet");
+                tracing::error!(%error, %peer, why = %poison.why, "alert: a pair check failed, and the failure is not on disk yet");
                 self.record_in_failure_file(&poison);
                 self.write().unwritten.push(changes);
                 self.pools.announce();
@@ -246,17 +249,18 @@ impl Pairs {
         self.refusal_for(&PairFailure { stored: true, ..poison })
     }
 
-    /// A failure that the store does not take, where the next start finds it all the same.
+    /// Records a failure that the store rejected in the failure file, where the next start finds
+    /// it.
     fn record_in_failure_file(&self, poison: &PairFailure) {
         let Some(number) = self.local.roster.index(&poison.peer) else {
             return;
         };
         if let Err(error) = self.failure_file.note(number, poison) {
-            tracing::error!(%error, peer = %poison.peer, "alert: if this node stops before its disk has room, it forgets a failed check");
+            tracing::error!(%error, peer = %poison.peer, "alert: if this node stops before its disk has free space, it forgets a failed check");
         }
     }
 
-    /// Tells of a failed check that is on disk.
+    /// Reports a failed check once it is durable.
     fn announce_poison(&self, poison: &PairFailure) {
         self.write().stored(&poison.peer);
         tracing::error!(peer = %poison.peer, why = %poison.why, "alert: a pair is poisoned");
@@ -274,9 +278,10 @@ impl Pairs {
         }
     }
 
-    /// The peer holds another setup: a new one is needed, and nobody is to blame. A peer that knows of this one has not lost it: one of
-    /// the two is merely behind, and a certificate will bring them together. `used` is the setup that this was found with: nothing follows
-    /// for one that has taken its place since.
+    /// Marks a pair as needing a new setup because the peer holds a different one. Nobody is
+    /// blamed. A peer that knows this setup has not lost it: one node is merely behind, and a
+    /// certificate will resolve that. `used` is the setup in which the mismatch was found; its
+    /// replacement is not affected.
     pub(crate) async fn require_new_setup(&self, peer: NodeId, used: PairId) {
         let pending = {
             let state = self.state.lock();
@@ -297,20 +302,22 @@ impl Pairs {
             self.state.commit(&state, vec![append_pair_record(&record), erase])
         };
         if let Err(error) = pending.durable().await {
-            tracing::error!(%error, "that a pair needs another setup could not be stored");
+            tracing::error!(%error, "failed to record that a pair needs a new setup");
         }
         tracing::warn!(%peer, "the peer holds another setup; the next key generation makes a new one");
         self.pools.announce();
     }
 
-    /// Whether the peer has said that it uses this setup. What it sent of another one is then left over from a run that it began before.
+    /// Returns whether the peer has announced that it uses this setup. Its messages for another
+    /// setup are then left over from an earlier run.
     fn is_used_by(&self, peer: &NodeId, setup: &PairId) -> bool {
         let pools = self.pools.lock();
         let theirs = pools.greeting(peer);
         theirs.is_some_and(|theirs| theirs.name == *setup.as_bytes())
     }
 
-    /// What follows from a failed session for the pairs, before anything else happens. The refusal says it to the caller.
+    /// Applies a session's failure to the pairs, and returns the refusal for the caller. Call it
+    /// before anything else.
     pub(crate) async fn handle_failure(
         &self,
         error: &Error,
@@ -334,12 +341,13 @@ impl Pairs {
         self.aborted(error)
     }
 
-    /// Writes what nobody waits for; a disk that fails gets it again with a later tick.
+    /// Writes changes that nobody waits for. A failed write is retried at a later tick.
     pub(crate) async fn write_later(&self, changes: Vec<Change>) {
         self.is_written(changes).await;
     }
 
-    /// True if it is on disk now; otherwise it is tried again with a later tick.
+    /// Writes changes and returns whether they are durable. A failed write is retried at a later
+    /// tick.
     async fn is_written(&self, changes: Vec<Change>) -> bool {
         if changes.is_empty() {
             return true;
@@ -357,7 +365,7 @@ impl Pairs {
         }
     }
 
-    /// Tries again what the disk has not taken.
+    /// Retries failed writes.
     pub(crate) async fn write_unwritten(&self) {
         let unwritten = core::mem::take(&mut self.write().unwritten);
         for changes in unwritten {
@@ -379,11 +387,11 @@ impl Pairs {
             Error::Aborted(Abort { .. }) => Refusal::new(
                 FailureCode::Aborted,
                 error.to_string(),
-                "take another entry, and look at the accused nodes",
+                "use another entry, and investigate the blamed nodes",
             )
             .with_culprits(culprits),
             Error::TimedOut { .. } => {
-                Refusal::new(FailureCode::TimedOut, error.to_string(), "take another entry")
+                Refusal::new(FailureCode::TimedOut, error.to_string(), "use another entry")
             }
             Error::Rejected(_) | Error::Misuse(_) => Refusal::malformed(error),
             Error::RandomnessUnavailable | Error::Unreachable(_) => Refusal::internal(error),
@@ -391,7 +399,7 @@ impl Pairs {
     }
 }
 
-/// The failed checks that changes record.
+/// Extracts the pair failures from a list of changes.
 fn poisons_in(changes: &[Change]) -> Vec<PairFailure> {
     let poison = |change: &Change| match change {
         Change::Append { table: Table::Pairs, body, .. } => match PairLogRecord::decode(body) {
@@ -403,7 +411,7 @@ fn poisons_in(changes: &[Change]) -> Vec<PairFailure> {
     changes.iter().filter_map(poison).collect()
 }
 
-/// What is said while the outcome of a check is not on disk: nothing about the outcome.
+/// The refusal returned while a check's outcome is not durable. It does not reveal the outcome.
 fn not_stored() -> Refusal {
-    Refusal::internal("the disk refuses what must be written first; this pair is stopped meanwhile")
+    Refusal::internal("a required write failed; this pair is stopped until it succeeds")
 }

@@ -1,6 +1,7 @@
-//! The links to coordinators as the engine sees them: a queue of outgoing frames for each.
+//! The engine's side of the coordinator links: a queue of outgoing frames for each.
 //!
-//! What answers no call goes to every coordinator. A session with another node travels over one link, so that its frames leave in order.
+//! Unsolicited frames go to every coordinator. A peer session uses one link, so that its frames are
+//! sent in order.
 
 mod tunnels;
 pub(crate) mod versions;
@@ -18,10 +19,10 @@ use zeroize::Zeroizing;
 use self::tunnels::{TunnelFrame, Tunnels};
 use crate::engine::identity::NodeIdentity;
 
-/// Frames that wait for a slow coordinator; more are dropped, and their senders recover.
+/// Capacity of the queue to a coordinator. Excess frames are dropped, and their senders recover.
 const OUTBOX: usize = 1_024;
 
-/// Where frames go that answer no call.
+/// The queue of unsolicited frames for one link.
 struct Outbox {
     sender: mpsc::Sender<NodeFrame>,
     version: u32,
@@ -31,17 +32,17 @@ impl Outbox {
     fn send(&self, body: node_frame::Body) {
         let frame = NodeFrame { version: self.version, call_id: 0, body: Some(body) };
         if self.sender.try_send(frame).is_err() {
-            tracing::warn!("the coordinator does not keep up: a frame was dropped");
+            tracing::warn!("coordinator queue is full; dropped a frame");
         }
     }
 }
 
-/// The queues by the numbers of their links.
+/// The queues, by link number.
 #[derive(Default)]
 pub(crate) struct Outboxes(BTreeMap<u32, Outbox>);
 
 impl Outboxes {
-    /// Those whose receiver is still there.
+    /// Returns the queues whose receiver is still open.
     fn up(&self) -> impl Iterator<Item = (u32, &Outbox)> {
         let all = self.0.iter().map(|(link, outbox)| (*link, outbox));
         all.filter(|(_, outbox)| !outbox.sender.is_closed())
@@ -100,21 +101,22 @@ impl Peers {
         self.outboxes().up().map(|(link, _)| link).collect()
     }
 
-    /// Whether half of the queue towards a peer is free. Answers that a peer can ask for without end must not crowd out the sessions of others.
+    /// Returns whether half of the queue towards a peer is free. Answers that a peer can request
+    /// without limit must not crowd out other sessions.
     pub(crate) fn has_spare_capacity(&self, peer: &NodeId) -> bool {
         let link = self.tunnels().link_to(peer);
         let free = link.and_then(|link| Some(self.outboxes().0.get(&link)?.sender.capacity()));
         free.is_some_and(|free| free >= OUTBOX / 2)
     }
 
-    /// Sends a frame that answers no call to every coordinator; without one it is dropped.
+    /// Sends an unsolicited frame to every connected coordinator.
     pub(crate) fn broadcast(&self, body: &node_frame::Body) {
         for (_, outbox) in self.outboxes().up() {
             outbox.send(body.clone());
         }
     }
 
-    /// Sends a frame that answers no call over one link; if that has ended, the frame is dropped.
+    /// Sends an unsolicited frame over one link, or drops it if the link has ended.
     fn send_over(&self, link: u32, body: node_frame::Body) {
         if let Some(outbox) = self.outboxes().0.get(&link) {
             outbox.send(body);

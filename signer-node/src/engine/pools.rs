@@ -1,8 +1,9 @@
-//! Entries of preprocessing, made in the background and kept in memory only: a restart starts with none.
+//! ECDSA pool entries (presignatures), created in the background and kept only in memory. A restart
+//! starts with none.
 //!
-//! For every set of ECDSA signers with this node, the node with the lowest index of the set starts runs until the pool is as
-//! full as configured; the others take part as long as their own pool has room. Coordinators learn the names of all entries
-//! and ask for one of them at all signers of its set.
+//! For every signer set that includes this node, the set's lowest-indexed node starts preprocessing
+//! runs until the pool has its configured size. The others join while their own pool has capacity.
+//! Coordinators learn the ids of all entries, and request one of them from all signers of its set.
 
 pub(crate) mod signers;
 pub(crate) mod table;
@@ -49,7 +50,7 @@ impl Pools {
         moved.notified().await;
     }
 
-    /// Tells the coordinator which entries there are, for every set whose list has changed.
+    /// Sends the coordinators the entry list of every set whose list has changed.
     pub(crate) fn announce(&self) {
         let lists = self.lock().take_changed(&self.local);
         for list in lists {
@@ -57,7 +58,7 @@ impl Pools {
         }
     }
 
-    /// Tells a new connection about every pool.
+    /// Announces every pool, for a new connection.
     pub(crate) fn announce_all(&self) {
         self.lock().mark_all_changed();
         self.announce();

@@ -25,13 +25,14 @@ use crate::engine::state::limits::read_parts;
 use crate::failure::Refusal;
 use crate::store::{Pending, StoreError};
 
-/// The most meters of one query.
+/// Maximum number of limit counters in one query.
 const MAX_METERS: usize = 1_024;
 
-/// How many requests leave the ledger in one transaction.
+/// Number of requests archived in one transaction.
 const STEP: usize = 128;
 
-/// How many such steps one tick takes at most: a node that slept, or an older store, has many to do.
+/// Maximum number of such transactions per tick. A node that was suspended, or an older store, has
+/// a large backlog.
 const STEPS: usize = 8;
 
 /// Handles the calls about spending limits, and archives finished requests.
@@ -63,7 +64,8 @@ impl Reservations {
         })
     }
 
-    /// Books parts of a request for others to rely on, and vouches for them. The request is judged as by a signer.
+    /// Reserves quota that other signers can rely on, and returns a reservation proof. The request
+    /// is evaluated as for signing.
     pub(crate) async fn reserve_for_signers(
         &self,
         call: &Announce,
@@ -96,8 +98,9 @@ impl Reservations {
             let (approved, effects) = state.reserve(authorization, None, Some(vouched), Vec::new());
             let pending = self.state.commit(&state, effects);
             let seen = state.requests.intents().get(approved.digest()).cloned();
-            let seen = seen.ok_or_else(|| Refusal::internal("an intent was not noted"))?;
-            // What is booked for the request later on may not be on disk when this is.
+            let seen = seen.ok_or_else(|| Refusal::internal("an intent was not recorded"))?;
+            // Build the proof now: later reservations for the request may not be durable when this
+            // one is.
             let voucher = state.limits.voucher(now, &approved, place);
             (seen, voucher, pending, approved, audit_context)
         };
@@ -109,7 +112,8 @@ impl Reservations {
         })
     }
 
-    /// Gives this node's word that it has signed no part of a request and never will.
+    /// Signs a non-signing commitment: this node has released no share for a request and never
+    /// will.
     pub(crate) async fn waive(&self, call: &Waive) -> Result<v1::Waiver, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let (intent, digest) = (signed.intent(), signed.digest());
@@ -118,7 +122,7 @@ impl Reservations {
         let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
         if let Some(pending) = self.queue_waiver(&signed, &row)? {
             match pending.durable().await {
-                // Another call was faster: the row is there.
+                // On a conflict, a concurrent call has already written the row.
                 Ok(_) | Err(StoreError::Conflict { .. }) => self.state.lock().limits.record(&row),
                 Err(error) => return Err(error.into()),
             }
@@ -137,7 +141,7 @@ impl Reservations {
         Ok(v1::Waiver { waiver: waiver.encode().into() })
     }
 
-    /// Forgets what was booked for a request that none of those who could have signed it has signed or will sign.
+    /// Refunds the reservation of a request that no possible signer has signed or will sign.
     pub(crate) async fn refund(&self, call: &GiveBack) -> Result<Kept, Refusal> {
         if call.waivers.len() > MAX_PROOFS {
             return Err(Refusal::malformed("too many waivers"));
@@ -152,7 +156,7 @@ impl Reservations {
             }
         };
         pending.durable().await?;
-        tracing::info!(request = %hex::encode(intent), "what was booked for a request is given back");
+        tracing::info!(request = %hex::encode(intent), "quota reservation refunded");
         self.audit.note_request(Kind::BOOKING, "given-back", intent);
         Ok(Kept::default())
     }
@@ -183,9 +187,9 @@ impl Reservations {
         state.limits.usage(call, now)
     }
 
-    /// Moves requests that are over out of the ledger.
+    /// Moves finished requests from the ledger to the archive.
     pub(crate) async fn archive_finished_requests(&self) -> Result<(), Refusal> {
-        // One at a time: each reads the totals that the one before has written.
+        // One at a time: each run reads the totals that the previous one wrote.
         let Ok(_turn) = self.archiving.try_lock() else {
             return Ok(());
         };
@@ -197,12 +201,12 @@ impl Reservations {
         Ok(())
     }
 
-    /// False if there is nothing left to do.
+    /// Archives one batch. Returns false if there is nothing left to do.
     async fn archive_batch(&self) -> Result<bool, Refusal> {
         let (finished, archive, now_ms) = {
             let state = self.state.lock();
             let archive = state.limits.ledger().archive();
-            // What could not be written is tried again first.
+            // Retry a failed write first.
             let finished = if archive.unwritten().is_empty() {
                 state.limits.ledger().finished(STEP)
             } else {
@@ -213,7 +217,7 @@ impl Reservations {
         if finished.is_empty() && archive.unwritten().is_empty() {
             return Ok(false);
         }
-        // Records are read without the lock: nobody else changes them.
+        // Read without the lock: nothing else changes these records.
         let changed = archive.with(&finished, now_ms)?;
         let pending = {
             let mut state = self.state.lock();

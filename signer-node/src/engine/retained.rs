@@ -30,7 +30,7 @@ pub struct KeySharings {
     pub name: String,
     /// The state of the key at this node, as in the node's status.
     pub state: &'static str,
-    /// Whether this node refuses certificates without proofs of possession.
+    /// Set if this node refuses certificates without proofs of possession.
     pub requires_proofs: bool,
     /// The active sharing, then those of the retained shares.
     pub sharings: Vec<SharingSummary>,
@@ -188,7 +188,7 @@ async fn change(
             })
         });
         let share = found.ok_or_else(|| ShareError::NotHeld(hex::encode(sharing_id)))?;
-        // The node's own clock mark stays: this process has not checked the host's clock.
+        // Keep the node's own clock checkpoint: this process has not checked the host's clock.
         let mark =
             contents.mark.unwrap_or_else(|| Clock::resume(config.clock, None, reading).mark());
         store.commit(plan(&share)?, mark).durable().await?;
@@ -253,7 +253,8 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     Ok(vec![seal, row, Change::Seal { label, record }, prepared])
 }
 
-/// The chain to a sharing whose certificate came after a forgery for the same place, and so is stored only with the conflict.
+/// Returns the chain to a sharing whose certificate came after a forgery for the same position, and
+/// so is stored only with the conflict.
 fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
     let mut rows = share.contents.rows(Table::Sharings).iter();
     let last = rows.find_map(|row| match SharingRecord::decode(&row.body).ok()? {
@@ -291,8 +292,9 @@ fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, Sh
     opened.ok_or_else(|| ShareError::NotHeld(share.sharing.to_string()))
 }
 
-/// Whether the key's last conflict is between two certificates with proofs. A backup does not keep the certificates of a conflict; such a
-/// conflict counts as proven if the key requires proofs.
+/// Returns whether the key's last conflict is between two certificates with proofs. A backup does
+/// not keep the certificates of a conflict; such a conflict counts as proven if the key requires
+/// proofs.
 fn has_proven_conflict(share: &StoredShare<'_>) -> bool {
     let is_proven = |bytes: &[u8]| match Certificate::decode(bytes) {
         Ok(certificate) => certificate.request().has_possession_proofs(),

@@ -65,7 +65,7 @@ impl SharedState {
         ))
     }
 
-    /// One change of a key at a time.
+    /// Returns the lock that serialises changes to a key.
     pub(crate) fn key_lock(&self, key: &[u8; 32]) -> Arc<tokio::sync::Mutex<()>> {
         let mut state = self.lock();
         Arc::clone(state.key_locks.entry(*key).or_default())

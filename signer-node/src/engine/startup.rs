@@ -1,4 +1,4 @@
-//! Putting the state together from the store; whatever does not fit stops the start.
+//! Rebuilds the node's state from the store. Any inconsistency prevents the start.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use crate::init::open_identity;
 use crate::seal::{self, Owner, SealError, Vault, random};
 use crate::store::{Change, Contents, Store, StoreError, Table};
 
-/// Why a node did not start.
+/// Error of starting a node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
@@ -50,13 +50,13 @@ pub enum OpenError {
     Cluster {
         /// The file.
         path: String,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// The store is damaged, locked, or belongs to somebody else.
+    /// The store is damaged, locked, or belongs to another owner.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The audit log was edited or cut, or cannot be written.
+    /// The audit log was modified or truncated, or cannot be written.
     #[error(transparent)]
     Record(#[from] quorate_service::record::OpenError),
 }
@@ -166,7 +166,8 @@ fn load_keyring(
     Ok(Keyring::new(Arc::clone(local), keys, shares, origin, lost, challenge))
 }
 
-/// Writes what must be on disk before this start of the node writes anything else: a later start would take the store for a new one.
+/// Writes the rows that must precede all others of this start. Otherwise a later start would
+/// mistake the store for a new one.
 fn write_first(store: &Store, changes: Vec<Change>, mark: Mark) -> Result<(), StoreError> {
     if changes.is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! What the node says about itself.
+//! The node's status report.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use crate::engine::time::HostTime;
 
 pub use quorate_proto::versions::SOFTWARE;
 
-/// A failed write to the store counts for this long. Without a bound it would count for ever once
-/// load balancers stop sending the payments whose writes could clear it.
+/// Time for which a failed store write is reported. Without a bound it would be reported forever
+/// once load balancers stop sending the payments whose writes could clear it.
 const STORE_FAILURE_HOLD: Duration = Duration::from_secs(60);
 
 fn fits(status: &NodeStatus) -> bool {
@@ -78,7 +78,7 @@ impl StatusReporter {
         if fits(&status) {
             return status;
         }
-        // A frame that is too large would cost the link: what can be asked for otherwise is left out first.
+        // An oversized frame would close the link. Omit data that can be queried separately first.
         for prepared in status.keys.iter_mut().flat_map(|key| &mut key.prepared) {
             prepared.part.clear();
         }
@@ -101,7 +101,7 @@ impl StatusReporter {
         self.peers.broadcast(&node_frame::Body::Status(self.status()));
     }
 
-    /// What this node says about its keys.
+    /// Returns the state of each key.
     pub(crate) fn key_states(&self, state: &LockedState) -> Vec<KeyState> {
         let one = |(key, held): (&[u8; 32], &KnownKey)| {
             let running = state.ceremonies.reshares_of(key);
@@ -156,7 +156,8 @@ impl StatusReporter {
         }
     }
 
-    /// Whole days until the certificate of the outer channel ends; negative once it has ended, 0 if it cannot be read.
+    /// Returns the whole days until the coordinator link's certificate expires: negative once it
+    /// has expired, 0 if it cannot be read.
     fn certificate_days(&self) -> i64 {
         let (local, path) = (&self.local, &self.certificate);
         let leaf = quorate_proto::channel::config::read_leaf(path, &local.cluster.cluster_id).ok();

@@ -1,4 +1,4 @@
-//! The second stream of a connection, on which a coordinator asks what this node reads in a request.
+//! The second stream of a connection, on which a coordinator requests signed transaction summaries.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ pub(super) struct Reader {
 }
 
 impl Line {
-    /// Opens the stream; `None` with a coordinator of a build that has none.
+    /// Opens the stream; `None` if the coordinator's build does not support it.
     pub(super) async fn offer_readings(&self, channel: Channel) -> Result<Option<Reader>, Ended> {
         let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
         let (answers, outgoing) = mpsc::channel(1);
@@ -39,7 +39,8 @@ impl Line {
         }
     }
 
-    /// Answers until the stream ends. One call at a time: however much a coordinator asks, it takes no room from signatures.
+    /// Answers until the stream ends. Handles one call at a time, so that a coordinator's load
+    /// cannot starve signing.
     pub(super) async fn answer_readings(&self, reader: Option<Reader>) -> Result<(), Ended> {
         let Some(Reader { mut calls, answers }) = reader else {
             return core::future::pending().await;
@@ -48,9 +49,9 @@ impl Line {
             let engine = self.engine.clone();
             let reading = tokio::task::spawn_blocking(move || engine.read(&call))
                 .await
-                .unwrap_or_else(|_| Err(Refusal::internal("the call ended badly")))
+                .unwrap_or_else(|_| Err(Refusal::internal("the call's task failed")))
                 .inspect_err(
-                    |refusal| tracing::info!(reason = ?refusal.to_string(), "no reading given"),
+                    |refusal| tracing::info!(reason = ?refusal.to_string(), "transaction summary refused"),
                 );
             let answer = ReadingAnswer {
                 reading: reading.ok(),
@@ -61,7 +62,8 @@ impl Line {
         Err(Ended::Closed)
     }
 
-    /// Coordinators count each other's approvals, and only the nodes meet all of them.
+    /// Returns whether all coordinators support summaries. Coordinators count each other's
+    /// approvals, and only the nodes connect to all of them.
     fn all_coordinators_read(&self) -> bool {
         let (named, known) = (self.coordinators.borrow(), self.with_readings());
         named.addresses().all(|addr| known.contains(addr))

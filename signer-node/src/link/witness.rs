@@ -1,4 +1,5 @@
-//! The third stream of a connection, on which a coordinator has logs cosigned and entries proved.
+//! The third stream of a connection, on which a coordinator requests audit log cosignatures and
+//! inclusion proofs.
 
 use core::convert::Infallible;
 use core::time::Duration;
@@ -13,13 +14,13 @@ use tonic::{Code, Status};
 
 use super::Line;
 
-/// Before a stream that has ended is opened again.
+/// Delay before reopening a stream that has ended.
 const PAUSE: Duration = Duration::from_secs(5);
-/// The longest rest after a call.
+/// Maximum pause after a call.
 const REST: Duration = Duration::from_secs(1);
 
 impl Line {
-    /// Serves as a witness for as long as the link lasts. Whatever becomes of this stream, the link goes on.
+    /// Serves as a witness while the link lasts. A failure of this stream does not affect the link.
     pub(super) async fn witness(&self, channel: Channel) -> Infallible {
         while self.engine.recorder().log().is_some() {
             match self.answer_witness_calls(channel.clone()).await {
@@ -43,7 +44,8 @@ impl Line {
             if answers.send(answer.unwrap_or_default()).await.is_err() {
                 break;
             }
-            // One call at a time, and a rest as long as the work: however much a coordinator asks, signatures keep their room.
+            // One call at a time, then a pause as long as the work, so that a coordinator's load
+            // cannot starve signing.
             sleep(took.min(REST)).await;
         }
         Ok(())

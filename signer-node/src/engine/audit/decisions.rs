@@ -1,4 +1,4 @@
-//! Entries about what people have decided.
+//! Audit entries for governance decisions.
 
 use quorate_audit::{Entry, Kind};
 use quorate_policy::document::restriction::Restriction;

@@ -1,4 +1,5 @@
-//! Entries that commands leave for the node, which alone writes its log: they wait as files in a folder beside the store.
+//! Audit entries queued by CLI commands. Only the node writes its log, so they wait as files in a
+//! folder beside the store.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -11,20 +12,21 @@ use crate::seal::random;
 
 const ENDING: &str = "entry";
 
-/// What commands do. No file makes the node attest to a share.
+/// The kinds that CLI commands may queue. No file can make the node attest to a share.
 const KINDS: [Kind; 3] = [Kind::BACKUP, Kind::SEAL, Kind::INCIDENT];
 
-/// `node-db.entries` for `node.db`: the store's own, and not among the `node.db*` that an operator removes before a restore.
+/// Returns `node-db.entries` for `node.db`. The name is unique to the store, and does not match the
+/// `node.db*` that an operator removes before a restore.
 pub(crate) fn left_entries_folder(store: &Path) -> PathBuf {
     let name = store.file_name().unwrap_or_default().to_string_lossy();
     store.with_file_name(format!("{}.entries", name.replace('.', "-")))
 }
 
-/// Leaves an entry about a backup, a seal or an incident for the node with this store, which takes it into its audit log within seconds or
-/// at its next start.
+/// Queues an entry about a backup, a seal or an incident for the node with this store. The node
+/// imports it into its audit log within seconds, or at its next start.
 ///
 /// # Errors
-/// What the system says of the folder beside the store; or it is a link, or somebody else's.
+/// The folder beside the store cannot be written, is a link, or belongs to another user.
 pub fn leave_entry(store: &Path, entry: &Entry) -> io::Result<()> {
     let folder = open_folder(store, &left_entries_folder(store), None)?;
     let mut name = [0; 8];
@@ -42,10 +44,11 @@ fn read(path: &Path) -> Result<Entry, String> {
 }
 
 impl AuditLog {
-    /// A file goes when its entry is on disk: after a crash an entry may come twice, and none is lost.
+    /// Imports the queued entries. A file is removed only once its entry is durable, so a crash may
+    /// duplicate an entry but never loses one.
     pub(super) async fn import_left_entries(&self) {
         let (folder, recorder) = (&self.left_entries, self.recorder());
-        // A file that cannot be removed would be taken for ever.
+        // A file that cannot be removed would be imported again forever.
         if recorder.is_failing()
             || rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_err()
         {
@@ -60,7 +63,7 @@ impl AuditLog {
                 return;
             }
             if let Err(error) = fs::remove_file(&path) {
-                tracing::error!(file = %path.display(), %error, "an entry that the audit log has taken cannot be removed");
+                tracing::error!(file = %path.display(), %error, "failed to remove an imported audit entry file");
             }
         }
     }

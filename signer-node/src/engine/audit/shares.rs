@@ -1,4 +1,4 @@
-//! This node's attestation of a share: what it read, under which policy, and on whose word.
+//! The audit entry of a share: the decoded transaction, the policy, and who authorised it.
 
 use quorate_audit::{Entry, Kind};
 use quorate_core::id::NodeId;
@@ -18,7 +18,7 @@ use crate::failure::Refusal;
 fn unwritable(error: &quorate_audit::Error) -> Refusal {
     Refusal::unavailable(
         format!("this node's audit log cannot be written: {error}"),
-        "look at the disk of its audit folder; no share leaves it until the log takes entries again",
+        "check the disk of the audit folder; no share is released until the log is writable again",
     )
 }
 
@@ -35,7 +35,7 @@ fn words<'a, T: ToString + 'a>(items: impl IntoIterator<Item = &'a T>) -> Vec<St
 }
 
 impl AuditLog {
-    /// Refuses before anything is booked if the log is known to fail, and still does.
+    /// Refuses before any quota is reserved if the log has failed and has not recovered.
     pub(crate) async fn ensure_writable(&self) -> Result<(), Refusal> {
         if !self.recorder().is_failing() {
             return Ok(());
@@ -79,14 +79,15 @@ impl AuditLog {
             .with("tasks", approved.tasks().len())
             .with("attempt", attempt)
             .with("signers", signers);
-        // A transaction with hundreds of inputs has as many shares, and is not spelt out in each.
+        // A transaction with hundreds of inputs has as many shares; do not repeat its details in
+        // each.
         if task == 0 || audit_context.is_first {
             entry = with_summary(entry, approved);
         }
         self.recorder().promise(entry)
     }
 
-    /// Appends the entry of a share that is handed out whole.
+    /// Appends the entry of an exported key share.
     pub(crate) fn attest_export(
         &self,
         order: &Exportation,

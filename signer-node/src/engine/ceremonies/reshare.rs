@@ -1,8 +1,8 @@
-//! Reshares: new shares of a key that exists, for the same committee or another one.
+//! Reshares: new shares of an existing key, for the same committee or another one.
 //!
-//! Nothing that a coordinator says decides who holds a key. This node rebuilds the request from its own record of the key and its own
-//! cluster file, and goes on only if the digest is the one that enough people have signed, or if it is a mere refresh that the policy
-//! has come to ask for.
+//! The coordinator cannot decide who holds a key. This node rebuilds the request from its own key
+//! record and cluster file. It continues only if enough approvers signed that request's digest, or
+//! if the request is a plain refresh that is due under the policy.
 
 mod activate;
 mod driver;
@@ -51,7 +51,7 @@ use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::Vault;
 
-/// The longest chain of certificates that a call may carry.
+/// Maximum length of the certificate chain in a call.
 const MAX_CHAIN: usize = 4_096;
 
 /// A reshare that this node has approved.
@@ -60,17 +60,17 @@ struct ApprovedReshare {
     digest: [u8; 32],
     key: [u8; 32],
     place: SharingPosition,
-    /// How often each peer of the new committee has failed, when it was approved.
+    /// The failure count of each peer in the new committee at the time of approval.
     strikes: BTreeMap<NodeId, u32>,
-    /// The key as it is to be known here once this node has signed; none if it is known already.
+    /// The key record to add once this node has signed; `None` if the key is already known.
     newcomer: Option<KnownKey>,
-    /// How long a round may take.
+    /// Timeout of one round.
     timeout_ms: u64,
-    /// Whether it is one of many, and goes through its rounds with them.
+    /// Set if it is part of a batch of reshares that run in lockstep.
     together: bool,
 }
 
-/// How a reshare is named in what nodes and coordinators say.
+/// Builds the progress report of a reshare.
 fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
     ReshareProgress {
         request_id: approved.digest.to_vec().into(),
@@ -82,7 +82,7 @@ fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
     }
 }
 
-/// The place of what a request makes.
+/// Returns the position of the sharing that a request creates.
 fn place_of_request(request: &Request) -> SharingPosition {
     (request.epoch().0, request.attempt().0)
 }
@@ -219,8 +219,9 @@ impl Resharer {
         self.limits.reshare_batches && self.cluster_speaks(BATCHES)
     }
 
-    /// Whether every node of the cluster file and every coordinator has said that it speaks this version. Those that take no part count
-    /// too: a certificate stays in the key's chain, and they may have to follow that.
+    /// Returns whether every node of the cluster file and every coordinator has announced support
+    /// for this version. Non-participants count too, because the certificate stays in the key's
+    /// chain and they may have to verify it.
     fn cluster_speaks(&self, version: u32) -> bool {
         let local = &self.local;
         let mut peers = local.roster.nodes().filter(|node| *node != local.node);
@@ -255,7 +256,8 @@ impl Resharer {
         Ok(())
     }
 
-    /// Decodes a request. What this node knows of the key and of its peers is not checked again.
+    /// Decodes a request, without revalidating what this node already knows about the key and its
+    /// peers.
     fn read_request(&self, bytes: &[u8]) -> Result<Request, Refusal> {
         let key = Request::key_of(bytes).map_err(Refusal::malformed)?;
         let active = {
@@ -268,7 +270,7 @@ impl Resharer {
         Request::decode_known(bytes, &known).map_err(Refusal::malformed)
     }
 
-    /// The answer for a reshare that runs, is prepared or has been carried out.
+    /// Returns the progress of a reshare that is running, prepared or complete.
     fn existing_progress(&self, request: &Request) -> Option<ReshareProgress> {
         let (key, place, digest) =
             (*request.key_id().as_bytes(), place_of_request(request), request.digest());
@@ -302,7 +304,7 @@ impl Resharer {
         state.ceremonies.is_running(&digest).then(|| said("round1"))
     }
 
-    /// What is said of a key whose certificate is durable here.
+    /// Returns the progress report for a key whose certificate is durable here.
     fn active_reshare(&self, held: &KnownKey) -> ReshareProgress {
         let public = held.lineage.active();
         let certificate = held.lineage.chain().last().map(Certificate::encode);
@@ -318,7 +320,7 @@ impl Resharer {
         }
     }
 
-    /// Judges a request from what this node knows itself.
+    /// Evaluates a request against this node's own state.
     fn approve(&self, call: &StartReshare, request: &Request) -> Result<ApprovedReshare, Refusal> {
         let local = &self.local;
         if !request.participants().contains(&local.node) {
@@ -353,7 +355,7 @@ impl Resharer {
         let strikes = self.pairs.read().strikes();
         let together = match statements.first().map(SignedStatement::statement) {
             Some(Statement::Reshare(order)) => order.plan.keys.len() > 1,
-            // A policy asks for each key by itself.
+            // A policy requests the refresh of each key separately.
             _ => state.ceremonies.has_reshares(),
         };
         let most_ms = self.limits.dkg_deadline_ms;
@@ -369,7 +371,8 @@ impl Resharer {
         })
     }
 
-    /// Says which certificates are missing where, if the request starts from another sharing than the active one.
+    /// Refuses a request that does not start from the active sharing, and reports which side lacks
+    /// certificates.
     fn check_active(&self, active: &PublicKeyPackage, request: &Request) -> Result<(), Refusal> {
         let (own, asked) = (place_of(active), place_of(request.active()));
         if asked == own {
@@ -390,7 +393,8 @@ impl Resharer {
         Err(Refusal::new(code, message, hint).with_sharing(sharing_of(active)))
     }
 
-    /// The key as a node knows it that has had nothing to do with it: from the chain in the call, which people's order vouches for.
+    /// Builds the record of a key that is new to this node from the chain in the call, which the
+    /// signed order authenticates.
     fn newcomer(
         &self,
         call: &StartReshare,
@@ -398,17 +402,17 @@ impl Resharer {
     ) -> Result<KnownKey, Refusal> {
         let chain = call.chain.as_ref();
         let chain = chain.ok_or_else(|| Refusal::unknown("the key"))?;
-        // Nobody but the people of an order makes this node verify a long chain.
+        // Verifying a long chain is expensive, so require a signed order first.
         self.check_order(statements)?;
         if statements.is_empty() {
             return Err(Refusal::new(
                 FailureCode::NotAuthorised,
-                "this node has no record of the key; only people's order makes it a member",
+                "this node has no record of the key; joining its committee requires a signed order",
                 "have the order signed",
             ));
         }
         if !is_valid_key_name(&call.name) || chain.certificates.len() > MAX_CHAIN {
-            return Err(Refusal::malformed("the name or the chain of the key"));
+            return Err(Refusal::malformed("invalid key name or certificate chain"));
         }
         let base = PublicKeyPackage::decode(&chain.base).map_err(Refusal::malformed)?;
         let certificates = chain
@@ -424,8 +428,9 @@ impl Resharer {
         Ok(KnownKey::new(call.name.clone(), request, (Vec::new(), parts), lineage, now_ms))
     }
 
-    /// This node's share of the active sharing, if it deals. One out of a backup that peers have not confirmed is dealt only on people's
-    /// order, which names the sharing: all dealers must agree on it, or nothing comes of it.
+    /// Returns this node's share of the active sharing if it is a dealer. An unconfirmed restored
+    /// share is dealt only on a signed order, which names the sharing: the reshare fails unless all
+    /// dealers agree on it.
     fn dealt_share(
         &self,
         key: &[u8; 32],
@@ -448,7 +453,7 @@ impl Resharer {
         Ok(Some(Arc::clone(&share.share)))
     }
 
-    /// Whether setups between members are made, of which there is to be one at a time.
+    /// Returns whether the reshare creates pair setups. Only one such session may run at a time.
     fn makes_pairs(&self, request: &Request) -> bool {
         let (me, pairs) = (self.local.node, self.pairs.read());
         let mut peers = request.roster().nodes().filter(|node| *node != me);
@@ -462,7 +467,7 @@ impl Resharer {
         statuses
     }
 
-    /// Ends an attempt that is still running. What is prepared stays.
+    /// Stops a running attempt. A prepared sharing is kept.
     pub(crate) fn stop_reshare(&self, call: &StopReshare) -> Result<ReshareProgress, Refusal> {
         let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
         let place = (call.epoch, call.attempt);
@@ -473,7 +478,7 @@ impl Resharer {
         Ok(self.active_reshare(held))
     }
 
-    /// The public history of a key.
+    /// Returns the public certificate chain of a key.
     pub(crate) fn chain_of(&self, call: &ChainQuery) -> Result<Chain, Refusal> {
         let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
         let state = self.state.lock();

@@ -1,4 +1,4 @@
-//! The task of one ceremony, whether it makes a key or moves one: input, step, write, send.
+//! The task that runs one key generation or reshare: input, step, write, send.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -25,32 +25,32 @@ use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
-/// How often deadlines and broken tunnels are looked at.
+/// Interval between checks for deadlines and broken tunnels.
 const TICK: Duration = Duration::from_millis(200);
 
-/// Between two looks whether there is room for a ceremony.
+/// Interval between checks for capacity to start a ceremony.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How a ceremony's task ends early.
+/// The cause of a ceremony's early end.
 pub(crate) enum CeremonyError {
     Protocol(Error),
     Refused(Refusal),
 }
 
-/// What a ceremony does with the results of its session.
+/// Handles the results of a ceremony's protocol session.
 pub(crate) trait Ceremony: Sized + Send + Sync {
     /// The component that stores the results.
     type Owner: Send + Sync;
     type Session: Session<Output = Self::Output> + Send;
     type Output: Send;
 
-    /// What it is, for people.
+    /// The ceremony's name in log messages.
     const NAME: &'static str;
 
-    /// The name of its slot: what its messages carry.
+    /// The id of its slot, which its messages carry.
     fn name(&self) -> &[u8; 32];
 
-    /// Whether the session still collects its first round.
+    /// Returns whether the session is still collecting its first round.
     fn is_in_round_1(session: &Self::Session) -> bool;
 
     /// Makes a new share, or a certificate, durable.
@@ -61,7 +61,7 @@ pub(crate) trait Ceremony: Sized + Send + Sync {
         write: &Write,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
-    /// Sends what is due. True at the end of the session.
+    /// Sends the messages that are due. Returns true when the session has ended.
     fn take(
         &self,
         owner: &Self::Owner,
@@ -69,7 +69,7 @@ pub(crate) trait Ceremony: Sized + Send + Sync {
         effects: Effects<Self::Output>,
     ) -> impl Future<Output = bool> + Send;
 
-    /// Tells the coordinator of an early end.
+    /// Reports an early end to the coordinator.
     fn report(&self, owner: &Self::Owner, end: CeremonyError);
 }
 
@@ -161,7 +161,8 @@ impl SessionRunner {
         }
     }
 
-    /// Signs and sends what these sessions have to say, and wakes them. All of it has been released by its write.
+    /// Signs and sends the messages of these sessions, and wakes the sessions. The writes that the
+    /// messages depend on are already durable.
     pub(super) fn release_waiters(&self, mut open: Vec<GateWaiter>) {
         if open.is_empty() {
             return;
@@ -173,7 +174,7 @@ impl SessionRunner {
             send.map(|outbound| (&one.name, one.attempt, outbound))
         }));
         for one in open {
-            // Its task ends only with the node.
+            // The waiting task ends only when the node stops.
             let _ = one.passed.send(one.send);
         }
     }
@@ -187,7 +188,7 @@ impl SessionRunner {
         self.state.lock().ceremonies.deliver(early);
     }
 
-    /// Carries out the step that a session starts with: nothing leaves before its id is in the replay log.
+    /// Executes a session's first step. Nothing is sent before the session id is in the replay log.
     pub(super) async fn begin<W: Ceremony>(
         &self,
         owner: &W::Owner,
@@ -202,15 +203,16 @@ impl SessionRunner {
         })
     }
 
-    /// Waits a little for room for another session. The other nodes may be through with the one before, and whoever asked for it may
-    /// have its result, while this node still writes. Whoever waits longest starts first: keep the guard until the slot is open.
+    /// Waits briefly for capacity for another session. The other nodes and the requester may have
+    /// finished the previous one while this node is still writing. Waiters start in arrival order;
+    /// keep the guard until the slot is open.
     pub(super) async fn wait_for_capacity(
         &self,
         reshare: bool,
         pairs: bool,
     ) -> Option<MutexGuard<'_, ()>> {
         let begun = tokio::time::Instant::now();
-        // The rest of the call's time is for the ceremony itself.
+        // Leave the rest of the call's deadline for the ceremony itself.
         let most = Duration::from_millis(self.limits.call_deadline_ms / 2);
         let [dkg, resharing] = &self.starting;
         let queue = if reshare { resharing } else { dkg };
@@ -226,7 +228,7 @@ impl SessionRunner {
         turn
     }
 
-    /// Carries a ceremony to its end. `setups` are those with peers that it was told to go on with.
+    /// Runs a ceremony to completion. `setups` are the existing pair setups that it reuses.
     pub(super) async fn drive<W: Ceremony>(
         self: Arc<Self>,
         owner: Arc<W::Owner>,
@@ -276,7 +278,8 @@ impl SessionRunner {
                     (peer, Err(Error::Rejected(Rejection::WrongSession)))
                         if W::is_in_round_1(session) =>
                     {
-                        // What comes as from the dealer of an import, the coordinator may have taken from anywhere.
+                        // A message attributed to the dealer of an import may come from anywhere,
+                        // since the coordinator relays it.
                         if let Some(index) = self.local.indices(&[peer]).first() {
                             return Err(CeremonyError::Refused(Self::mismatched_parameters(
                                 *index,
@@ -303,8 +306,9 @@ impl SessionRunner {
         }
     }
 
-    /// A slot gets messages of one request and attempt only. A peer that calls their session by another name was ordered to do something
-    /// else, and waiting for it would make it look silent. It is accused of nothing.
+    /// Builds the refusal for a peer that uses another session id. A slot receives messages of one
+    /// request and attempt only, so the peer was started with different parameters. Waiting would
+    /// make it look unresponsive. It is not blamed.
     fn mismatched_parameters(index: u32) -> Refusal {
         Refusal::new(
             FailureCode::Aborted,
@@ -334,7 +338,7 @@ impl SessionRunner {
         Ok(work.take(owner, session, effects).await)
     }
 
-    /// Writes what has to be written; the effects come out only then.
+    /// Performs a step's required write, and only then releases its effects.
     async fn persist_step<W: Ceremony>(
         &self,
         owner: &W::Owner,
@@ -364,7 +368,7 @@ impl SessionRunner {
         self.state.commit_now(vec![append]).await
     }
 
-    /// What to say of an early end, and the evidence for it. Evidence that convicts somebody is kept.
+    /// Returns the refusal and the evidence for an early end. Stores evidence that blames a node.
     pub(super) fn explain_end(&self, end: CeremonyError) -> (Refusal, Vec<u8>) {
         if let CeremonyError::Protocol(Error::Aborted(abort)) = &end {
             abort.evidence.iter().for_each(|found| self.evidence.report(found));
@@ -375,7 +379,7 @@ impl SessionRunner {
         }
     }
 
-    /// Names the two nodes of a failed pair setup by their numbers. Neither is accused.
+    /// Builds a refusal that names both nodes of a failed pair setup. Neither is blamed.
     fn failed_pair(&self, fault: &Fault) -> Option<Refusal> {
         let pair = match fault {
             Fault::PairSetupFailed { peer } => [self.local.node, *peer],
@@ -392,7 +396,7 @@ impl SessionRunner {
         ))
     }
 
-    /// What to say of an error of a protocol.
+    /// Returns the refusal and the evidence for a protocol error.
     fn explain(&self, error: &Error) -> (Refusal, Vec<u8>) {
         let retry = "start another attempt";
         match error {
@@ -406,7 +410,7 @@ impl SessionRunner {
                     Refusal::new(
                         FailureCode::Aborted,
                         error.to_string(),
-                        "look at the accused nodes before starting again",
+                        "investigate the blamed nodes before retrying",
                     )
                 });
                 (refusal.with_culprits(self.local.indices(&error.culprits())), evidence)
@@ -417,7 +421,7 @@ impl SessionRunner {
                     .local
                     .indices(&silent)
                     .iter()
-                    .map(|index| format!("node {index} stayed silent"))
+                    .map(|index| format!("node {index} did not respond"))
                     .collect();
                 (
                     Refusal::new(FailureCode::TimedOut, error.to_string(), retry)

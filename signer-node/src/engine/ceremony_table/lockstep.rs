@@ -1,8 +1,9 @@
-//! Reshares of many keys go through their rounds together, so that their messages share a signature and travel in one piece, and their writes
-//! share a commit.
+//! Runs a batch of reshares in lockstep, so that their messages share one signature and
+//! transmission, and their writes share one commit.
 //!
-//! A session waits at each gate until no other with the same participants is behind it. Those that are furthest behind wait at no gate, so
-//! there is no circle. Whoever can hold one of them back takes part in all, and could stop them anyway.
+//! A session waits at each gate until no session with the same participants is behind it. The
+//! sessions furthest behind never wait, so there is no deadlock. A node that can delay one session
+//! takes part in all of them, and could stop them anyway.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use quorate_core::id::NodeId;
 use quorate_core::session::Outbound;
 use tokio::sync::oneshot;
 
-/// What sessions do together, in this order.
+/// The synchronisation points of a batch, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Gate {
     Round1,
@@ -18,8 +19,9 @@ pub(crate) enum Gate {
     Prepare,
     Round3,
     Activate,
-    /// No part of the order. Those that have passed [`Self::Prepare`] or [`Self::Activate`] together meet again when they have sealed what
-    /// they store. They hold their keys' turns then, so they wait for nobody who waits for a peer.
+    /// Outside the order. Sessions that passed [`Self::Prepare`] or [`Self::Activate`] together
+    /// meet again after sealing their records. They hold their key locks then, so they never wait
+    /// for a session that is waiting for a peer.
     Commit,
 }
 
@@ -29,22 +31,22 @@ pub(crate) struct GateWaiter {
     pub(crate) attempt: u32,
     pub(crate) gate: Gate,
     pub(crate) send: Vec<Outbound>,
-    /// Gets what was sent.
+    /// Receives the messages as sent.
     pub(crate) passed: oneshot::Sender<Vec<Outbound>>,
 }
 
 struct LockstepMember {
     participants: BTreeSet<NodeId>,
-    /// The furthest gate that it has come to.
+    /// The furthest gate that it has reached.
     reached: Option<Gate>,
-    /// It has kept the others waiting for too long, and they do not wait for it again.
+    /// Set once it has delayed the others too long; they no longer wait for it.
     late: bool,
     /// It is on its way to [`Gate::Commit`].
     sealing: bool,
     waiting: Option<GateWaiter>,
 }
 
-/// The sessions that go together, by their names. Every change gives those that may go on.
+/// The sessions in lockstep, by slot id. Every change returns the sessions that may continue.
 #[derive(Default)]
 pub(crate) struct Lockstep(BTreeMap<[u8; 32], LockstepMember>);
 
@@ -73,7 +75,7 @@ impl Lockstep {
         self.open(&participants)
     }
 
-    /// A session waits no longer for those behind its gate.
+    /// Stops a session from waiting for those behind its gate.
     pub(crate) fn give_up(
         &mut self,
         participants: &BTreeSet<NodeId>,

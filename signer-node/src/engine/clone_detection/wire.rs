@@ -1,39 +1,40 @@
-//! Notes and their answers, inside the session of two nodes.
+//! Encoding of liveness markers and their answers in a peer session.
 //!
 //! ```text
-//! 6 | 1 | note 32 | u64be losses                        asks to keep a note
-//! 6 | 2 | boot id 16 | u64be count | notes, 32 each     the answer
+//! 6 | 1 | marker 32 | u64be losses                        asks to store a marker
+//! 6 | 2 | boot id 16 | u64be count | markers, 32 each     the answer
 //! ```
 
 use crate::codec::{Malformed, Reader, Writer};
 
-/// First byte of both.
+/// First byte of both messages.
 pub(crate) const MARKERS: u8 = 6;
 
 const STORE: u8 = 1;
 
 const STORED: u8 = 2;
 
-/// The most notes in an answer. After as many lost answers in a row a node no longer knows that all notes were its own.
+/// Maximum number of markers in an answer. After this many consecutive lost answers, a node can no
+/// longer tell that all markers were its own.
 pub(super) const PAGE: usize = 16;
 
-/// Names one step of one copy of a node, and tells nothing about it.
+/// An opaque id of one step of one clone of a node.
 pub(super) type LivenessMarker = [u8; 32];
 
-/// The end of the list that one node keeps of another.
+/// The tail of the marker list that one node keeps for another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MarkerPage {
-    /// The start of the node that keeps it.
+    /// The boot id of the node that keeps the list.
     pub(super) boot: [u8; 16],
-    /// How many notes it has taken since.
+    /// The number of markers received since that start.
     pub(super) count: u64,
-    /// The last of them, newest first.
+    /// The latest markers, newest first.
     pub(super) last: Vec<LivenessMarker>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MarkerMessage {
-    /// With how often the sender has dropped its nonces.
+    /// A marker to store, with the sender's nonce reset count.
     Store {
         marker: LivenessMarker,
         losses: u64,

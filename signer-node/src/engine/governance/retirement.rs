@@ -17,8 +17,8 @@ impl GovernanceService {
         self.apply_retirements().await
     }
 
-    /// Takes the keys out of use that people have retired while this node was away, or before it had them. The caller holds the turn for
-    /// orders and policies.
+    /// Disables the keys that were retired while this node was offline, or before it held them. The
+    /// caller holds the `deciding` lock.
     pub(super) async fn apply_retirements(&self) -> Result<(), Refusal> {
         let (keys, pending) = {
             let state = self.state.lock();

@@ -1,4 +1,4 @@
-//! Reading the sharings back at a start; whatever does not fit stops the start.
+//! Loads keys and sharings at startup. Any inconsistency prevents the start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,33 +18,35 @@ use crate::store::{Contents, Row, StoreError, Table};
 /// The active shares.
 type ActiveShares = BTreeMap<[u8; 32], Arc<ActiveShare>>;
 
-/// What the rows of one key say, one after the other.
+/// The state accumulated from one key's rows.
 struct KeyHistory {
     name: String,
     request: [u8; 32],
     part: Vec<u8>,
     parts: Vec<Vec<u8>>,
     since_ms: u64,
-    /// The digest that the last row names.
+    /// The lineage digest in the last row.
     lineage: [u8; 32],
     prepared: BTreeMap<SharingPosition, (PreparedSharing, [u8; 32])>,
-    /// The place and the sealed share of the last activation.
+    /// The position and the sealed share's digest of the last activation.
     active: Option<(SharingPosition, [u8; 32])>,
     /// The activation time of each sharing whose share was stored here.
     activated_ms: BTreeMap<SharingPosition, u64>,
-    /// Retired or exported. A conflict is kept apart, because it can be lifted.
+    /// Retired or exported. A conflict is tracked separately, because it can be lifted.
     stopped: Option<DisableReason>,
     has_conflict: bool,
-    /// The sharing whose share came out of a backup and was never confirmed.
+    /// The sharing whose share was restored from a backup and never confirmed.
     unconfirmed: Option<SharingPosition>,
     resumptions: u32,
     row: u64,
 }
 
 impl KeyHistory {
-    /// Follows a row that makes a sharing active; `sealed` is all zeros if this node has no share of it.
+    /// Applies a row that activates a sharing; `sealed` is all zeros if this node has no share of
+    /// it.
     fn activate(&mut self, place: SharingPosition, sealed: [u8; 32], at_ms: u64) {
-        // A prepared share at or below the place may be retained. The lineage decides that in `settle`.
+        // A prepared share at or below this position may be retained. The lineage decides that in
+        // `settle`.
         self.prepared.retain(|other, (stored, _)| *other > place || stored.holds);
         self.since_ms = at_ms;
         if sealed != [0; 32] {
@@ -59,10 +61,10 @@ fn damaged(row: u64, what: impl Into<String>) -> StoreError {
     StoreError::Damaged { table: Table::Sharings.name(), row, what: what.into() }
 }
 
-/// The keys as the log and the sealed records have them.
+/// Loads the keys from the log and the sealed records.
 ///
 /// # Errors
-/// [`StoreError`] naming what is missing or does not fit.
+/// [`StoreError`] naming the missing or inconsistent record.
 pub(crate) fn load_keys(
     contents: &Contents,
     vault: &Vault,
@@ -84,7 +86,7 @@ pub(crate) fn load_keys(
     Ok((sharings, keys))
 }
 
-/// When the store was put together from a backup, if it was, and up to when it does not know what was spent.
+/// Loads the time of the store's restore, if any, and the time before which spending is unknown.
 pub(crate) fn load_backup_origin(contents: &Contents) -> Result<Option<BackupOrigin>, StoreError> {
     let mut origin: Option<BackupOrigin> = None;
     for row in contents.rows(Table::Sharings) {
@@ -107,7 +109,7 @@ pub(crate) fn load_backup_origin(contents: &Contents) -> Result<Option<BackupOri
     Ok(origin)
 }
 
-/// The nodes that are lost for good, by the word of whoever restored this store.
+/// Loads the nodes that the operator declared permanently lost when restoring this store.
 pub(crate) fn load_lost_nodes(contents: &Contents) -> Result<BTreeSet<u16>, StoreError> {
     let mut lost = BTreeSet::new();
     for row in contents.rows(Table::Sharings) {
@@ -175,7 +177,7 @@ fn apply_record(
             let history = history.get_mut(&key).ok_or_else(unknown)?;
             (history.lineage, history.row) = (lineage, row.number);
         }
-        // What they say about limits is read by [`crate::engine::state::limits`].
+        // These rows concern limits, and are read by [`crate::engine::state::limits`].
         SharingRecord::Blind { .. }
         | SharingRecord::Joined { .. }
         | SharingRecord::Inherited { .. } => {}
@@ -212,7 +214,8 @@ fn open_key(
     let bytes = vault.open(&label, sealed_as(contents, &label, &history.lineage, row)?)?;
     let mut lineage = Lineage::decode(&bytes)
         .map_err(|error| damaged(row, format!("the {label} does not decode: {error}")))?;
-    // Earlier builds erased a share that was prepared for the active place under another id, and left it in the lineage.
+    // Earlier builds erased a share that was prepared for the active position under another id, but
+    // left it in the lineage.
     for sharing in lineage.retained() {
         let place = place_in_order(&sharing);
         let labels = [share_label(*key, place), prepared_label(*key, place)];
@@ -263,7 +266,7 @@ fn open_key(
     Ok((held, share))
 }
 
-/// The sealed record of a label, if it is the one that a row was written with.
+/// Returns the sealed record of a label, which must match the digest in a row.
 fn sealed_as<'a>(
     contents: &'a Contents,
     label: &Label,

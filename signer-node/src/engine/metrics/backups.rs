@@ -1,6 +1,8 @@
-//! Which shares were backed up, and when: a file beside the store that `backup create` writes and the running node reads.
+//! Records which shares were backed up and when, in a file beside the store that `backup create`
+//! writes and the running node reads.
 //!
-//! It is a reminder and nothing is decided by it. What is lost or damaged of it counts as not backed up.
+//! The file is informational; no decision depends on it. A missing or damaged line counts as not
+//! backed up.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,10 +16,11 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::engine::state::keyring::known_key::place_of;
 
-/// Room for a line about each of far more keys than a node may have, in bytes.
+/// Maximum file size in bytes: enough for far more keys than a node may have.
 const MOST_BYTES: u64 = 4 << 20;
 
-/// By key: epoch and attempt of the share in its last backup, and when that was made, Unix milliseconds.
+/// By key: the epoch and attempt of the last backed-up share, and the backup time in Unix
+/// milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct BackupTimes(BTreeMap<[u8; 32], ((u32, u32), u64)>);
 
@@ -30,7 +33,7 @@ fn beside(store: &Path, ending: &str) -> PathBuf {
 impl BackupTimes {
     pub(super) fn read(store: &Path) -> Self {
         let mut bytes = Vec::new();
-        // Root reads it too: a link must not have it copy from another file, nor a pipe hold it.
+        // Root reads this file too: do not follow a link to another file, or block on a pipe.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(beside(store, ".backups"), flags, Mode::empty());
         let file = file.map(File::from).map_err(io::Error::from);
@@ -54,7 +57,8 @@ impl BackupTimes {
     }
 }
 
-/// Tells the node of this store that backups of its shares of these sharings were written at a time, Unix milliseconds.
+/// Records for the node of this store that its shares of these sharings were backed up at `at_ms`
+/// (Unix milliseconds).
 ///
 /// # Errors
 /// The folder of the store cannot be written.
@@ -67,11 +71,12 @@ pub fn note(store: &Path, sharings: &[PublicKeyPackage], at_ms: u64) -> io::Resu
         format!("{} {epoch} {attempt} {at_ms}\n", hex::encode(key))
     });
     let draft = beside(store, &format!(".backups.{}-{at_ms}", std::process::id()));
-    // A new file, so that root follows no link that the service's user has laid.
+    // Create a new file, so that root follows no link planted by the service user.
     let mut file = File::create_new(&draft)?;
     let written = file
         .write_all(lines.collect::<String>().as_bytes())
-        // Root may write it and the service's user must read it. The folder keeps others out.
+        // Root may write it, and the service user must read it. The folder's permissions exclude
+        // others.
         .and_then(|()| file.set_permissions(fs::Permissions::from_mode(0o644)))
         .and_then(|()| file.sync_all())
         .and_then(|()| fs::rename(&draft, beside(store, ".backups")));

@@ -11,12 +11,12 @@ use crate::failure::{Cause, Refusal};
 
 const SIGN_CALLS: Figure = Figure::counter(
     "sign_calls",
-    "Calls for a part of a signature or for a voucher, by this node's answer",
+    "Calls for a signature share or a reservation proof, by result",
 );
 
 const CALL_TIME: Figure = Figure::histogram(
     "call_duration_seconds",
-    "Time that this node takes for a call on the way to a signature",
+    "Duration of signing calls at this node",
 );
 
 const REFUSED_CERTIFICATES: Figure = Figure::counter(
@@ -24,7 +24,7 @@ const REFUSED_CERTIFICATES: Figure = Figure::counter(
     "Reshare certificates that this node refused as a fork or for lack of proofs of possession",
 );
 
-/// A call on the way to a signature.
+/// A call that is part of signing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TimedCall {
     Announce,
@@ -45,7 +45,7 @@ impl TimedCall {
         (Self::EcdsaFinish, "ecdsa_finish"),
     ];
 
-    /// The call of a frame, and that it begins now.
+    /// Returns the kind of a frame's call and its start time.
     pub(crate) fn begin(body: Option<&coordinator_frame::Body>) -> Option<(Self, Instant)> {
         use coordinator_frame::Body;
         let call = match body? {
@@ -60,7 +60,7 @@ impl TimedCall {
         Some((call, Instant::now()))
     }
 
-    /// Whether a coordinator makes it only for a request that it has allowed.
+    /// Returns whether a coordinator makes this call only for a request that it has authorised.
     const fn follows_authorization(self) -> bool {
         !matches!(self, Self::Announce | Self::Prepare)
     }
@@ -91,7 +91,7 @@ impl CertificateRefusal {
     }
 }
 
-/// What is kept for the figures alone.
+/// Counters and timings kept only for metrics.
 #[derive(Debug)]
 pub(crate) struct CallMetrics {
     timings: BTreeMap<TimedCall, Timings>,

@@ -1,11 +1,12 @@
-//! The last place to write down that a pair has failed: a small file beside the store, laid out in full while there was room, so that
-//! it can be overwritten where it is when the disk takes no more.
+//! The fallback record of failed pairs: a small preallocated file beside the store, which can be
+//! overwritten in place when the disk is full.
 //!
-//! It speaks only of failures that the log of pairs could not take. The next start reads it before anything else is done with a peer,
-//! and a failure that has reached the log is taken out again.
+//! It holds only failures that could not be written to the pair log. The next start reads it before
+//! any contact with a peer, and a failure is cleared once it is in the log.
 //!
 //! ```text
-//! 32 slots of 128 bytes, by the peer's number: peer 32 | u32 generation | u64 at | session 32 | zeros; all zeros if there is nothing
+//! 32 slots of 128 bytes, by the peer's number:
+//! peer 32 | u32 generation | u64 at | session 32 | zeros; all zeros if the slot is empty
 //! ```
 
 use std::fs::File;
@@ -19,26 +20,26 @@ use super::record::PairFailure;
 use super::table::{PairTable, poison_in_memory};
 use crate::codec::{Malformed, Reader, Writer};
 
-/// A slot lies within one sector, so that it is written whole or not at all.
+/// Slot size. A slot lies within one sector, so it is written atomically.
 const SLOT: usize = 128;
 
 const ZEROS: [u8; SLOT] = [0; SLOT];
 
-/// What is known of a failure that only this file could take.
+/// The reason given for a failure that was recorded only in this file.
 const WHY: &str = "a check failed while the disk was full";
 
-/// The file; nothing where it could not be made.
+/// The path of the failure file, which is missing if it could not be created.
 #[derive(Clone, Debug)]
 pub(crate) struct FailureFile(PathBuf);
 
 impl FailureFile {
-    /// The file beside a store, laid out if it is not there.
+    /// Returns the file beside a store, preallocating it if needed.
     pub(crate) fn beside(store: &Path) -> Self {
         let mut path = store.as_os_str().to_owned();
         path.push(".stops");
         let stops = Self(path.into());
         if let Err(error) = stops.lay_out() {
-            tracing::error!(%error, path = %stops.0.display(), "alert: there is no room to note a failed check if the disk fills up");
+            tracing::error!(%error, path = %stops.0.display(), "alert: failed to preallocate the file that records failed checks when the disk is full");
         }
         stops
     }
@@ -51,13 +52,13 @@ impl FailureFile {
             return Ok(());
         }
         file.seek(SeekFrom::End(0))?;
-        // Written, not only made longer: a hole would need room later.
+        // Write zeros instead of extending the file: a hole would need disk space later.
         file.write_all(&vec![0; whole.saturating_sub(length)])?;
         file.sync_all()?;
         quorate_proto::settings::sync_folder_of(&self.0)
     }
 
-    /// Notes a failure. The peer's number says where.
+    /// Records a failure in the slot of the peer's number.
     pub(crate) fn note(&self, number: PartyIndex, poison: &PairFailure) -> io::Result<()> {
         let mut slot = Writer::new()
             .fixed(poison.peer.as_bytes())
@@ -69,10 +70,10 @@ impl FailureFile {
         self.write(number, &slot)
     }
 
-    /// Takes a failure out that is in the log of pairs.
+    /// Clears a failure that is now in the pair log.
     pub(crate) fn clear(&self, number: PartyIndex) {
         if let Err(error) = self.write(number, &ZEROS) {
-            tracing::warn!(%error, path = %self.0.display(), "a note of a failed check was not taken out");
+            tracing::warn!(%error, path = %self.0.display(), "failed to clear an entry in the file of failed checks");
         }
     }
 
@@ -93,19 +94,20 @@ impl FailureFile {
         Ok(bytes)
     }
 
-    /// Brings back what only this file could take. It stands in memory at once; the changes that make it last are for the first tick.
+    /// Restores the failures recorded only in this file. They apply in memory at once, and the
+    /// first tick persists them.
     pub(crate) fn restore(&self, roster: &Roster, pairs: &mut PairTable) {
         let bytes = match self.read() {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return,
             Err(error) => {
-                tracing::error!(%error, path = %self.0.display(), "alert: the notes of failed checks cannot be read");
+                tracing::error!(%error, path = %self.0.display(), "alert: failed to read the file of failed checks");
                 return;
             }
         };
         for slot in bytes.chunks(SLOT).filter(|slot| **slot != ZEROS) {
             let Ok(poison) = decode(slot) else {
-                tracing::error!(path = %self.0.display(), "alert: a note of a failed check does not read");
+                tracing::error!(path = %self.0.display(), "alert: malformed entry in the file of failed checks");
                 continue;
             };
             let Some(number) = roster.index(&poison.peer) else {
@@ -173,13 +175,13 @@ mod tests {
             let pairs = start();
             assert_eq!((strikes(&pairs), pairs.unwritten.len()), (Some(1), 1));
         }
-        // In the log as well: it counts once, and is taken out here.
+        // A failure that is also in the log counts once, and is cleared here.
         let mut pairs = PairTable::default();
         pairs.follow(&PairLogRecord::Poisoned(poison.clone()));
         FailureFile::beside(&store).restore(&committee.roster, &mut pairs);
         assert_eq!((strikes(&pairs), pairs.unwritten.len()), (Some(1), 0));
         assert_eq!(strikes(&start()), None);
-        // Whatever else is in it stops nothing.
+        // Malformed contents block nothing.
         std::fs::write(store.with_extension("db.stops"), [1; 300]).unwrap();
         assert_eq!(strikes(&start()), None);
     }

@@ -29,7 +29,7 @@ pub(crate) fn restore_pairs(
     Ok((pairs, failure_file))
 }
 
-/// The pairs as the log has them, with the newest active setup of each opened.
+/// Loads the pairs from the log, and unseals the newest active setup of each.
 fn load_pairs(contents: &Contents, vault: &Vault) -> Result<PairTable, StoreError> {
     let mut pairs = PairTable::default();
     let rows = contents.rows(Table::Pairs);

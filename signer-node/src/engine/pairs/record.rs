@@ -1,39 +1,41 @@
-//! What the log of pairs says.
+//! Rows of the pair log.
 
 use quorate_core::id::NodeId;
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::seal::{Kind, Label};
 
-/// A failed check: why this node never uses its setups with a peer again.
+/// A failed check, after which this node never uses its setups with that peer again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PairFailure {
     pub(crate) peer: NodeId,
     pub(crate) generation: u32,
-    /// What failed, in words.
+    /// A description of the failure.
     pub(crate) why: String,
     /// The session in which it failed.
     pub(crate) session: [u8; 32],
-    /// When it was noticed, unix milliseconds.
+    /// The time of detection, in Unix milliseconds.
     pub(crate) at_ms: u64,
-    /// Whether this is on disk. Until then nobody is told; the pair is stopped all the same. Not part of the row.
+    /// Set once the failure is durable. Until then it is not reported, but the pair is already
+    /// stopped. Not part of the row.
     pub(crate) stored: bool,
 }
 
-/// A row of the log of pairs.
+/// A row of the pair log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PairLogRecord {
     /// A setup was stored together with a share that has no certificate yet.
     Prepared { peer: NodeId, generation: u32, name: [u8; 32], request: [u8; 32], attempt: u32 },
-    /// The certificate is there. The digest ties the row to the sealed record that was written with it.
+    /// The certificate arrived. The digest binds the row to the sealed record written with it.
     Active { peer: NodeId, generation: u32, name: [u8; 32], sealed: [u8; 32] },
-    /// The peer holds another setup than this node, perhaps after one of the two was restored: another one is needed.
+    /// The peer holds a different setup, perhaps after one of the nodes was restored. A new one is
+    /// needed.
     Rekeying { peer: NodeId, generation: u32 },
     /// A check failed.
     Poisoned(PairFailure),
 }
 
-/// The place of a setup's sealed record.
+/// The storage label of a setup's sealed record.
 pub(super) const fn pair_label(peer: &NodeId, generation: u32) -> Label {
     Label::new(Kind::Pair, *peer.as_bytes(), generation, 0)
 }

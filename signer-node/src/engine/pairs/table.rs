@@ -12,27 +12,28 @@ use super::record::{PairFailure, PairLogRecord, pair_label};
 use crate::engine::identity::NodeIdentity;
 use crate::store::{Change, Table};
 
-/// What this node has with one peer.
+/// The state of the pair with one peer.
 #[derive(Default)]
 struct PairEntry {
     /// The highest generation that was ever stored, prepared ones included.
     last: u32,
     live: Option<Arc<PairRecord>>,
-    /// The generation that the peer holds another setup for.
+    /// The generation for which the peer holds a different setup.
     rekeying: Option<u32>,
     poison: Option<PairFailure>,
     strikes: u32,
-    /// The next session makes another setup, whatever is live: the peer would not go on with that one. In memory only.
+    /// Set if the next session must create a new setup because the peer would not reuse the live
+    /// one. Not stored.
     needs_renewal: bool,
 }
 
 impl PairEntry {
-    /// Whether a failure forbids a setup of this generation.
+    /// Returns whether a failure forbids a setup of this generation.
     fn bans(&self, generation: u32) -> bool {
         self.poison.as_ref().is_some_and(|poison| generation <= poison.generation)
     }
 
-    /// A setup of this generation leaves behind what was wrong with lower ones.
+    /// Clears the problems of setups below this generation.
     fn supersede(&mut self, generation: u32) {
         self.needs_renewal = false;
         if self.rekeying.is_some_and(|old| old < generation) {
@@ -44,16 +45,16 @@ impl PairEntry {
     }
 }
 
-/// What this node has with all peers.
+/// The state of the pairs with all peers.
 #[derive(Default)]
 pub(crate) struct PairTable {
     peers: BTreeMap<NodeId, PairEntry>,
-    /// Changes that the disk has not taken: they stand in memory, and are tried again with every tick.
+    /// Changes whose write failed. They apply in memory, and are retried at every tick.
     pub(in crate::engine::pairs) unwritten: Vec<Vec<Change>>,
 }
 
 impl PairTable {
-    /// Follows a row of the log, but for the sealed record of an active setup.
+    /// Applies a log row, without loading the sealed record of an active setup.
     pub(crate) fn follow(&mut self, record: &PairLogRecord) {
         let (PairLogRecord::Prepared { peer, generation, .. }
         | PairLogRecord::Active { peer, generation, .. }
@@ -76,7 +77,7 @@ impl PairTable {
         }
     }
 
-    /// Whether a setup of this generation could be in use.
+    /// Returns whether a setup of this generation is usable.
     pub(crate) fn wants(&self, peer: &NodeId, generation: u32) -> bool {
         self.peers.get(peer).is_none_or(|state| {
             let newer = state.live.as_ref().is_none_or(|live| live.generation() < generation);
@@ -86,7 +87,7 @@ impl PairTable {
         })
     }
 
-    /// Takes a setup into use, unless a newer one is or the pair is poisoned.
+    /// Makes a setup live, unless a newer one is live or the pair is poisoned.
     pub(crate) fn install(&mut self, record: PairRecord) {
         if self.wants(&record.peer(), record.generation()) {
             let state = self.peers.entry(record.peer()).or_default();
@@ -101,18 +102,18 @@ impl PairTable {
         self.peers.get(peer)?.live.as_ref()
     }
 
-    /// Whether exactly these setups are live.
+    /// Returns whether exactly these setups are live.
     pub(crate) fn are_live(&self, names: &BTreeMap<NodeId, PairId>) -> bool {
         names.iter().all(|(peer, name)| self.live(peer).is_some_and(|live| live.name() == *name))
     }
 
-    /// The failure that stands against a peer, and how many there were in all.
+    /// Returns a peer's current failure and its total failure count.
     pub(crate) fn poison_of(&self, peer: &NodeId) -> Option<(&PairFailure, u32)> {
         let state = self.peers.get(peer)?;
         Some((state.poison.as_ref()?, state.strikes))
     }
 
-    /// Whether this failure is in the log, or was left behind by a newer setup.
+    /// Returns whether this failure is in the log, or was superseded by a newer setup.
     pub(super) fn knows_failure(&self, poison: &PairFailure) -> bool {
         self.peers.get(&poison.peer).is_some_and(|state| {
             let same = |known: &PairFailure| known.session == poison.session;
@@ -121,13 +122,13 @@ impl PairTable {
         })
     }
 
-    /// How often each peer has failed.
+    /// Returns each peer's failure count.
     pub(crate) fn strikes(&self) -> BTreeMap<NodeId, u32> {
         let strikes = self.peers.iter();
         strikes.map(|(peer, state)| (*peer, state.strikes)).collect()
     }
 
-    /// A failure of one of these peers since its failures were counted.
+    /// Returns a failure of one of these peers that occurred after the counts were taken.
     pub(crate) fn newly_poisoned(
         &self,
         mut peers: impl Iterator<Item = NodeId>,
@@ -145,8 +146,8 @@ impl PairTable {
         self.peers.get(peer).map_or(0, |state| state.last)
     }
 
-    /// The setup with a peer that another session may go on with: the live one, unless a newer one is prepared here or the two nodes
-    /// have just found that they would not both do so.
+    /// Returns the setup with a peer that another session may reuse: the live one, unless a newer
+    /// one is prepared here or the two nodes have just disagreed on reusing it.
     pub(crate) fn reusable(&self, peer: &NodeId) -> Option<&Arc<PairRecord>> {
         let state = self.peers.get(peer)?;
         let live = state.live.as_ref()?;
@@ -160,7 +161,7 @@ impl PairTable {
         }
     }
 
-    /// The failure that stands against a peer is on disk.
+    /// Marks a peer's current failure as durable.
     pub(crate) fn stored(&mut self, peer: &NodeId) {
         let state = self.peers.get_mut(peer);
         if let Some(poison) = state.and_then(|state| state.poison.as_mut()) {
@@ -168,7 +169,7 @@ impl PairTable {
         }
     }
 
-    /// The setups that a session is told to go on with, by their names.
+    /// Returns the ids of the setups that a session is told to reuse.
     pub(crate) fn names(statuses: &BTreeMap<NodeId, PairStatus>) -> BTreeMap<NodeId, PairId> {
         let live = |(peer, status): (&NodeId, &PairStatus)| {
             let live = status.live.as_ref()?;
@@ -177,7 +178,7 @@ impl PairTable {
         statuses.iter().filter_map(live).collect()
     }
 
-    /// What a key generation is told.
+    /// Returns the pair statuses for a key generation.
     pub(crate) fn statuses(&self) -> BTreeMap<NodeId, PairStatus> {
         let status = |(peer, state): (&NodeId, &PairEntry)| {
             let live = self.reusable(peer).cloned();
@@ -186,7 +187,7 @@ impl PairTable {
         self.peers.iter().map(status).collect()
     }
 
-    /// What the node's status says.
+    /// Returns the pair states for the node's status.
     pub(crate) fn states(&self, local: &NodeIdentity) -> Vec<PairState> {
         let state = |(peer, state): (&NodeId, &PairEntry)| {
             let (status, generation) = match (&state.poison, &state.live, state.rekeying) {
@@ -218,7 +219,7 @@ impl PairTable {
     }
 }
 
-/// A row for the log of pairs.
+/// Builds a row of the pair log.
 pub(crate) fn append_pair_record(record: &PairLogRecord) -> Change {
     Change::Append { table: Table::Pairs, key: record.key(), body: record.encode() }
 }
@@ -239,7 +240,7 @@ pub(crate) fn prepared_pair_records(
     pairs.iter().map(row).collect()
 }
 
-/// Poisons in memory; the changes that make it last.
+/// Poisons a pair in memory, and returns the changes that persist it.
 pub(super) fn poison_in_memory(
     pairs: &mut PairTable,
     poison: &PairFailure,

@@ -1,10 +1,11 @@
-//! The nested sessions to the other nodes: who dials, what order frames must have, what follows a break.
+//! The nested TLS sessions with other nodes: dialling, frame order and recovery.
 //!
-//! The node with the lower id dials. A break in the sequence, an error of TLS or a `reset` ends a session; the dialling
-//! side starts another at the next tick, and every running key generation says again what it has said.
+//! The node with the lower id dials. A sequence gap, a TLS error or a `reset` ends a session. The
+//! dialling side starts another at the next tick, and every running ceremony resends its messages.
 //!
-//! A session travels over one link to a coordinator, which relays it to the same node's link there. Where the other node is not connected
-//! the relay answers with a `reset`, and the next session is tried over another link.
+//! A session uses one link to a coordinator, which relays it to the peer's link. If the peer is not
+//! connected there, the coordinator answers with a `reset`, and the next session is tried over
+//! another link.
 
 use std::collections::BTreeMap;
 
@@ -20,27 +21,27 @@ use crate::seal::random;
 
 /// One live session.
 struct PeerSession {
-    /// The link that it travels over.
+    /// The link that it uses.
     link: u32,
     connection: [u8; 16],
     tunnel: Tunnel,
     sent: u64,
     received: u64,
-    /// What the peer speaks, as far as it has said.
+    /// The versions that the peer has announced so far.
     versions: Versions,
 }
 
-/// Over which link a peer is dialled.
+/// The choice of link for dialling a peer.
 #[derive(Clone, Copy)]
 enum Route {
-    /// It was heard over this one last.
+    /// Use this link, over which the peer was last heard.
     Over(u32),
-    /// It could not be reached over this one: the next in order.
+    /// Use the link after this one, over which the peer was unreachable.
     After(u32),
 }
 
 impl Route {
-    /// One of the links that are up, given in order.
+    /// Chooses one of the connected links, which are given in ascending order.
     fn choose(self, up: &[u32]) -> Option<u32> {
         let mut links = up.iter().copied();
         let wanted = match self {
@@ -65,18 +66,18 @@ pub(crate) struct TunnelFrame {
     pub(crate) frame: v1::Tunnel,
 }
 
-/// What came of a call.
+/// The result of receiving a frame.
 #[derive(Default)]
 pub(crate) struct ReceiveOutcome {
     /// Frames for coordinators.
     pub(crate) frames: Vec<TunnelFrame>,
-    /// Whole messages of the peer.
+    /// Complete messages from the peer.
     pub(crate) messages: Vec<Zeroizing<Vec<u8>>>,
-    /// A session began: whatever was said before must be said again.
+    /// Set if a session began, so earlier messages must be resent.
     pub(crate) began: bool,
 }
 
-/// All other nodes.
+/// The sessions with all other nodes.
 pub(crate) struct Tunnels {
     me: NodeId,
     identity: TunnelIdentity,
@@ -94,7 +95,8 @@ impl Tunnels {
         Self { me, identity, peers: peers.collect(), breaks: 0 }
     }
 
-    /// Forgets every session that travelled over a link: it is gone. The result asks the dialling peers without a session to start over.
+    /// Drops every session that used a closed link. The returned frames ask the dialling peers
+    /// without a session to redial.
     pub(crate) fn forget(&mut self, link: u32, up: &[u32]) -> Vec<TunnelFrame> {
         for peer in self.peers.values_mut() {
             peer.live.take_if(|live| live.link == link);
@@ -108,7 +110,7 @@ impl Tunnels {
         self.peers.values_mut().for_each(|peer| peer.live = None);
     }
 
-    /// How often a link has ended or begun.
+    /// Returns how often a link has opened or closed.
     pub(crate) const fn breaks(&self) -> u64 {
         self.breaks
     }
@@ -120,7 +122,8 @@ impl Tunnels {
         waiting.flat_map(|(node, _)| ask_to_dial(self.me, *node, up)).collect()
     }
 
-    /// Dials every peer that this node dials and has no session with. `up` are the links that are up, in order.
+    /// Dials every peer that this node dials and has no session with. `up` lists the connected
+    /// links in order.
     pub(crate) fn dial(&mut self, up: &[u32]) -> Vec<(NodeId, Vec<TunnelFrame>)> {
         let (me, identity) = (self.me, &self.identity);
         let idle = self.peers.iter_mut().filter(|(_, peer)| peer.dials && peer.live.is_none());
@@ -135,13 +138,14 @@ impl Tunnels {
         .collect()
     }
 
-    /// Sends a message, if there is a session; without one it will be said again when one begins. The side that cannot dial
-    /// asks the other one to: what it believes of the session may be out of date, and it may have nothing left to say.
+    /// Sends a message if there is a session; otherwise it is resent when one begins. Without a
+    /// session, the accepting side asks the peer to dial: the peer may think that the session is
+    /// still up, and may have nothing more to send.
     pub(crate) fn send(&mut self, to: &NodeId, message: &[u8], up: &[u32]) -> Vec<TunnelFrame> {
         self.send_all(to, &[message], up)
     }
 
-    /// As [`Self::send`], in as few pieces as the messages fit into.
+    /// Like [`Self::send`], packing the messages into as few frames as possible.
     pub(crate) fn send_all(
         &mut self,
         to: &NodeId,
@@ -166,18 +170,18 @@ impl Tunnels {
         }
     }
 
-    /// What a peer speaks in its session, if there is one.
+    /// Returns the versions that a peer supports, if there is a session.
     pub(crate) fn versions(&self, peer: &NodeId) -> Option<Versions> {
         let live = self.peers.get(peer)?.live.as_ref()?;
         Some(live.versions)
     }
 
-    /// The link that the session with a peer travels over.
+    /// Returns the link that the session with a peer uses.
     pub(crate) fn link_to(&self, peer: &NodeId) -> Option<u32> {
         Some(self.peers.get(peer)?.live.as_ref()?.link)
     }
 
-    /// Remembers that for as long as the session lasts.
+    /// Records a peer's versions for the duration of the session.
     pub(crate) fn note_versions(&mut self, peer: &NodeId, versions: Versions) {
         let live = self.peers.get_mut(peer).and_then(|peer| peer.live.as_mut());
         if let Some(live) = live {
@@ -185,7 +189,7 @@ impl Tunnels {
         }
     }
 
-    /// Takes a frame that the coordinator at the end of a link relayed. Frames by strangers or for others are dropped.
+    /// Handles a frame relayed over a link. Drops frames from unknown nodes or for other nodes.
     pub(crate) fn receive(
         &mut self,
         link: u32,
@@ -206,7 +210,8 @@ impl Tunnels {
         if frame.reset {
             if known || peer.dials && asks {
                 peer.live = None;
-                // Only the peer itself asks; any other reset may come from a relay that does not reach it.
+                // Only the peer itself requests a dial; any other reset may come from a relay that
+                // cannot reach it.
                 peer.route = if asks { Route::Over(link) } else { Route::After(link) };
             }
             return Some((from, ReceiveOutcome::default()));
@@ -279,7 +284,8 @@ impl PeerSession {
     }
 }
 
-/// Asks a peer that dials this node to do so, over every link: it is not known over which one it can be reached.
+/// Asks a peer to dial this node. The request goes over every link, because it is unknown which one
+/// reaches the peer.
 fn ask_to_dial(me: NodeId, to: NodeId, up: &[u32]) -> impl Iterator<Item = TunnelFrame> {
     up.iter().map(move |link| reset_frame(*link, me, to, [0; 16]))
 }
@@ -327,7 +333,7 @@ mod tests {
         if one.me < two.me { (one, two) } else { (two, one) }
     }
 
-    /// Carries frames to and fro until there are none; what each side heard.
+    /// Exchanges frames until none is left, and returns the messages that each side received.
     fn settle(
         dialler: &mut Tunnels,
         acceptor: &mut Tunnels,
@@ -350,7 +356,7 @@ mod tests {
         all.filter(|(node, _)| node == to).flat_map(|(_, frames)| frames).collect()
     }
 
-    /// What a relay says that does not reach the other node.
+    /// Returns the answer of a relay that cannot reach the other node.
     fn unreachable(outgoing: &TunnelFrame) -> v1::Tunnel {
         v1::Tunnel {
             from: outgoing.frame.to.clone(),
@@ -377,7 +383,7 @@ mod tests {
         assert!(hello.iter().all(|outgoing| outgoing.link == 2));
         assert_eq!(*settle(&mut dialler, &mut acceptor, hello)[0], b"one");
 
-        // A link that ends takes only its own sessions along.
+        // Closing a link ends only its own sessions.
         let from = dialler.me;
         let asks = |frames: Vec<TunnelFrame>| -> Vec<TunnelFrame> {
             let own = frames.into_iter();
@@ -386,7 +392,8 @@ mod tests {
         assert!(asks(acceptor.forget(0, &[1, 2])).is_empty());
         dialler.forget(1, &[2]);
         assert!(dial(&mut dialler, &to, &[2]).is_empty());
-        // The side that cannot dial asks over every link; the peer comes back over the one on which it was heard.
+        // The accepting side asks over every link; the peer dials over the one on which it received
+        // the request.
         let asked = asks(acceptor.forget(2, &[1, 3]));
         assert_eq!(asked.iter().map(|outgoing| outgoing.link).collect::<Vec<_>>(), [1, 3]);
         settle(&mut dialler, &mut acceptor, asked);

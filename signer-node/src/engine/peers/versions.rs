@@ -1,13 +1,13 @@
-//! What the messages of a session between two nodes begin with, and which version the two use in it.
+//! The message kinds and the version negotiation of a peer session.
 //!
-//! | first byte | what follows | read in |
+//! | first byte | contents | decoded in |
 //! |---|---|---|
 //! | 1 | a message of a ceremony | `ceremony_table/wire.rs` |
-//! | 2 | a message of a run of preprocessing | `pools/wire.rs` |
-//! | 3 | this start of the node, and its setup with the other | `pools/wire.rs` |
-//! | 4 | what people have decided | `governance/replication.rs` |
+//! | 2 | a preprocessing message | `pools/wire.rs` |
+//! | 3 | the node's boot id, and its setup with the peer | `pools/wire.rs` |
+//! | 4 | governance records | `governance/replication.rs` |
 //! | 5 | `u32be` lowest, `u32be` highest version that the node speaks | here |
-//! | 6 | a note by which a copy of a node is known, or its answer | `clone_detection/wire.rs` |
+//! | 6 | a liveness marker, or its answer | `clone_detection/wire.rs` |
 //!
 //! Another first byte is a message of a later build: it is dropped, and nothing follows from it. A byte never gets another meaning, and
 //! what follows 5 stays as it is, so that every build can read it.
@@ -16,10 +16,10 @@ use quorate_proto::versions::Versions;
 
 use crate::codec::{Malformed, Reader, Writer};
 
-/// First byte of what a node says of its versions.
+/// First byte of a version announcement.
 pub(crate) const VERSIONS: u8 = 5;
 
-/// Says which versions a node speaks.
+/// Encodes a node's supported versions.
 pub(crate) fn encode_versions(versions: Versions) -> Vec<u8> {
     Writer::new().u8(VERSIONS).u32(versions.lowest()).u32(versions.highest()).finish()
 }

@@ -1,4 +1,4 @@
-//! Which sets of signers have a pool, and who starts their runs.
+//! The signer sets that have a pool, and the nodes that start their runs.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::state::keyring::Keyring;
 use crate::failure::Refusal;
 
-/// More sets than this are served on demand only.
+/// Maximum number of sets that are filled in advance. With more, pools are filled only on demand.
 const MAX_SETS: usize = 64;
 
-/// Whether this node starts the runs of a set: the lowest index does.
+/// Returns whether this node starts the runs of a set, which the lowest index does.
 pub(super) fn leads(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> bool {
     leader(local, signers) == Some(local.node)
 }
@@ -21,10 +21,10 @@ pub(super) fn leader(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> Option
     by_index.find(|(_, node)| signers.contains(node)).map(|(_, node)| node)
 }
 
-/// The nodes of a key and how many of them sign.
+/// The members of a key, and its threshold.
 pub(crate) type Committee = (BTreeSet<NodeId>, usize);
 
-/// Every set of signers of a committee with this node; none if there are too many.
+/// Returns every signer set of a committee that includes this node; none if there are too many.
 pub(crate) fn signer_sets(
     local: &NodeIdentity,
     (committee, size): &Committee,
@@ -68,12 +68,12 @@ pub(crate) fn committees(keyring: &Keyring) -> BTreeSet<Committee> {
         .collect()
 }
 
-/// Whether a set of nodes signs for one of the committees.
+/// Returns whether a set of nodes is a signer set of one of the committees.
 pub(crate) fn is_quorum(committees: &BTreeSet<Committee>, signers: &BTreeSet<NodeId>) -> bool {
     committees.iter().any(|(nodes, size)| signers.len() == *size && signers.is_subset(nodes))
 }
 
-/// The node ids of a call's list of indices: ascending, this node among them, and as many as a key here has as threshold.
+/// Converts a call's signer indices to node ids. They must be ascending and include this node.
 pub(crate) fn signer_set(
     local: &NodeIdentity,
     indices: &[u32],
@@ -87,5 +87,5 @@ pub(crate) fn signer_set(
     };
     let set: Option<BTreeSet<NodeId>> = indices.iter().map(node).collect();
     set.filter(|set| set.contains(&local.node))
-        .ok_or_else(|| Refusal::malformed("the signers must be nodes, this one among them"))
+        .ok_or_else(|| Refusal::malformed("the signers must be cluster nodes and include this node"))
 }

@@ -17,46 +17,48 @@ use super::wire::{Greeting, RunMessage, signer_mask, signers_of_mask};
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 
-/// Runs under way at one time that this node has started.
+/// Maximum number of concurrent runs started by this node.
 const OWN_RUNS: usize = 4;
 
-/// How many of them may be for one set. Runs side by side share their waits for the disk.
+/// Maximum number of those for one set. Concurrent runs share their disk waits.
 const RUNS_PER_SET: usize = 2;
 
-/// Runs under way at one time, whoever started them.
+/// Maximum number of concurrent runs in total.
 const MAX_RUNS: usize = 64;
 
-/// How many of them one other node may have started. It has [`OWN_RUNS`] at a time, and some that it has given up may still wait here.
+/// Maximum number of concurrent runs started by one other node. It has [`OWN_RUNS`] at a time, and
+/// runs that it abandoned may still be waiting here.
 const RUNS_PER_LEADER: usize = 4 * OWN_RUNS;
 
-/// Messages of one node for runs that have not started here yet.
+/// Maximum number of buffered messages per peer for runs that have not started here.
 const MAX_EARLY: usize = 16;
 
-/// An entry that was not used for so long, in milliseconds, is made anew: its peers may have lost theirs.
+/// Age in milliseconds at which an unused entry is replaced, because peers may have lost theirs.
 const MAX_AGE_MS: u64 = 900_000;
 
-/// How long an opened signature may wait for its second round, in milliseconds.
+/// Maximum time that an opened signature waits for its second round, in milliseconds.
 const OPENED_MS: u64 = 60_000;
 
-/// Opened signatures that wait at one time.
+/// Maximum number of opened signatures.
 const MAX_OPENED: usize = 1_024;
 
-/// How long an answered signature can be explained, in milliseconds.
+/// Time for which an answered signature can be explained, in milliseconds.
 const ANSWERED_MS: u64 = 60_000;
 
-/// Answered signatures that can be explained at one time.
+/// Maximum number of answered signatures kept for explanation.
 const MAX_ANSWERED: usize = 1_024;
 
-/// Explanations given within [`EXPLAIN_MS`]: whoever has a liar at his command learns group elements of that many spent sessions.
+/// Maximum number of explanations within [`EXPLAIN_MS`]. An attacker who controls a signer learns
+/// group elements of that many spent sessions.
 const MAX_EXPLAINED: usize = 16;
 
-/// Over how long explanations are counted, in milliseconds.
+/// The window in which explanations are counted, in milliseconds.
 const EXPLAIN_MS: u64 = 3_600_000;
 
-/// How often a node is greeted again that another setup is in use at.
+/// Interval between repeated greetings to a peer that uses a different setup.
 const GREETING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An entry and when it was made.
+/// An entry and its creation time.
 struct PooledEntry {
     entry: PoolEntry,
     at_ms: u64,
@@ -66,31 +68,31 @@ struct PooledEntry {
 #[derive(Default)]
 struct Pool {
     entries: BTreeMap<SessionId, PooledEntry>,
-    /// How many a coordinator wants there to be, for the moment.
+    /// The size that a coordinator has temporarily requested.
     wanted: usize,
     /// The number of the last run that this node has started for the set.
     turn: u64,
 }
 
-/// A run under way.
+/// A preprocessing run in progress.
 struct Run {
     signers: BTreeSet<NodeId>,
     own: bool,
     inbox: mpsc::Sender<Inbound>,
-    /// Everything said so far, to be said again when a session between nodes had to be replaced.
+    /// All messages sent so far, resent when a peer session is replaced.
     sent: Vec<Outbound>,
 }
 
 /// A signature between its two online rounds.
 pub(crate) struct OpenedSignature {
     pub(crate) opened: Opened,
-    /// The verdict: looked at again before the second message leaves.
+    /// The policy's verdict, rechecked before the second message is released.
     pub(crate) approved: Box<Approved>,
     /// The share it was opened with.
     pub(crate) key: Arc<ActiveShare>,
     pub(crate) pairs: BTreeMap<NodeId, PairId>,
     pub(crate) since_ms: u64,
-    /// How often all nonces had been dropped when its entry was taken.
+    /// The nonce reset count when its entry was taken.
     pub(crate) losses: u64,
 }
 
@@ -101,7 +103,7 @@ struct AnsweredSignature {
     since_ms: u64,
 }
 
-/// Everything about ECDSA that is in memory only.
+/// All ECDSA state that is kept only in memory.
 #[derive(Default)]
 pub(crate) struct PoolTable {
     pools: BTreeMap<BTreeSet<NodeId>, Pool>,
@@ -109,22 +111,24 @@ pub(crate) struct PoolTable {
     early: VecDeque<(NodeId, RunMessage)>,
     opened: BTreeMap<SessionId, OpenedSignature>,
     answered: BTreeMap<SessionId, AnsweredSignature>,
-    /// When the last explanations were given, on the boot clock.
+    /// Boot-clock times of the latest explanations.
     explained: VecDeque<u64>,
-    /// What every peer has said of itself last.
+    /// The latest greeting of each peer.
     greetings: BTreeMap<NodeId, Greeting>,
-    /// When this node last greeted a peer that it does not agree with.
+    /// The time at which this node last greeted each peer that uses a different setup.
     greeted_at: BTreeMap<NodeId, Instant>,
     /// Sets whose list of entries has changed since it was last announced.
     changed: BTreeSet<BTreeSet<NodeId>>,
-    /// How many runs this node has started.
+    /// The number of runs that this node has started.
     turns: u64,
-    /// An entry was made or taken, so that another run may be due. A run that fails does not say so: the next one waits for a tick.
+    /// Notified when an entry is created or taken, so that another run may be due. A failed run
+    /// does not notify; the next one waits for a tick.
     moved: Arc<Notify>,
 }
 
 impl PoolTable {
-    /// Drops what would only take up room after a peer has dropped its nonces. Runs that the peer has started may be new ones.
+    /// Drops the state that is useless after a peer has dropped its nonces. Runs that the peer
+    /// started are kept, because they may be new.
     pub(crate) fn forget_entries_with(&mut self, peer: &NodeId) {
         for (set, pool) in &mut self.pools {
             if set.contains(peer) && !pool.entries.is_empty() {
@@ -153,12 +157,13 @@ impl PoolTable {
         self.answered.clear();
     }
 
-    /// Drops every signature by a key that waits for its second round: the share it was opened with is worthless.
+    /// Drops every opened signature of a key, because the share that opened it is obsolete.
     pub(crate) fn forget_key(&mut self, key: &[u8; 32]) {
         self.opened.retain(|_, waiting| waiting.key.share.public().key_id().as_bytes() != key);
     }
 
-    /// Notes which start of a peer speaks, and says whether this is the first word of it. Entries of an earlier one are dead.
+    /// Records a peer's greeting, and returns whether it is the first with this boot id. Entries
+    /// from an earlier start of the peer are dropped.
     pub(crate) fn greet(&mut self, peer: NodeId, greeting: Greeting) -> bool {
         let before = self.greetings.insert(peer, greeting);
         let first = before.is_none_or(|before| before.boot != greeting.boot);
@@ -168,12 +173,12 @@ impl PoolTable {
         first
     }
 
-    /// What a peer has said of itself last.
+    /// Returns a peer's latest greeting.
     pub(crate) fn greeting(&self, peer: &NodeId) -> Option<&Greeting> {
         self.greetings.get(peer)
     }
 
-    /// Whether it is time to greet a peer again that this node does not agree with.
+    /// Returns whether another greeting is due to a peer that uses a different setup.
     pub(crate) fn should_greet_again(&mut self, peer: NodeId) -> bool {
         let due = self.greeted_at.get(&peer).is_none_or(|last| last.elapsed() >= GREETING_INTERVAL);
         if due {
@@ -195,14 +200,16 @@ impl PoolTable {
         self.runs.values().filter(|run| run.signers == *signers).count()
     }
 
-    /// Whether a run of the node that `leads` certain sets can be joined. One that ends none of its runs must not keep the others' out.
+    /// Returns whether there is capacity to join a run of the node that `leads` certain sets. A
+    /// node that never finishes its runs must not crowd out the others.
     fn has_room(&self, leads: impl Fn(&BTreeSet<NodeId>) -> bool) -> bool {
         let its = self.runs.values().filter(|run| leads(&run.signers));
         self.runs.len() < MAX_RUNS && its.count() < RUNS_PER_LEADER
     }
 
-    /// Leaves as many sets as there is room for. Runs with a node that is gone last until they time out: a set of which none is under way comes
-    /// first, and then the one whose turn was longest ago, so that these runs never take all the room.
+    /// Truncates `due` to the available capacity. Runs with an unreachable node last until they
+    /// time out. To keep them from using all capacity, sets without a run come first, then those
+    /// that have waited longest.
     fn select_runs(&mut self, due: &mut Vec<BTreeSet<NodeId>>, room: usize) {
         due.retain(|signers| self.running(signers) < RUNS_PER_SET);
         due.sort_by_cached_key(|signers| {
@@ -225,13 +232,13 @@ impl PoolTable {
         self.moved.notify_one();
     }
 
-    /// The set and the pair setups of an entry.
+    /// Returns an entry without taking it, to read its signers and pair setups.
     pub(crate) fn entry(&self, name: &SessionId) -> Option<&PoolEntry> {
         let mut pools = self.pools.values();
         pools.find_map(|pool| pool.entries.get(name).map(|kept| &kept.entry))
     }
 
-    /// Takes an entry; it is gone from here whatever follows.
+    /// Removes and returns an entry. It is never put back.
     pub(crate) fn take(&mut self, name: &SessionId) -> Option<PoolEntry> {
         let mut pools = self.pools.iter_mut();
         let (set, kept) =
@@ -247,7 +254,7 @@ impl PoolTable {
         self.opened.insert(name, waiting);
     }
 
-    /// Keeps what a response can be explained with, should the signature not verify.
+    /// Keeps the data needed to explain a response if the signature fails to verify.
     pub(crate) fn keep_answered(
         &mut self,
         name: SessionId,
@@ -260,7 +267,8 @@ impl PoolTable {
         self.answered.insert(name, answered);
     }
 
-    /// Takes what a response can be explained with; it is gone from here whatever follows. The setups that it depends on come with it.
+    /// Removes and returns the data needed to explain a response, with the setups that it depends
+    /// on. It is never put back.
     pub(crate) fn take_answered(
         &mut self,
         name: &SessionId,
@@ -269,7 +277,7 @@ impl PoolTable {
         Some((answered.responded, answered.pairs))
     }
 
-    /// Whether one more explanation may be given now; if so, it is counted.
+    /// Returns whether another explanation is allowed now, and counts it if so.
     pub(crate) fn may_explain(&mut self, now_ms: u64) -> bool {
         self.explained.retain(|at_ms| now_ms.saturating_sub(*at_ms) < EXPLAIN_MS);
         let may = self.explained.len() < MAX_EXPLAINED;
@@ -279,12 +287,12 @@ impl PoolTable {
         may
     }
 
-    /// Takes a signature that waits for its second round; it is gone from here whatever follows.
+    /// Removes and returns a signature that awaits its second round. It is never put back.
     pub(crate) fn take_opened(&mut self, name: &SessionId) -> Option<OpenedSignature> {
         self.opened.remove(name)
     }
 
-    /// Drops what is too old.
+    /// Drops expired entries and signatures.
     pub(crate) fn age(&mut self, now_ms: u64) {
         for (set, pool) in &mut self.pools {
             let before = pool.entries.len();
@@ -306,7 +314,7 @@ impl PoolTable {
         }
     }
 
-    /// Says again everything that runs have said to a node.
+    /// Returns every message that the current runs have sent to a node.
     pub(crate) fn messages_sent_to(&self, local: &NodeIdentity, node: &NodeId) -> Vec<Vec<u8>> {
         let mut messages = Vec::new();
         for (pool, run) in &self.runs {
@@ -411,7 +419,7 @@ impl PoolTable {
         held.collect()
     }
 
-    /// Whether a run that another node has started is one to join now.
+    /// Returns whether this node should join another node's run now.
     fn may_join(
         &self,
         local: &NodeIdentity,
@@ -441,7 +449,7 @@ impl PoolTable {
         if let Some(run) = self.runs.get(&message.pool) {
             let inbound = Inbound { from, bytes: message.envelope };
             if run.signers == *signers && run.inbox.try_send(inbound).is_err() {
-                tracing::warn!(peer = %from, "too many messages wait for a run");
+                tracing::warn!(peer = %from, "preprocessing message queue is full");
             }
             return None;
         }
@@ -490,7 +498,7 @@ impl PoolTable {
     }
 }
 
-/// Lets the oldest go if there are as many as there may be.
+/// Evicts the oldest item if the map is full.
 fn make_room<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
     if held.len() >= most {
         let oldest = held.iter().min_by_key(|(_, item)| since_ms(item));

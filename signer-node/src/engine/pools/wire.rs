@@ -1,8 +1,8 @@
-//! What nodes say to each other about pools, inside their sessions.
+//! Encoding of pool messages in a peer session.
 //!
 //! ```text
-//! 2 | pool id 32 | set of signers 4 (bit i: index i + 1) | envelope     a message of a run
-//! 3 | boot id 16 | name 32 | u32be last generation                       this start of the node, and its setup with the other
+//! 2 | pool id 32 | set of signers 4 (bit i: index i + 1) | envelope     a preprocessing message
+//! 3 | boot id 16 | setup id 32 | u32be last generation                  a greeting
 //! ```
 
 use std::collections::BTreeSet;
@@ -12,13 +12,13 @@ use quorate_core::roster::Roster;
 
 use crate::codec::{Malformed, Reader, Writer};
 
-/// First byte of a message of a run.
+/// First byte of a preprocessing message.
 pub(crate) const RUN: u8 = 2;
 
 /// First byte of a greeting.
 pub(crate) const BOOT: u8 = 3;
 
-/// A message of a run of preprocessing.
+/// A message of a preprocessing run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RunMessage {
     pub(crate) pool: [u8; 32],
@@ -46,12 +46,12 @@ impl RunMessage {
     }
 }
 
-/// What a node says when a session begins, and whenever its setup with the other has changed.
+/// A message sent when a session begins, and whenever the sender's setup with the peer changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    /// This start of the node.
+    /// The sender's boot id.
     pub(crate) boot: [u8; 16],
-    /// The name of its live setup with the other; zeros if there is none.
+    /// The id of its live setup with the peer; zeros if there is none.
     pub(crate) name: [u8; 32],
     /// The highest generation that it has ever stored, live or not.
     pub(crate) last: u32,
@@ -73,7 +73,7 @@ impl Greeting {
     }
 }
 
-/// A set of signers as bits.
+/// Encodes a signer set as a bit mask.
 pub(crate) fn signer_mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
     let bits = signers.iter().filter_map(|node| roster.index(node));
     bits.fold(0, |mask, index| {
@@ -81,7 +81,7 @@ pub(crate) fn signer_mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
     })
 }
 
-/// The set of signers of some bits, if all of them are nodes.
+/// Decodes a bit mask into a signer set; `None` if a bit is not a node's.
 pub(crate) fn signers_of_mask(roster: &Roster, mask: u32) -> Option<BTreeSet<NodeId>> {
     let set: BTreeSet<NodeId> = roster
         .by_index()

@@ -17,7 +17,8 @@ use crate::engine::state::limits::ledger::check::LimitRole;
 use crate::failure::Refusal;
 
 impl LockedState {
-    /// Decides about a request from this node's own state and what the call shows, as a signer. The same for every kind of signature.
+    /// Authorises a request for this node as a signer, from its own state and the call's evidence.
+    /// Used for every signature scheme.
     pub(crate) fn authorize_signer(
         &mut self,
         evidence: &SigningEvidence<'_>,
@@ -48,12 +49,12 @@ impl LockedState {
         self.at_current_time(|state, now, peer_times| state.authorize(candidate, now, peer_times))
     }
 
-    /// Looks again, after the wait for the disk, at what may have turned against a verdict in the meantime: an order to stop that
-    /// was answered during the wait is not followed by a share.
+    /// Rechecks an authorization after the disk write, so that no share is released after a freeze
+    /// that was acknowledged during the wait.
     ///
     /// # Errors
-    /// `Frozen`, `Denied` for a request that has expired, `Stale` if another policy is in force, another sharing is active or all nonces were
-    /// dropped more often than `losses` says. The debit stays.
+    /// `Frozen`; `Denied` if the request has expired; `Stale` if another policy is in force,
+    /// another sharing is active, or the nonce reset count exceeds `losses`. The debit stays.
     pub(crate) fn still_allowed(
         &mut self,
         approved: &Approved,

@@ -266,7 +266,7 @@ impl EcdsaSigner {
         Ok(waiting)
     }
 
-    /// Why a pool entry is not there.
+    /// Returns the refusal for a missing pool entry, which may be spent or unknown.
     fn missing_entry(&self, name: &SessionId) -> Refusal {
         match self.state.store().lookup(Table::Entries, name.as_bytes()) {
             Ok(None) => Refusal::stale("this node has no such entry"),
@@ -278,5 +278,5 @@ impl EcdsaSigner {
 
 fn entry_already_spent() -> Refusal {
     let message = "this entry was spent before";
-    Refusal::new(FailureCode::Replayed, message, "take another entry")
+    Refusal::new(FailureCode::Replayed, message, "use another entry")
 }

@@ -1,4 +1,5 @@
-//! One signature share: everything is judged again here, written down, and only then released.
+//! FROST signature shares. Each request is evaluated again here and recorded before its share is
+//! released.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,10 +27,10 @@ use crate::failure::Refusal;
 use crate::release::{package_digest, release_share, task_of};
 use crate::store::Pending;
 
-/// The most commitments in one answer, so that it stays below the limit of its frame.
+/// Maximum number of commitments in one answer, to stay within the frame size limit.
 const MAX_COUNT: usize = 256;
 
-/// A share that is decided, debited and on its way to the disk.
+/// An authorised and debited share whose rows are being written to disk.
 struct PendingShare {
     approved: Box<Approved>,
     audit_context: AuditContext,
@@ -40,7 +41,7 @@ struct PendingShare {
     task: u32,
     pending: Pending,
     confirmation: PendingConfirmation,
-    /// The nonce reset count when the entry was spent.
+    /// The nonce reset count when the nonces were spent.
     losses: u64,
 }
 
@@ -206,7 +207,7 @@ impl FrostSigner {
         }
         let task = task_of(approved, task)?;
         if public.purpose().needs_pairs() {
-            return Err(Refusal::denied("such a signature is not made by this call"));
+            return Err(Refusal::denied("this call does not support the requested signature scheme"));
         }
         let tweak = match task.tweak {
             transaction::Tweak::None => Tweak::None,
@@ -224,7 +225,8 @@ impl FrostSigner {
         })
     }
 
-    /// [`ActiveShare::commitments`], from coins that a copy of this memory does not draw once it has seen a sign of being one.
+    /// Calls [`ActiveShare::commitments`] with hedged randomness, which differs in a clone that has
+    /// detected a resume.
     fn commitments(
         &self,
         key: &ActiveShare,

@@ -70,7 +70,7 @@ impl Preprocessor {
             let aged = reading.map(|reading| self.pools.lock().age(reading.boot_ms));
             aged.is_ok() && state.keyring.has_shares()
         };
-        // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
+        // All nonces need peer sessions, because clone detection runs over them.
         if needs_sessions {
             self.dialer.redial();
         }
@@ -93,12 +93,13 @@ impl Preprocessor {
         usize::try_from(self.limits.pool_entries).unwrap_or(usize::MAX)
     }
 
-    /// The most entries of one set, however many are asked for.
+    /// The maximum number of entries of one set, however many are requested.
     fn most_entries(&self) -> usize {
         self.target().saturating_mul(4).max(64)
     }
 
-    /// As [`Self::fill_pools`], but dials nobody and drops nothing, so that it can follow every entry.
+    /// Like [`Self::fill_pools`], without dialling or dropping, so that it is cheap enough to run
+    /// after every entry.
     pub(crate) fn refill_pools(self: &Arc<Self>) {
         let (committees, reading) = {
             let mut state = self.state.lock();
@@ -132,7 +133,8 @@ impl Preprocessor {
         self.pools.announce();
     }
 
-    /// The signers that have another setup with this node than it has with them, or have not said.
+    /// Returns the signers whose setup with this node differs from this node's, or is not announced
+    /// yet.
     fn mismatched_peers(
         &self,
         pairs: &PairTable,
@@ -146,7 +148,8 @@ impl Preprocessor {
             .collect()
     }
 
-    /// Joins the runs whose first messages came before this node could take part: its key was not active yet, or its pool full.
+    /// Joins the runs whose first messages arrived while the key was not active yet or the pool was
+    /// full.
     fn join_early(self: &Arc<Self>, committees: &BTreeSet<Committee>) {
         let local = &self.local;
         let due = self.pools.lock().joinable(local, committees, self.most_entries());
@@ -155,7 +158,7 @@ impl Preprocessor {
         }
     }
 
-    /// Takes a message of a run, and joins the run if the set's first node has started it.
+    /// Handles a preprocessing message, and joins the run if the set's first node started it.
     pub(crate) fn on_run_message(self: &Arc<Self>, from: NodeId, bytes: &[u8]) {
         let local = &self.local;
         let Ok(message) = RunMessage::decode(bytes) else {
@@ -182,7 +185,7 @@ impl Preprocessor {
     }
 }
 
-/// Whether both nodes use the same setup, as far as the other has said.
+/// Returns whether both nodes use the same setup, according to the peer's greeting.
 fn agrees(pairs: &PairTable, pools: &PoolTable, peer: &NodeId) -> bool {
     match (pairs.live(peer), pools.greeting(peer)) {
         (Some(live), Some(theirs)) => *live.name().as_bytes() == theirs.name,

@@ -34,10 +34,10 @@ use crate::engine::active_share::ActiveShare;
 use crate::failure::{Cause, Refusal};
 use crate::store::Change;
 
-/// The most statements or receipts of one call.
+/// Maximum number of statements or acknowledgements in one call.
 const MAX_EVIDENCE: usize = 256;
 
-/// What a coordinator shows for a signature.
+/// The evidence that a coordinator presents for a signature.
 pub(crate) struct SigningEvidence<'a> {
     pub(crate) signed_intent: &'a [u8],
     pub(crate) approvals: &'a [Bytes],
@@ -46,7 +46,7 @@ pub(crate) struct SigningEvidence<'a> {
     pub(crate) sharing: Option<&'a v1::Sharing>,
     /// The signed intent of an earlier version; empty for none.
     pub(crate) replaced: &'a [u8],
-    /// How often coordinators have taken the request over from each other.
+    /// The number of times that the request has been taken over by another coordinator.
     pub(crate) turn: u32,
 }
 
@@ -71,33 +71,36 @@ pub(crate) struct Candidate<'a> {
     pub(crate) role: LimitRole<'a>,
 }
 
-/// What an entry says of a verdict beside the verdict itself.
+/// Data for the audit entry, in addition to the verdict.
 #[derive(Clone, Copy)]
 pub(crate) struct AuditContext {
     pub(crate) policy_version: u64,
     pub(crate) epoch: u32,
-    /// No share for the request has left this node before.
+    /// Set if this node has released no earlier share for the request.
     pub(crate) is_first: bool,
 }
 
-/// A request that this node's policy approves, at this moment, and what the node books for it.
+/// A request that this node's policy currently approves, and the quota that the node reserves for
+/// it.
 pub(crate) struct Authorization {
     pub(crate) approved: Box<Approved>,
     pub(crate) now: Now,
     pub(crate) audit_context: AuditContext,
     unannounced: Option<SeenIntent>,
-    /// Of how many signers this node books the share of one; zero for none.
+    /// The number of signers among which the amount is divided; zero if this node reserves no
+    /// signer's share.
     threshold: u16,
-    /// The meters on which it books another part.
+    /// The limit counters on which it reserves a different amount.
     parts: BTreeMap<Meter, Part>,
-    /// What the chain takes at most one of; see [`LimitCheck::version`].
+    /// Identifies the requests of which the chain accepts at most one; see [`LimitCheck::version`].
     version: [u8; 32],
 }
 
 impl State {
-    /// The active share of the intent's key, if the call is for its sharing and the chain for its purpose.
+    /// Returns the active share of the intent's key, if the call is for its sharing and the chain
+    /// matches its purpose.
     ///
-    /// Refuses a coordinator from which another has taken the request over.
+    /// Refuses a coordinator whose request another coordinator has taken over.
     pub(crate) fn key_for(
         &self,
         signed: &SignedIntent,
@@ -119,7 +122,7 @@ impl State {
         Ok(key)
     }
 
-    /// Decides about a request, whatever this node is to it.
+    /// Authorises a request, for any role of this node.
     pub(crate) fn authorize(
         &mut self,
         candidate: Candidate<'_>,
@@ -170,8 +173,8 @@ impl State {
         Ok(Authorization { approved, audit_context, now, unannounced, threshold, parts, version })
     }
 
-    /// The earlier version that a call shows, unless this node knows it to be void. What people signed about it is among the call's
-    /// approvals.
+    /// Returns the earlier version of the request that a call presents, unless this node knows it
+    /// to be void. Its approvals are among those of the call.
     fn earlier(
         &self,
         now: Now,
@@ -186,7 +189,7 @@ impl State {
         let digest = signed.digest();
         let is_void =
             self.requests.intents().withdrawn(&digest) || self.limits.ledger().is_waived(&digest);
-        // What this node knew of it may have been lost with its store.
+        // This node's knowledge of it may have been lost with its store.
         let lost_ms = match self.limits.ledger().lost_ms() {
             0 => 0,
             lost_ms => now.on_wall(lost_ms).saturating_add(MAX_SKEW_MS),
@@ -203,7 +206,8 @@ impl State {
         }))
     }
 
-    /// Books what a request takes, with everything else that must be on disk before anything about it leaves.
+    /// Reserves a request's quota. The effects include every row that must be durable before
+    /// anything is released for it.
     pub(crate) fn reserve(
         &mut self,
         authorization: Authorization,
@@ -237,7 +241,7 @@ impl State {
         (approved, rows.into())
     }
 
-    /// What the policy in force says.
+    /// Evaluates a request under the policy in force.
     fn evaluate_policy(
         &self,
         now: Now,
@@ -252,7 +256,7 @@ impl State {
         }
         let lost_ms = self.limits.ledger().lost_ms();
         if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
-            let message = "the request is older than this node's return from a backup, and may have been withdrawn here";
+            let message = "the request predates this node's restore from a backup, and may have been withdrawn here";
             let hint = "other nodes may sign it, or may have signed it already";
             return Err(Refusal::new(FailureCode::Denied, message, hint));
         }
@@ -271,7 +275,7 @@ impl State {
                 let (message, cause) = if needs.reasons.iter().any(lacks) {
                     ("approvals are missing", Cause::ApprovalsMissing)
                 } else {
-                    ("time is missing", Cause::Unspecified)
+                    ("request is not ready to sign yet", Cause::Unspecified)
                 };
                 let refusal = Refusal::new(FailureCode::NotYet, message, hint).with_cause(cause);
                 Err(refusal.with_reasons(sentences(&needs.reasons)))
@@ -306,7 +310,7 @@ impl State {
         now: Now,
     ) -> Result<(), Refusal> {
         if self.governance.frozen(now) {
-            let hint = "signing is stopped; it takes a signed unfreeze";
+            let hint = "signing is stopped; submit a signed unfreeze";
             return Err(Refusal::new(FailureCode::Frozen, "this node was stopped meanwhile", hint));
         }
         if approved.intent().expires_ms <= now.wall_ms {
@@ -326,7 +330,8 @@ impl State {
         held.map_or(Ok(()), KnownKey::in_use)
     }
 
-    /// Stops signing a request, unless this node may have signed it; no effects if that is on disk already.
+    /// Stops signing a request, unless this node may have signed it. There are no effects if that
+    /// is already durable.
     pub(crate) fn begin_waiver(
         &mut self,
         signed: &SignedIntent,
@@ -342,16 +347,17 @@ impl State {
             || intent.created_ms <= self.limits.unknown_until_ms(now)
             || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
         if self.limits.ledger().may_be_signed(&digest) || forgotten {
-            let message = "a share for this request may have left";
-            let hint = "what is booked for it counts until no window reaches it";
+            let message = "a share for this request may have been released";
+            let hint = "its reservation counts until it is outside every limit window";
             return Err(Refusal::new(FailureCode::Conflict, message, hint));
         }
         if self.requests.intents().get(&digest).is_none() {
             self.governance.check_origin(&self.local, now, signed)?;
         }
-        // A node that loses its store refuses what is older than its return, and relies on times that are not ahead.
+        // A restored node refuses requests that predate its restore, which works only if creation
+        // times are not in the future.
         if intent.created_ms > now.wall_ms {
-            let message = "by this node's clock the request is not made yet";
+            let message = "the request's creation time is ahead of this node's clock";
             return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
         }
         if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
@@ -368,7 +374,7 @@ impl State {
     }
 }
 
-/// Whether a chain takes signatures of keys that were made for a purpose.
+/// Returns whether a chain accepts signatures by keys of this purpose.
 const fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
     match chain.family() {
         Family::Bitcoin => matches!(purpose, Purpose::Bip340 | Purpose::Ecdsa),
@@ -383,15 +389,15 @@ fn sentences(reasons: &[Reason]) -> Vec<String> {
 
 fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
     if reasons.iter().any(|reason| reason.code == Code::Frozen) {
-        (FailureCode::Frozen, "signing is stopped; it takes a signed unfreeze")
+        (FailureCode::Frozen, "signing is stopped; submit a signed unfreeze")
     } else if reasons.iter().all(|reason| reason.code == Code::AddressCoolingOff) {
-        (FailureCode::NotYet, "ask again later: time in which this node was off does not count")
+        (FailureCode::NotYet, "retry later; this node's downtime does not count towards delays")
     } else if reasons.iter().any(|reason| reason.code == Code::Conflict) {
-        (FailureCode::Conflict, "another request uses the same; follow that one")
+        (FailureCode::Conflict, "a conflicting request exists; follow that one")
     } else if reasons.iter().all(|reason| reason.code == Code::Limit) {
         (
             FailureCode::Limit,
-            "ask for this node's bookings, and have nodes with room vouch for the rest",
+            "query this node's reservations, and have nodes with remaining quota reserve the rest",
         )
     } else {
         (FailureCode::Denied, "this request will not be signed as it is")

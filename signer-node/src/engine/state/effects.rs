@@ -10,6 +10,9 @@ use crate::store::{Change, Row, StoreError, Table};
 
 /// Rows that a state change must write. Queue them before releasing the state lock, so that they
 /// reach the disk in the order of the decisions, and answer only when they are durable.
+///
+/// The exceptions are `receive_page` and `finish_if_complete` in `engine/idempotency.rs`, which
+/// queue their rows under a separate acquisition of the state lock.
 #[derive(Debug, Default)]
 #[must_use = "the rows must be committed before the state lock is released"]
 pub(crate) struct Effects {
@@ -50,7 +53,8 @@ pub(crate) struct Capacity<'a> {
 /// clock even if the call is refused.
 pub(crate) type PeerTimes = Vec<(NodeId, u64)>;
 
-/// A row whose bytes are authentic and still do not decode was written by other software.
+/// Builds the error for an authentic row that does not decode, which other software must have
+/// written.
 pub(crate) fn damaged_row(table: Table, row: &Row) -> impl Fn(Malformed) -> StoreError {
     let number = row.number;
     move |error| StoreError::Damaged { table: table.name(), row: number, what: error.to_string() }

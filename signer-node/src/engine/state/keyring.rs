@@ -1,8 +1,9 @@
-//! What this node knows of the sharings of every key, and which one it signs with: the highest certified one, never another.
+//! The sharings of every key that this node knows. It signs only with the highest certified one.
 //!
-//! For a key there is one [`Lineage`], the rules of activation without secrets, and beside it the shares: the active one, and what is
-//! prepared for sharings without a certificate. A share is erased only for a durable certificate that descends from its sharing or that this node
-//! has signed. Any other share stays on disk as a retained share, unused, until an operator resumes or erases it.
+//! Each key has one [`Lineage`], which applies the activation rules and holds no secrets, and its
+//! shares: the active one, and those prepared for uncertified sharings. A share is erased only for
+//! a durable certificate that descends from its sharing or that this node has signed. Any other
+//! share stays on disk as a retained share, unused, until an operator resumes or erases it.
 
 pub(crate) mod known_key;
 pub(crate) mod record;
@@ -154,10 +155,11 @@ impl Keyring {
         }
     }
 
-    /// The share to sign with, for a call that names the sharing it is for.
+    /// Returns the share to sign with, for a call that names its sharing.
     ///
     /// # Errors
-    /// `Unknown`; what [`check_same_sharing`] says; `Denied` for a key that this node has left; `CatchingUp`; `ShareLost`.
+    /// `Unknown`; the errors of [`check_same_sharing`]; `Denied` if this node has left the key's
+    /// committee; `CatchingUp`; `ShareLost`.
     pub(crate) fn signing_share(
         &self,
         key_id: &[u8; 32],
@@ -180,7 +182,7 @@ impl Keyring {
         match self.share(key_id) {
             Some(key) => Ok(Arc::clone(key)),
             None if public.index_of(&self.local.node).is_none() => {
-                Err(Refusal::denied("this node is no member of the key's committee any more"))
+                Err(Refusal::denied("this node is no longer a member of the key's committee"))
             }
             None => refuse(
                 FailureCode::ShareLost,
@@ -190,7 +192,8 @@ impl Keyring {
         }
     }
 
-    /// The public side of a request's key: this node's own record, or one that enough members have signed.
+    /// Returns the public record of a request's key: this node's own, or one that enough members
+    /// have signed.
     pub(crate) fn public_key_of(
         &self,
         signed: &SignedIntent,
@@ -234,8 +237,9 @@ impl Keyring {
         Ok(package)
     }
 
-    /// Without whose waivers nothing is given back. What members sign of a key does not say who they are, so a node without a share of it
-    /// waits for all others: whoever showed the record could have named others.
+    /// Returns the nodes whose non-signing commitments a refund requires. The signed key record
+    /// does not identify the members, so a node without a share requires all other nodes: the
+    /// presenter of the record could have named the wrong ones.
     pub(crate) fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
         if self.contains_key(public.key_id().as_bytes()) {
             public.nodes().values().map(|node| *node.as_bytes()).collect()
@@ -246,7 +250,8 @@ impl Keyring {
         }
     }
 
-    /// The peers that this node had setups with before its store came out of a backup. Which of those pairs had failed is not in it.
+    /// Returns the peers that this node had setups with before its restore. The backup does not
+    /// record which of those pairs had failed.
     pub(crate) fn peers_before_restore(&self) -> BTreeSet<NodeId> {
         if self.origin.is_none() {
             return BTreeSet::new();
@@ -265,11 +270,11 @@ impl Keyring {
 /// The maximum number of confirmations of a key record that are read: more than one per node.
 const MAX_CONFIRMATIONS: usize = 64;
 
-/// Whether a call that names a sharing is for the active one of a key.
+/// Checks that the sharing named in a call is the key's active one.
 ///
 /// # Errors
-/// What [`KnownKey::in_use`] says; `NeedCertificate` and `StaleSharing` with this node's own sharing; `SecurityAbort` for another sharing of the
-/// same place, which cannot be.
+/// The errors of [`KnownKey::in_use`]; `NeedCertificate` or `StaleSharing`, with this node's own
+/// sharing; `SecurityAbort` for a different sharing at the same position, which must never exist.
 fn check_same_sharing(
     held: &KnownKey,
     epoch: u32,
@@ -302,7 +307,7 @@ fn check_same_sharing(
     if let Some(asked) = asked.filter(|asked| !asked.id.is_empty())
         && asked.id.as_ref() != public.sharing().as_bytes().as_slice()
     {
-        tracing::error!(key = %public.key_id(), "alert: two sharings with one number are known in this cluster");
+        tracing::error!(key = %public.key_id(), "alert: two sharings with the same epoch and attempt are known in this cluster");
         return refuse(
             FailureCode::SecurityAbort,
             "this node knows another sharing of that epoch and attempt",

@@ -67,7 +67,7 @@ impl LimitState {
         self.ledger.begin_waiver(intent, expires_ms);
     }
 
-    /// Counts every window that reaches back before this witnessed time as used up.
+    /// Counts every window that begins before this witnessed time as exhausted.
     pub(super) const fn mark_lost_before(&mut self, witnessed_ms: u64) {
         self.ledger.mark_lost_before(witnessed_ms);
     }
@@ -91,7 +91,8 @@ impl LimitState {
         self.ledger.mark_archived();
     }
 
-    /// Until when, on the wall clock, something may have happened that this node does not know of; zero if it knows all.
+    /// Returns the wall time up to which this node may have missed events; zero if it has missed
+    /// none.
     pub(super) fn unknown_until_ms(&self, now: Now) -> u64 {
         match self.ledger.unknown_before_ms() {
             0 => 0,
@@ -99,7 +100,7 @@ impl LimitState {
         }
     }
 
-    /// Says what counts on some meters.
+    /// Returns the usage of the queried limit counters.
     pub(crate) fn usage(&self, call: &RoomQuery, now: Now) -> Result<Booked, Refusal> {
         let one = |meter: &v1::Meter| {
             let meter = read_meter(Some(meter))?;
@@ -126,10 +127,10 @@ impl LimitState {
 }
 
 fn read_meter(meter: Option<&v1::Meter>) -> Result<Meter, Refusal> {
-    let meter = meter.ok_or_else(|| Refusal::malformed("a part without a meter"))?;
+    let meter = meter.ok_or_else(|| Refusal::malformed("a quota share has no limit counter"))?;
     let counted = if meter.requests { Counted::Requests } else { Counted::Amounts };
     Meter::named(&meter.scope, Period::from_ms(meter.window_ms), counted)
-        .ok_or_else(|| Refusal::malformed("a meter that no limit can have"))
+        .ok_or_else(|| Refusal::malformed("invalid limit counter"))
 }
 
 pub(crate) fn read_parts(parts: &[v1::Part]) -> Result<BTreeMap<Meter, Part>, Refusal> {

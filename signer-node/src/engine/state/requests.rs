@@ -51,7 +51,7 @@ impl Requests {
         self.intents.forget(intent);
     }
 
-    /// Notes how often coordinators have taken a request over from each other.
+    /// Records the number of times that a request has been taken over by another coordinator.
     pub(crate) fn note_turn(&mut self, intent: [u8; 32], turn: u32) {
         self.intents.note_turn(intent, turn);
     }
@@ -174,7 +174,7 @@ impl Requests {
         unannounced: Option<SeenIntent>,
     ) -> Effects {
         let mut rows = Vec::new();
-        // The name is bound, and from now on with the word that a share may have left.
+        // The key is already bound; also record that a share may have been released.
         let known = self.intents.get(&digest).cloned();
         if let Some(seen) = unannounced.clone().or(known) {
             rows.push(bind_key(&seen, limits.ledger().may_be_signed(&digest)));
@@ -187,8 +187,9 @@ impl Requests {
         rows.into()
     }
 
-    /// When the request was first seen: by this node, else the latest of `threshold` receipts of distinct members of the key's
-    /// committee. At most `threshold - 1` of them lie, so the latest is not earlier than an honest one.
+    /// Returns the request's first-seen time: this node's own, or else the latest of `threshold`
+    /// acknowledgements by distinct committee members. At most `threshold - 1` of them are
+    /// dishonest, so the latest is not earlier than an honest one.
     pub(super) fn first_seen(
         &self,
         now: Now,
@@ -216,12 +217,13 @@ impl Requests {
                 peer_times.push((NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms));
             }
         }
-        // By a clock that was set ahead the request would have waited for long already.
+        // A clock that was set ahead would overstate how long the request has waited.
         let is_certain = now.wall_ms.saturating_sub(now.certain_ms) <= MAX_SKEW_MS;
         if !is_certain || times.len() < usize::from(threshold) {
             return None;
         }
-        // More receipts than needed: the threshold earliest are the ones that any honest caller could have shown.
+        // With surplus acknowledgements, use the earliest `threshold`, which any honest caller
+        // could have presented.
         let mut earliest: Vec<u64> = times.into_values().collect();
         earliest.sort_unstable();
         earliest.get(usize::from(threshold).saturating_sub(1)).copied()

@@ -1,15 +1,17 @@
-//! Keeps the store short while the node runs: what is over leaves in small steps, so that a start reads what is live.
+//! Retention of stored rows. Obsolete rows are removed in small steps while the node runs, so that
+//! a start reads only live data.
 //!
-//! | table | what leaves | when |
+//! | table | rows removed | when |
 //! |---|---|---|
-//! | ledger | the rows of a request; what it spent goes into the totals of its scopes in the same transaction | a day after it has expired |
+//! | ledger | a request's rows; the same transaction adds its spending to the totals of its scopes | a day after it has expired |
 //! | intents | announcements | after 31 days: no intent lives longer |
-//! | names | what requests were called | when the policy says, a year if it says nothing |
-//! | entries | names of spent pool entries | after 31 days: entries live in memory only, and a run that makes one has its name in the replay log |
-//! | totals | scopes in which nothing was spent | after 367 days: no window is longer |
-//! | replay | nothing: a run is never repeated; its rows are only looked up | |
+//! | names | idempotency keys | as the policy sets; after a year by default |
+//! | entries | ids of spent pool entries | after 31 days: entries live only in memory, and the id of the run that created one is in the replay log |
+//! | totals | scopes without spending | after 367 days: no window is longer |
+//! | replay | none: a run must never repeat; its rows are only looked up | |
 //!
-//! Ages are witnessed time, which nobody can set: a clock set ahead must not make a node forget what it spent.
+//! Ages use witnessed time, which cannot be set: a clock set ahead must not make a node forget its
+//! spending.
 
 use super::limits::ledger::LONGEST_MS;
 use crate::store::{Change, Table};
@@ -17,7 +19,7 @@ use crate::store::{Change, Table};
 /// Longer than any intent lives (30 days), in milliseconds.
 const INTENTS_KEPT_MS: u64 = 31 * 86_400_000;
 
-/// What has had its time at a moment, witnessed milliseconds.
+/// Returns the changes that remove the rows that have expired at a witnessed time, in milliseconds.
 pub(super) fn expired_rows(now_ms: u64, key_retention_ms: u64) -> Vec<Change> {
     let kept = [
         (Table::Names, key_retention_ms.max(INTENTS_KEPT_MS)),

@@ -1,5 +1,5 @@
-//! Activation: a certificate, whoever brings it, moves this node up to a higher sharing. Only an operator moves it down, with
-//! [`crate::engine::retained`].
+//! Activation: a valid certificate from any source moves this node to a higher sharing. Only an
+//! operator can move it back, with [`crate::engine::retained`].
 
 use quorate_audit::Kind;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
@@ -25,22 +25,23 @@ use crate::engine::state::keyring::record::{
 use crate::failure::Refusal;
 use crate::store::{Change, StoreError};
 
-/// What a certificate changes at this node.
+/// The changes that a certificate causes at this node.
 struct SharingChange {
     lineage: Lineage,
     now: Sharing,
     erase: Vec<Sharing>,
     lost: bool,
-    /// The new share and the setups that were made with it.
+    /// The new share and the pair setups created with it.
     gained: Option<(KeyShare, Vec<PairRecord>)>,
 }
 
-/// What follows from a certificate.
+/// The result of evaluating a certificate.
 enum CertificateOutcome {
     Nothing,
     Noted(Box<Lineage>),
     Move(Box<SharingChange>),
-    /// Another sharing is certified here for the same place: its certificate, and what to say.
+    /// Another sharing is certified here for the same position. Holds its certificate and the
+    /// refusal to return.
     Conflict(Vec<u8>, Refusal),
 }
 
@@ -67,7 +68,7 @@ impl Resharer {
         self.accept_certificate(&key, certificate, None).await
     }
 
-    /// Whether these are the bytes of the certificate that is in force.
+    /// Returns whether these bytes are the certificate of the active sharing.
     fn is_active(&self, key: &[u8; 32], bytes: &[u8]) -> bool {
         let state = self.state.lock();
         let held = state.keyring.get(key);
@@ -75,7 +76,8 @@ impl Resharer {
         last.is_some_and(|last| last.encode() == bytes)
     }
 
-    /// Decodes a certificate. What this node knows of the key is not checked again; the signatures are.
+    /// Decodes a certificate and verifies its signatures, without revalidating what this node
+    /// already knows about the key.
     pub(super) fn read_certificate(
         &self,
         key: &[u8; 32],
@@ -103,7 +105,8 @@ impl Resharer {
         Ok(self.active_reshare(held))
     }
 
-    /// Makes the certificate of a prepared sharing out of its parts. None if a sharing as high is active already.
+    /// Assembles the certificate of a prepared sharing from its parts. Returns `None` if an equal
+    /// or higher sharing is already active.
     fn complete(
         &self,
         key: &[u8; 32],
@@ -141,8 +144,8 @@ impl Resharer {
         opened.map_err(Refusal::internal)
     }
 
-    /// Takes a certificate: checked, stored, and only then in force. The same one again changes nothing. `made_by` is the session of this
-    /// node that brings it.
+    /// Verifies a certificate, stores it, and only then applies it. Idempotent. `made_by` is the
+    /// local session that produced it, if any.
     pub(super) async fn accept_certificate(
         &self,
         key: &[u8; 32],
@@ -162,7 +165,8 @@ impl Resharer {
             CertificateOutcome::Move(change) => *change,
         };
         let makes_pairs = change.gained.as_ref().is_some_and(|(_, pairs)| !pairs.is_empty());
-        // Setups of one pair become active one after the other, and only the first activation after a restore may note that it is the first.
+        // Setups of one pair must be activated sequentially, and only the first activation after a
+        // restore may end the unsettled period.
         let goes_alone = makes_pairs || self.state.lock().keyring.is_unsettled();
         if !goes_alone {
             return self.store_activation(key, change, made_by).await;
@@ -221,7 +225,7 @@ impl Resharer {
             let prepared = self.open_prepared(key, place_in_order(&now), &sealed, &known)?;
             let made = prepared.activate(certificate).map_err(Refusal::internal)?;
             let share = made.share.ok_or_else(|| {
-                Refusal::internal("what is prepared for that sharing has no share")
+                Refusal::internal("the prepared record of that sharing has no share")
             })?;
             Some((share, made.pairs))
         } else {
@@ -253,8 +257,9 @@ impl Resharer {
         self.audit.note_certificate_refused(key, place_in_order(shown), reason.label());
     }
 
-    /// Two sharings are certified for one place, so one certificate is forged or its signers broke the protocol. The key signs no more at
-    /// this node until an operator resumes it, and both certificates are kept.
+    /// Handles two sharings certified for the same position: one certificate is forged, or its
+    /// signers broke the protocol. Stores both certificates and disables the key at this node until
+    /// an operator resumes it.
     async fn disable_for_conflict(
         &self,
         key: &[u8; 32],
@@ -277,11 +282,11 @@ impl Resharer {
         let row = self.recurring_row(key, &record)?;
         match self.state.commit_now(vec![row]).await {
             Ok(()) => {
-                tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for one place; this node signs with it no more and keeps both certificates; follow docs/runbooks/key-fork.md");
+                tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for the same epoch and attempt; this node no longer signs with it and keeps both certificates; follow docs/runbooks/key-fork.md");
                 self.audit.note_key(Kind::EVIDENCE, "sharing-conflict", &key[..], None);
                 self.status.broadcast();
             }
-            // It is on disk since an earlier time.
+            // The conflict was stored earlier.
             Err(error) if error.code() == FailureCode::Replayed => {}
             Err(error) => return Err(error),
         }
@@ -295,7 +300,8 @@ impl Resharer {
         Ok(held.append_recurring(record))
     }
 
-    /// Stores a certificate that changes nothing here, but that a later one may continue.
+    /// Stores a side-branch certificate. It changes nothing here, but a later one may descend from
+    /// it.
     async fn store_side_certificate(
         &self,
         key: &[u8; 32],
@@ -318,7 +324,8 @@ impl Resharer {
         self.answer_active(key)
     }
 
-    /// One write: the certificate, the new share in its place, the setups, and the erasure of every share that the lineage has released.
+    /// Atomically stores the certificate, the new active share and the pair setups, and erases
+    /// every share that the lineage has released.
     async fn store_activation(
         &self,
         key: &[u8; 32],
@@ -385,7 +392,7 @@ impl Resharer {
             );
         }
         if lost {
-            tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node signs no more with that key until it is refreshed");
+            tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node cannot sign with that key until it is refreshed");
             self.audit.note_key(Kind::EVIDENCE, "share-lost", &key[..], Some(at));
         }
         self.pools.announce();
@@ -393,7 +400,7 @@ impl Resharer {
         Ok(answer)
     }
 
-    /// Erases what was prepared for this sharing or a lower one, except retained shares.
+    /// Erases the prepared records of this sharing and lower ones, except retained shares.
     fn obsolete_prepared(
         &self,
         key: &[u8; 32],
@@ -411,7 +418,8 @@ impl Resharer {
             .collect()
     }
 
-    /// What is on disk is now also true in memory. Nonces, sessions and openings of lower sharings are gone with this.
+    /// Applies a durable activation in memory. This drops the nonces, sessions and openings of
+    /// lower sharings.
     fn apply_activation(
         &self,
         key: &[u8; 32],
@@ -439,7 +447,7 @@ impl Resharer {
     }
 }
 
-/// What a caller can do about a certificate that is not taken.
+/// Converts the lineage's refusal of a certificate into one with a hint for the caller.
 fn refused(refusal: &quorate_core::lineage::Refusal) -> Refusal {
     use quorate_core::lineage::Refusal as Why;
     let message = refusal.to_string();

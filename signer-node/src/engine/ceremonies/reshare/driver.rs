@@ -1,4 +1,4 @@
-//! What a reshare does with the results of its session.
+//! Applies the results of a reshare session.
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::known::Known;
@@ -49,11 +49,11 @@ impl Ceremony for ApprovedReshare {
                 let learnt = resharer.accept_certificate(&self.key, certificate, Some(self));
                 learnt.await.map(|_| ())
             }
-            _ => Err(Refusal::internal("a reshare asked for a write this node does not know")),
+            _ => Err(Refusal::internal("reshare requested an unknown kind of write")),
         }
     }
 
-    /// The write of the certificate has made the sharing active when the session ends.
+    /// By the time the session ends, writing the certificate has activated the sharing.
     async fn take(
         &self,
         resharer: &Resharer,
@@ -79,14 +79,15 @@ impl Ceremony for ApprovedReshare {
         let sent = resharer.pass_gate(self, gate, effects.send).await;
         let update = match part {
             Some(part) => {
-                // What is stored is the vote, or its draft. Last words that come after it have no vote among them.
+                // The stored part is the vote or its draft. Final messages sent after it contain no
+                // vote.
                 let Some(vote) = sent.into_iter().find(|one| one.bytes.starts_with(&part)) else {
                     return ended;
                 };
                 session.note_sent(&vote.bytes);
                 ReshareProgress { part: vote.bytes.into(), ..progress(self, "round3") }
             }
-            // Of many keys nobody follows each round.
+            // Per-round progress is not reported for a batch of keys.
             None if self.together => return ended,
             None => progress(self, "round2"),
         };
@@ -110,8 +111,8 @@ impl Ceremony for ApprovedReshare {
 }
 
 impl Resharer {
-    /// Stores what this node is about to sign for: its new share and setups, and its word that it signs for no other result of this
-    /// attempt.
+    /// Stores the result that this node is about to sign: its new share and pair setups, and its
+    /// commitment to sign no other result of this attempt.
     async fn store_prepared(
         &self,
         approved: &ApprovedReshare,
@@ -174,7 +175,7 @@ impl Resharer {
         Ok(())
     }
 
-    /// The lineage with this node's promise in it, judged by the lineage as it is at this moment.
+    /// Returns the lineage with this node's commitment added, checked against the current lineage.
     fn prepared_lineage(
         &self,
         approved: &ApprovedReshare,

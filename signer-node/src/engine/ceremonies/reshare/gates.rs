@@ -8,11 +8,12 @@ use tokio::sync::oneshot;
 use super::{ApprovedReshare, Resharer};
 use crate::engine::ceremony_table::lockstep::{Gate, GateWaiter};
 
-/// What part of a round's time a session waits for the others.
+/// A session waits for the others for the round timeout divided by this.
 const PATIENCE_PARTS: u64 = 16;
 
 impl Resharer {
-    /// From now on the others wait for this session, if it is one of many. Its slot must be open: closing that ends it.
+    /// Makes the other sessions of a batch wait for this one. Its slot must be open; closing the
+    /// slot removes it from the lockstep.
     pub(super) fn join_lockstep(&self, approved: &ApprovedReshare) {
         if approved.together {
             let participants = approved.request.participants();
@@ -20,7 +21,7 @@ impl Resharer {
         }
     }
 
-    /// Waits at a gate, and sends these messages when it opens. Gives them back as they were sent.
+    /// Waits at a gate and sends these messages when it opens. Returns them as sent.
     pub(super) async fn pass_gate(
         &self,
         approved: &ApprovedReshare,

@@ -1,5 +1,6 @@
-//! Who has allowed a reshare: people who ordered it, a policy that asks for refreshes, or an import, which is followed by one. Either way this node makes the request by
-//! itself, from its own record of the key and its own cluster file, and compares.
+//! Authorization of a reshare: by a signed order, by a policy that requires refreshes, or by an
+//! import, which is followed by a refresh. In each case this node builds the request from its own
+//! key record and cluster file, and compares it with the one received.
 
 use quorate_core::id::NodeId;
 use quorate_core::reshare::Request;
@@ -14,16 +15,19 @@ use crate::engine::shared::LockedState;
 use crate::engine::state::keyring::known_key::KnownKey;
 use crate::failure::Refusal;
 
-/// A node takes no attempt above the hours that its clock has counted since 1970, which people never reach by trying. So nobody who gets
-/// a high attempt signed can use up all that there are: every hour brings another. A bound by what the node has signed before would
-/// keep newcomers out, who have signed nothing.
+/// An attempt number must not exceed the hours since 1970 on this node's clock, a bound that real
+/// retries never reach. Getting a high attempt signed therefore cannot exhaust the numbers: every
+/// hour adds one. A bound based on what the node has signed before would exclude new members, which
+/// have signed nothing.
 const HOUR_MS: u64 = 3_600_000;
 
 impl Resharer {
-    /// The request as this node makes it, if it is the one that was sent and somebody has allowed it.
+    /// Returns the request as this node builds it, if it matches the received one and is
+    /// authorised.
     ///
     /// # Errors
-    /// `NotAuthorised` with what is missing; what [`ordered`] finds to be different; `Denied` for another request.
+    /// `NotAuthorised` with what is missing; the difference that [`ordered`] finds; `Denied` for a
+    /// different request.
     pub(super) fn permit(
         &self,
         state: &LockedState,
@@ -37,17 +41,18 @@ impl Resharer {
         let document = state.governance.active(&now).ok();
         let document = document.map(governance::Installed::document);
         let refuse = |message: String| {
-            let hint = "have exactly this reshare ordered by the people whom the policy names";
+            let hint = "have exactly this reshare ordered by the approvers that the policy names";
             Refusal::new(FailureCode::NotAuthorised, message, hint)
         };
         let (attempt, most) = (u64::from(sent.attempt().0), now.wall_ms / HOUR_MS);
         if attempt > most {
             return Err(refuse(format!(
-                "attempt {attempt} is above {most}, the highest that is taken at this hour"
+                "attempt {attempt} is above {most}, the highest that is currently accepted"
             )));
         }
         if let Some(origin) = state.keyring.origin() {
-            // Its log of sessions is lost: whatever was allowed before may have been begun here already.
+            // A restored node has lost its session log, so it may already have started anything
+            // authorised earlier.
             let late = |signed: &SignedStatement| {
                 signed.statement().common().issued_ms > origin.restored_ms
             };
@@ -58,16 +63,16 @@ impl Resharer {
             };
             if !fresh {
                 return Err(refuse(
-                    "this node came out of a backup after this was allowed".to_owned(),
+                    "this node was restored from a backup after this was authorised".to_owned(),
                 ));
             }
             if document.is_none() && state.keyring.is_unsettled() {
                 return Err(refuse(
-                    "this node came out of a backup and has no policy yet".to_owned(),
+                    "this node was restored from a backup and has no policy yet".to_owned(),
                 ));
             }
         }
-        // The operator who allowed an import has allowed the refresh that takes the key out of its dealer's hands.
+        // Allowing an import also allows the refresh that makes the dealer's shares obsolete.
         let import = active.epoch().0 == 0 && state.ceremonies.is_imported(&held.request);
         let rebuilt = if statements.is_empty() && import {
             if sent.attempt().0 > governance::STANDING_ATTEMPTS {
@@ -111,7 +116,7 @@ impl Resharer {
         Ok(rebuilt)
     }
 
-    /// Whether enough people ordered something about keys, whatever it is.
+    /// Checks that enough approvers signed some key operation, regardless of which.
     ///
     /// # Errors
     /// `NotAuthorised`.
@@ -126,12 +131,12 @@ impl Resharer {
             Refusal::new(
                 FailureCode::NotAuthorised,
                 error.to_string(),
-                "have the reshare ordered by the people whom the policy names",
+                "have the reshare ordered by the approvers that the policy names",
             )
         })
     }
 
-    /// The bounds of the cluster file, which no order lifts.
+    /// Enforces the bounds of the cluster file, which no order can override.
     fn check_committee(&self, request: &Request) -> Result<(), Refusal> {
         let cluster = &self.local.cluster;
         let params = request.params();
@@ -155,8 +160,9 @@ impl Resharer {
         Ok(())
     }
 
-    /// A pair that has failed works again only with a new setup, and only because people want it, who ordered this at `ordered_ms` or
-    /// later: after the failure, so that they could know of it. A policy that asks for refreshes knows nothing.
+    /// Checks that a poisoned pair gets a new setup only by an order signed after the failure, so
+    /// that the approvers could know of it. The order was signed at `ordered_ms` or later. A
+    /// policy-driven refresh never qualifies.
     fn check_setups(&self, request: &Request, ordered_ms: Option<u64>) -> Result<(), Refusal> {
         let me = self.local.node;
         if !request.active().purpose().needs_pairs() || !request.is_member(&me) {
@@ -168,7 +174,7 @@ impl Resharer {
             let Some((poison, _)) = pairs.poison_of(&peer) else {
                 continue;
             };
-            // What is not on disk yet nobody can have seen.
+            // A failure that is not durable yet has not been reported to anyone.
             let known = ordered_ms.is_some_and(|ordered_ms| ordered_ms >= poison.at_ms);
             if !request.fresh_pairs() || !known || !poison.stored {
                 return Err(self.pairs.refusal_for(poison));

@@ -1,5 +1,6 @@
-//! The statements of the order that was shown last. An order names all its keys and comes again with each of them; reading it every time
-//! would make its cost grow with the square of their number. Whether it counts is still asked for each key.
+//! Caches the parsed statements of the most recent order. An order lists all its keys and is sent
+//! again with each, so parsing it every time would be quadratic in their number. Its authorization
+//! is still checked for each key.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The task of one run of preprocessing: write before check, look at the pairs before every message.
+//! The task of one preprocessing run. It stores each check before performing it, and rechecks the
+//! pairs before every message.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,24 +20,24 @@ use crate::failure::Refusal;
 use crate::seal::Label;
 use crate::store::{Change, StoreError, Table};
 
-/// Both rounds together may take this long, in milliseconds.
+/// Timeout for both rounds together, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
 
-/// How often a run looks at its deadline.
+/// Interval between deadline checks.
 const TICK: Duration = Duration::from_millis(500);
 
-/// Messages that wait for a run's task.
+/// Capacity of a run's message queue.
 const INBOX: usize = 256;
 
-/// How a run ends early.
+/// The cause of a run's early end.
 enum PreprocessingError {
     Protocol(Error),
     Refused(Refusal),
-    /// A pair is not what it was when the run started: nothing is said any more.
+    /// A pair has changed since the run started, so nothing more is sent.
     PairsChanged,
 }
 
-/// A run as its task sees it.
+/// The state of a run's task.
 struct PreprocessingTask {
     pool: [u8; 32],
     signers: BTreeSet<NodeId>,
@@ -45,14 +46,14 @@ struct PreprocessingTask {
     inbox: mpsc::Receiver<Inbound>,
     /// First messages of round 1, by peer: needed to repeat the check of the second.
     commits: BTreeMap<NodeId, Vec<u8>>,
-    /// Checks that are written down.
+    /// The labels of the stored checks.
     checks: Vec<Label>,
-    /// Over all messages that have come.
+    /// Running hash of all received messages.
     heard: Sha256,
 }
 
 impl Preprocessor {
-    /// Starts a run, or joins the one of that name.
+    /// Starts a run, or joins the one with this id.
     pub(super) fn start_run(
         self: &Arc<Self>,
         signers: &BTreeSet<NodeId>,
@@ -129,8 +130,9 @@ impl Preprocessor {
             Ok(entry) => {
                 self.pairs.write_later(erase).await;
                 let at_ms = self.time.boot_ms()?;
-                // Under the guard: a pair that was poisoned, or a run that was taken away meanwhile, leaves no entry behind. The inbox tells, and
-                // not the name: a peer can have begun another run under it.
+                // Under the guard, so that a poisoned pair or a cancelled run leaves no entry.
+                // Check the inbox, not the id: a peer may have started another run with the same
+                // id.
                 let guard = self.pairs.read();
                 let mut pools = self.pools.lock();
                 if guard.are_live(&task.pairs) && !task.inbox.is_closed() {
@@ -167,7 +169,7 @@ impl Preprocessor {
             let input = tokio::select! {
                 input = task.inbox.recv() => match input {
                     Some(input) => Some(input),
-                    // Somebody took the run away: a pair is poisoned, or a peer has started anew.
+                    // The run was cancelled: a pair is poisoned, or a peer has restarted.
                     None => return Err(PreprocessingError::PairsChanged),
                 },
                 _ = ticks.tick() => None,
@@ -197,7 +199,8 @@ impl Preprocessor {
         }
     }
 
-    /// Binds what a run does next to all that it has heard: a copy of this memory may hear something else.
+    /// Binds the run's next step to all messages received so far, because a clone may receive
+    /// different ones.
     async fn bind_to_transcript(&self, task: &mut PreprocessingTask) -> Result<(), Refusal> {
         let heard = task.heard.clone().finalize();
         let about = [b"heard".as_slice(), &task.pool, &heard];
@@ -217,8 +220,8 @@ impl Preprocessor {
         Ok(())
     }
 
-    /// Writes down what is about to be checked, so that a crash in the middle of the check is no way around the ban. False for
-    /// a message that nothing can be done with.
+    /// Stores the input of a check before it runs, so that a crash during the check cannot evade
+    /// poisoning. Returns false for an unusable message.
     async fn write_check(
         &self,
         task: &mut PreprocessingTask,
@@ -228,7 +231,8 @@ impl Preprocessor {
         let Ok(envelope) = Envelope::open(roster, &input.bytes) else {
             return Ok(false);
         };
-        // A genuine message of another session, or for another node, must not take the place of the one that is checked.
+        // An authentic message of another session, or for another node, must not replace the one
+        // being checked.
         let place = envelope.header();
         let to = match place.kind {
             Message::EcdsaExtend => Some(To::One(self.local.node)),
@@ -251,7 +255,8 @@ impl Preprocessor {
                     roster.index(&input.from),
                     task.pairs.get(&input.from),
                 ) else {
-                    // Its sender says both in order; without the first the check could not be repeated.
+                    // The sender sends both in order; without the first, the check could not be
+                    // repeated.
                     return Ok(false);
                 };
                 let label = check_label(task.session.first_name(), index);
@@ -302,7 +307,7 @@ impl Preprocessor {
         Ok(output)
     }
 
-    /// Sends under the guard, after another look at the pairs.
+    /// Rechecks the pairs and sends while holding their guard.
     fn send_messages(
         &self,
         task: &PreprocessingTask,

@@ -1,7 +1,8 @@
-//! Messages whose blockhash was left open: approved once, and good for one signature only.
+//! Messages whose blockhash is filled in after approval. Each may be signed with only one
+//! blockhash.
 //!
-//! Each node takes one blockhash for a request. That bounds the whole key as long as any two sets of signers share a node that knows
-//! which one it was.
+//! Each node accepts one blockhash per request. That holds for the whole key as long as any two
+//! signer sets share a node that remembers it.
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::{Chain, Family};
@@ -17,10 +18,11 @@ fn refused(message: &str, hint: &str) -> Refusal {
     Refusal::new(FailureCode::Denied, message, hint)
 }
 
-/// Whether this node may sign the message with the blockhash that was put in.
+/// Checks that this node may sign the message with the supplied blockhash.
 ///
 /// # Errors
-/// `Conflict` for a second blockhash, `Denied` where another quorum might have signed one without this node's knowledge.
+/// `Conflict` for a second blockhash; `Denied` if another quorum might have signed one without this
+/// node's knowledge.
 pub(super) fn check_late_blockhash(
     keyring: &Keyring,
     ledger: &Ledger,

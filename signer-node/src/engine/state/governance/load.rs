@@ -41,7 +41,8 @@ pub(crate) fn load_book(
     Ok(book)
 }
 
-/// Software that cannot read a document any more must not go on under the one before, which may permit more.
+/// Refuses to start if a stored policy no longer parses. Falling back to the previous one could
+/// permit more.
 fn check_policies(book: &Book, contents: &Contents) -> Result<(), StoreError> {
     let mut left_out = book.left_out();
     let unreadable = left_out.find_map(|(id, error)| match error {
@@ -56,6 +57,6 @@ fn check_policies(book: &Book, contents: &Contents) -> Result<(), StoreError> {
     Err(StoreError::Damaged {
         table: Table::Policies.name(),
         row: row.map_or(0, |row| row.number),
-        what: format!("the policy no longer reads: {error}"),
+        what: format!("the stored policy can no longer be parsed: {error}"),
     })
 }

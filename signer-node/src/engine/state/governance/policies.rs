@@ -1,4 +1,4 @@
-//! Policy documents and restrictions: their rows in the store, and accepting one at first hand.
+//! Policy documents and restrictions: their stored rows and their direct submission.
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::document::restriction::Restriction;
@@ -11,8 +11,9 @@ use super::{record_refused, restriction_refused};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::failure::Refusal;
 
-/// A row of the log of policies: the moment from which a document counts, the document, and the encoded
-/// [`Acceptance`](quorate_policy::records::Acceptance), which rows of earlier releases lack.
+/// Encodes a row of the policy log: the moment from which a document applies, the document, and the
+/// encoded [`Acceptance`](quorate_policy::records::Acceptance), which rows of earlier releases
+/// lack.
 pub(crate) fn encode_policy_row(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Vec<u8> {
     let signatures = signed.signatures.iter().map(SignedStatement::encode);
     let signatures: Vec<Vec<u8>> = signatures.collect();
@@ -48,7 +49,8 @@ pub(crate) fn decode_policy_row(
     Ok((signed, at, decision.unwrap_or_default()))
 }
 
-/// The book with a restriction or the next version. A version that is in force or waits changes nothing.
+/// Returns the governance records with a restriction or the next policy version added. A version
+/// that is already in force or pending changes nothing.
 pub(crate) fn with_document(
     book: &Book,
     cluster: &ClusterFile,

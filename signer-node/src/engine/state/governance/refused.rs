@@ -6,7 +6,7 @@ use quorate_policy::records::RecordId;
 
 use super::replication::MAX_RECORDS;
 
-/// The records that one peer has shown and this node has refused. They are not requested again.
+/// The records that one peer has sent and this node has refused. They are not requested again.
 #[derive(Debug, Default)]
 pub(super) struct RefusedRecords {
     refused: BTreeSet<RecordId>,

@@ -22,24 +22,25 @@ use crate::store::{Change, Table};
 pub(crate) const FORK_HINT: &str =
     "keep the certificates as evidence and follow docs/runbooks/key-fork.md";
 
-/// What is stored of a sharing that has no certificate here.
+/// A stored sharing that has no certificate here.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct PreparedSharing {
     pub(crate) sharing: [u8; 32],
     /// Digest of the reshare's request.
     pub(crate) request: [u8; 32],
-    /// Whether it has a share.
+    /// Set if this node has a share of it.
     pub(crate) holds: bool,
     /// This node's vote for the result; a draft, if it is signed in a batch.
     pub(crate) part: Vec<u8>,
-    /// The public record of the sharing, if this start of the node has made it.
+    /// The public record of the sharing, if it was created since the node last started.
     pub(crate) package: Option<PublicKeyPackage>,
     /// The sealed record.
     pub(crate) sealed: Vec<u8>,
 }
 
 impl PreparedSharing {
-    /// The vote as others can take it. A draft is signed by itself: the batch that it has left in is not kept.
+    /// Returns the vote in a form that other nodes can verify. A draft is signed individually,
+    /// because the batch in which it was sent is not kept.
     pub(crate) fn signed_part(&self, local: &NodeIdentity) -> Vec<u8> {
         let mut part = self.part.clone();
         sign_drafts(&local.identity, [&mut part]);
@@ -47,19 +48,21 @@ impl PreparedSharing {
     }
 }
 
-/// The reason that a key is disabled at this node. Only a conflict can be lifted, by an operator. The later ones outweigh the earlier ones.
+/// The reason that a key is disabled at this node. Only a conflict can be lifted, by an operator.
+/// Later variants take precedence over earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DisableReason {
-    /// People ordered it.
+    /// Approvers ordered its retirement.
     Retired,
-    /// Two sharings are certified for one place: somebody has broken what the protocol rests on.
+    /// Two sharings are certified for the same position, so a security assumption of the protocol
+    /// was violated.
     Conflict,
-    /// This node has given its share to somebody who has the whole key now.
+    /// This node has exported its share, so the recipient may have the whole key.
     Exported,
 }
 
 impl DisableReason {
-    /// In one word.
+    /// Returns the reason as one word.
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::Retired => "retired",
@@ -88,29 +91,30 @@ impl DisableReason {
     }
 }
 
-/// What is known of a key, whether or not this node has a share of it.
+/// A key that this node knows, with or without a share.
 #[derive(Clone)]
 pub(crate) struct KnownKey {
-    /// What the operator called it.
+    /// The operator's name for the key.
     pub(crate) name: String,
     /// The request of the key's generation.
     pub(crate) request: [u8; 32],
     /// This node's part of the certificate of that generation, if it took part.
     pub(crate) part: Vec<u8>,
-    /// All parts of that certificate, as far as they were shown.
+    /// All parts of that certificate that this node has received.
     pub(crate) parts: Vec<Vec<u8>>,
     pub(crate) lineage: Lineage,
-    /// When the active sharing became active here, unix milliseconds.
+    /// The time at which the active sharing was activated here, in Unix milliseconds.
     pub(crate) since_ms: u64,
-    /// Why it signs no more, if it does not.
+    /// The reason that the key is disabled, if it is.
     pub(crate) stopped: Option<DisableReason>,
-    /// It came out of a backup, and peers have not confirmed it yet.
+    /// Set if it was restored from a backup and peers have not confirmed it yet.
     pub(crate) unconfirmed: bool,
     /// The prepared sharings above the active one.
     pub(crate) prepared: BTreeMap<SharingPosition, PreparedSharing>,
     /// The number of times that an operator has resumed a sharing of the key.
     resumptions: u32,
-    /// This node's signature for people and backends: the name belongs to the public key. Made once.
+    /// This node's signature that binds the name to the public key, for approvers and backends.
+    /// Computed once.
     confirmation: OnceLock<[u8; 64]>,
 }
 
@@ -152,7 +156,7 @@ impl KnownKey {
         *self.confirmation.get_or_init(|| local.identity.sign(&record.digest()))
     }
 
-    /// The row that makes the key known, for the sealed lineage of that digest.
+    /// Builds the row that adds the key. `lineage` is the digest of its sealed lineage.
     pub(crate) fn known_row(&self, lineage: [u8; 32]) -> Change {
         let record = SharingRecord::Known {
             key: *self.lineage.active().key_id().as_bytes(),
@@ -166,7 +170,8 @@ impl KnownKey {
         append_sharing_record(&record)
     }
 
-    /// Like [`append_sharing_record`], for a row that can recur after a resumption: a place that a forged certificate took is free again then.
+    /// Like [`append_sharing_record`], for a row that can recur after a resumption, which frees the
+    /// position that a forged certificate took.
     pub(crate) fn append_recurring(&self, record: &SharingRecord) -> Change {
         let mut key = record.key();
         if self.resumptions > 0 {
@@ -175,9 +180,10 @@ impl KnownKey {
         Change::Append { table: Table::Sharings, key, body: record.encode() }
     }
 
-    /// What a backup says about the key beside its share; nothing of it is secret.
+    /// Encodes the key's public history for a backup. It contains no secrets.
     pub(crate) fn history(&self) -> Vec<u8> {
-        // Prepared and retained shares do not travel: in a backup they could never be erased.
+        // Prepared and retained shares are omitted, because they could never be erased from a
+        // backup.
         let (mut lineage, active) = (self.lineage.clone(), self.lineage.sharing());
         for other in self.lineage.held().iter().filter(|held| **held != active) {
             lineage.lose(other);
@@ -194,8 +200,8 @@ impl KnownKey {
             .finish()
     }
 
-    /// Reads what [`Self::history`] wrote. The file may have been anywhere: every certificate of the chain is verified again, and those
-    /// beside it are left out.
+    /// Decodes the output of [`Self::history`]. The file is untrusted: every certificate of the
+    /// chain is verified again, and side branches are dropped.
     pub(crate) fn decode_history(bytes: &[u8], me: &NodeId) -> Result<Self, Malformed> {
         const BAD: Malformed = Malformed("history of a key");
         let mut reader = Reader::new("history of a key", bytes);
@@ -220,7 +226,7 @@ impl KnownKey {
         Ok(Self { stopped, ..Self::new(name, request, (part, parts), lineage, since_ms) })
     }
 
-    /// What this node is to the key, in one word.
+    /// Returns the key's state at this node as one word.
     pub(crate) fn word(&self, me: &NodeId) -> &'static str {
         match (self.stopped, self.lineage.holds_active(), self.lineage.active().index_of(me)) {
             (Some(stop), ..) => stop.word(),
@@ -230,23 +236,23 @@ impl KnownKey {
         }
     }
 
-    /// From here on the key signs no more.
+    /// Disables the key.
     pub(crate) fn stop(&mut self, why: DisableReason) {
         self.stopped = self.stopped.max(Some(why));
     }
 
-    /// Refuses whatever needs a key that is in use.
+    /// Refuses if the key is disabled.
     ///
     /// # Errors
-    /// `Denied` for a key that is retired or was handed out, `SecurityAbort` for one whose sharings contradict each other.
+    /// `Denied` for a retired or exported key; `SecurityAbort` for one with conflicting sharings.
     pub(crate) fn in_use(&self) -> Result<(), Refusal> {
         match self.stopped {
             None => Ok(()),
             Some(DisableReason::Retired) => Err(Refusal::denied("the key is retired")),
-            Some(DisableReason::Exported) => Err(Refusal::denied("the key was handed out")),
+            Some(DisableReason::Exported) => Err(Refusal::denied("the key was exported")),
             Some(DisableReason::Conflict) => Err(Refusal::new(
                 FailureCode::SecurityAbort,
-                "two sharings of the key are certified for one place",
+                "two sharings of the key are certified for the same epoch and attempt",
                 FORK_HINT,
             )),
         }
@@ -255,7 +261,8 @@ impl KnownKey {
     pub(crate) fn state(&self, local: &NodeIdentity, running: &[SharingPosition]) -> KeyState {
         let me = &local.node;
         let public = self.lineage.active();
-        // Only the highest attempt: the lower ones can be had by their requests, and nobody must be able to fill a status.
+        // Report only the highest attempt, to bound the size of the status. Lower ones can be
+        // queried by their requests.
         let highest = self.prepared.last_key_value();
         let prepared = highest.map(|(place, stored)| PreparedState {
             sharing: Some(v1::Sharing {
@@ -286,7 +293,8 @@ impl KnownKey {
         }
     }
 
-    /// Numbers of the nodes that made the key, ascending; whoever has left the cluster file has none.
+    /// Returns the numbers of the nodes that generated the key, ascending, without those that have
+    /// left the cluster file.
     fn generating_nodes(&self, local: &NodeIdentity) -> Vec<u32> {
         let made = self.lineage.base().nodes();
         let numbers = made.values().filter_map(|node| local.roster.index(node));
@@ -296,25 +304,26 @@ impl KnownKey {
     }
 }
 
-/// What a store that came out of a backup does not know.
+/// The gaps in the knowledge of a store that was restored from a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BackupOrigin {
-    /// When it was put together, unix milliseconds. Whatever was ordered before may have been carried out here already.
+    /// The time of the restore, in Unix milliseconds. Any earlier order may already have been
+    /// executed here.
     pub(crate) restored_ms: u64,
-    /// What was spent before this moment is not known, witnessed milliseconds; none until peers or a certificate have let this node
-    /// sign again.
+    /// The witnessed time in milliseconds before which spending is unknown. `None` until peers or a
+    /// certificate have cleared this node to sign.
     pub(crate) settled: Option<u64>,
 }
 
 /// All keys that this node knows.
 pub(crate) type Sharings = BTreeMap<[u8; 32], KnownKey>;
 
-/// The place of a sharing by its name.
+/// Returns the position of a sharing.
 pub(crate) const fn place_in_order(sharing: &Sharing) -> SharingPosition {
     (sharing.epoch.0, sharing.attempt.0)
 }
 
-/// The place of a sharing in the order.
+/// Returns the position of a public key package's sharing.
 pub(crate) fn place_of(public: &PublicKeyPackage) -> SharingPosition {
     (public.epoch().0, public.attempt().0)
 }

@@ -1,17 +1,17 @@
-//! What the log of sharings says.
+//! Rows of the sharing log.
 //!
-//! Rows that change what is known of a key carry the digest of the sealed lineage that was written with them: of all rows of a key,
-//! the last one names the lineage that must be there.
+//! A row that changes a key's record carries the digest of the sealed lineage written with it. A
+//! key's last row identifies the lineage that must be in the store.
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::store::{Change, Table};
 
 const BAD: Malformed = Malformed("sharing");
 
-/// A sharing by its place in the order: epoch, then attempt.
+/// The position of a sharing in a key's history: epoch, then attempt.
 pub(crate) type SharingPosition = (u32, u32);
 
-/// A row of the log of sharings.
+/// A row of the sharing log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SharingRecord {
     /// A key became known to this node: by its generation, as a new member, or from a backup.
@@ -22,27 +22,27 @@ pub(crate) enum SharingRecord {
         request: [u8; 32],
         /// This node's part of the certificate of that generation, if it took part.
         part: Vec<u8>,
-        /// All parts of it; empty where they were not shown.
+        /// All parts of that certificate; empty if they were not received.
         parts: Vec<Vec<u8>>,
         at_ms: u64,
         lineage: [u8; 32],
     },
-    /// This node signs for a sharing from here on: what it holds of it is stored.
+    /// This node's part of a sharing is stored, so the node may sign its certificate.
     Prepared {
         key: [u8; 32],
         place: SharingPosition,
-        /// The sharing's name.
+        /// The sharing's id.
         sharing: [u8; 32],
         /// Digest of the reshare's request.
         request: [u8; 32],
-        /// Whether a share is in the sealed record. A dealer that leaves has none.
+        /// Set if the sealed record contains a share. A dealer that leaves the committee has none.
         holds: bool,
         /// This node's signature over the result.
         part: Vec<u8>,
         sealed: [u8; 32],
         lineage: [u8; 32],
     },
-    /// A certificate was learnt, and the sharing is the active one.
+    /// A certificate arrived, and its sharing is active.
     Active {
         key: [u8; 32],
         place: SharingPosition,
@@ -60,15 +60,17 @@ pub(crate) enum SharingRecord {
         sealed: [u8; 32],
         lineage: [u8; 32],
     },
-    /// The lineage changed and the active sharing did not: a certificate beside the chain was learnt, or a retained share was erased.
+    /// The lineage changed but the active sharing did not: a side-branch certificate arrived, or a
+    /// retained share was erased.
     Noted { key: [u8; 32], place: SharingPosition, lineage: [u8; 32] },
-    /// People ordered that the key signs no more.
+    /// Approvers ordered the key's retirement.
     Retired { key: [u8; 32], at_ms: u64, statements: Vec<Vec<u8>> },
-    /// The key came out of a backup: it signs once peers have confirmed its sharing.
+    /// The key was restored from a backup. It may sign once peers have confirmed its sharing.
     Restored { key: [u8; 32], place: SharingPosition, at_ms: u64 },
-    /// Peers confirmed, against the challenge of one start, that nothing higher is known.
+    /// Peers confirmed, against the challenge of one start, that they know no higher sharing.
     Confirmed { key: [u8; 32], challenge: [u8; 32], at_ms: u64 },
-    /// This node gives its share to the recipient that people's order names; from here on it signs with the key no more.
+    /// This node exports its share to the recipient named in the order, and no longer signs with
+    /// the key.
     Exported {
         key: [u8; 32],
         /// The order.
@@ -76,22 +78,24 @@ pub(crate) enum SharingRecord {
         at_ms: u64,
         statements: Vec<Vec<u8>>,
     },
-    /// Another sharing was shown to be certified for the place of one known here; both certificates are kept. The one of the key's
-    /// generation is empty.
+    /// A second sharing is certified for the position of a known one. Both certificates are kept;
+    /// that of the key's generation is empty.
     Conflict { key: [u8; 32], at_ms: u64, one: Vec<u8>, other: Vec<u8> },
-    /// Written by earlier builds: from this sharing on this node is a member of another committee than before, or of one with another
-    /// threshold, and had to be told what was spent before this moment, witnessed milliseconds.
+    /// Written by earlier builds: this sharing changed the committee or the threshold, and the node
+    /// had to be told the spending before `before_ms` (witnessed time).
     Joined { key: [u8; 32], place: SharingPosition, before_ms: u64 },
-    /// Written by earlier builds: what this node counts of what the members before it had let through, in its witnessed milliseconds.
+    /// Written by earlier builds: the spending that this node inherited from the previous members,
+    /// in its own witnessed milliseconds.
     Inherited { key: [u8; 32], place: SharingPosition, totals: Vec<u8> },
-    /// The store came out of a backup, and what was spent before this moment, witnessed milliseconds, is not known here.
+    /// The store was restored from a backup, and spending before `before_ms` (witnessed time) is
+    /// unknown.
     Blind { before_ms: u64 },
-    /// From this moment on, witnessed milliseconds, the cluster file names these nodes, by number.
+    /// From `from_ms` (witnessed time) on, the cluster file lists these node numbers.
     Nodes { from_ms: u64, nodes: Vec<u16> },
-    /// What others had spent before this moment, witnessed milliseconds, is not known here, because this node was not there or was not
-    /// told. [`u64::MAX`] stands for its first start.
+    /// Other nodes' spending before `before_ms` (witnessed time) is unknown, because this node was
+    /// absent or not informed. [`u64::MAX`] stands for its first start.
     Late { before_ms: u64 },
-    /// The store came out of a backup, and whoever restored it says that these nodes, by number, are lost for good.
+    /// The operator who restored the store declared the nodes with these numbers permanently lost.
     Lost { nodes: Vec<u16> },
 }
 
@@ -101,7 +105,7 @@ impl SharingRecord {
             Self::Known { key, .. } => Writer::new().u8(1).fixed(key).finish(),
             Self::Prepared { key, place, .. } => at(2, key, *place).finish(),
             Self::Active { key, place, .. } => at(3, key, *place).finish(),
-            // A certificate that was dropped from beside the chain can be noted again.
+            // A side-branch certificate that was dropped can be recorded again.
             Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage).finish(),
             Self::Resumed { key, place, .. } => at(16, key, *place).finish(),
             Self::Blind { .. } => Writer::new().u8(8).finish(),
@@ -273,7 +277,7 @@ fn list(reader: &mut Reader<'_>) -> Result<Vec<Vec<u8>>, Malformed> {
     Ok(reader.list()?.into_iter().map(<[u8]>::to_vec).collect())
 }
 
-/// A row for the log of sharings.
+/// Builds a row of the sharing log.
 pub(crate) fn append_sharing_record(record: &SharingRecord) -> Change {
     Change::Append { table: Table::Sharings, key: record.key(), body: record.encode() }
 }

@@ -1,4 +1,5 @@
-//! The end of a key: it signs no more, on the order of a quorum. Its share stays, because only a certificate erases shares.
+//! Key retirement on the order of a quorum. The key no longer signs, but its share is kept, because
+//! only a certificate erases shares.
 
 use quorate_policy::governance::{self, MAX_STATEMENTS, Matter};
 use quorate_policy::records as decided;
@@ -16,7 +17,7 @@ use crate::engine::state::governance::Governance;
 use crate::failure::Refusal;
 use crate::store::{Change, Contents, StoreError, Table};
 
-/// People's statements, and what the first of them orders about keys.
+/// Parses the signed statements, and returns them with the key operation that the first one orders.
 pub(crate) fn read_key_action(
     statements: &[Bytes],
 ) -> Result<(Vec<SignedStatement>, Option<Matter>), Refusal> {
@@ -31,7 +32,8 @@ pub(crate) fn read_key_action(
     Ok((statements, matter))
 }
 
-/// The order that a row of an ended key holds, for those who were not there. Rows from backups have none.
+/// Extracts the order from a retirement row, for replication to nodes that missed it. Rows restored
+/// from backups have none.
 fn retirement_of(record: &SharingRecord) -> Option<(decided::Record, Moment)> {
     let SharingRecord::Retired { at_ms, statements, .. } = record else {
         return None;

@@ -1,7 +1,8 @@
-//! Which nodes keep the windowed limits, as this node has seen it.
+//! The history of quota holders, as this node has observed it.
 //!
-//! The policy names them, or the cluster file does. Both change, and what was let through under the ones before still counts, so their
-//! history is kept with the time at which each began here.
+//! The policy names the quota holders, or else the cluster file does. Both can change, and spending
+//! under earlier holders still counts, so each set is kept with the time at which it took effect
+//! here.
 
 use std::collections::BTreeSet;
 
@@ -16,18 +17,19 @@ use crate::engine::state::keyring::Keyring;
 use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::store::{Change, Contents, StoreError, Table};
 
-/// The nodes of the cluster file, and from when on this one knows what was spent.
+/// The history of the cluster file's nodes, and the time from which this node knows all spending.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeHistory {
-    /// Since each change of the file, witnessed milliseconds; oldest first.
+    /// The nodes after each change of the file, with its witnessed time in milliseconds. Oldest
+    /// first.
     seen: Vec<(u64, BTreeSet<u16>)>,
-    /// What others had spent before this moment, witnessed milliseconds, is not known here.
+    /// The witnessed time in milliseconds before which other nodes' spending is unknown.
     late_ms: Option<u64>,
 }
 
 impl NodeHistory {
-    /// Reads them back, and adds those of today if they are others. The row of a new store says when it was new; one that an earlier build
-    /// wrote is as old as its cluster.
+    /// Loads the history, and appends the current nodes if they differ. A new store records its
+    /// creation time; a store of an earlier build counts as being as old as its cluster.
     pub(crate) fn read(
         contents: &Contents,
         cluster: &ClusterFile,
@@ -49,7 +51,7 @@ impl NodeHistory {
         if all.last().is_none_or(|(_, last)| *last != today) {
             let from_ms = match (all.last(), contents.mark) {
                 (None, Some(_)) => 0,
-                // Rows have their times as names.
+                // Rows are keyed by their time, so it must increase.
                 (Some((last, _)), _) => now_ms.max(last.saturating_add(1)),
                 (None, None) => now_ms,
             };
@@ -68,8 +70,8 @@ impl NodeHistory {
         Ok((nodes, changes))
     }
 
-    /// At the first start on a store of an earlier build: whether there are wallets whose keys this node does not sign with. Earlier builds
-    /// told nobody but the signers what was spent.
+    /// Returns whether there are wallets whose keys this node does not sign with. Used at the first
+    /// start on a store of an earlier build, which reported spending only to the signers.
     pub(crate) fn lacks_history(&self, governance: &Governance, keyring: &Keyring) -> bool {
         let mut keys = governance.keys();
         matches!(self.seen.as_slice(), [(0, _)]) && keys.any(|key| keyring.share(&key).is_none())
@@ -82,7 +84,7 @@ impl NodeHistory {
 }
 
 impl LimitState {
-    /// Puts the history together after a policy was taken in, and at a start.
+    /// Rebuilds the history of quota holders, at startup and after a policy is accepted.
     pub(crate) fn update_holders(&mut self, governance: &Governance) {
         let named = governance.keepers();
         let times: BTreeSet<u64> = named
@@ -92,7 +94,8 @@ impl LimitState {
             .collect();
         let mut keepers = Keepers::default();
         for time in times {
-            // The keepers that the first policy names always have been: nothing was signed before it.
+            // The first policy's quota holders apply from the beginning: nothing was signed before
+            // it.
             let document = named.iter().take_while(|(from, _)| *from <= time).last();
             let document = document.or_else(|| named.first());
             let listed = document.and_then(|(_, listed)| listed.as_ref());
@@ -107,7 +110,8 @@ impl LimitState {
     }
 }
 
-/// Up to when this node does not know what was spent: it says so itself, or its store was new after people had signed the first policy.
+/// Returns the time before which this node does not know the spending, either because a row says so
+/// or because its store was created after the first policy was signed.
 fn missed_history_until(nodes: &NodeHistory, policies: &Governance) -> Option<u64> {
     if nodes.late_ms.is_some() {
         return nodes.late_ms;

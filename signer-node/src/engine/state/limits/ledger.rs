@@ -1,10 +1,11 @@
-//! What this node has booked, in memory, as the store has it.
+//! The in-memory copy of this node's stored quota reservations.
 //!
-//! Times are witnessed milliseconds (see [`crate::clock`]): setting the wall clock ahead frees no room under a limit. What was booked
-//! for a share that may have left is never given back.
+//! Times are witnessed milliseconds (see [`crate::clock`]), so setting the wall clock ahead frees
+//! no quota. A reservation for a share that may have been released is never refunded.
 //!
-//! In memory is what may still change: a request leaves a day after it has expired, together with its rows on disk. What it spent is added
-//! to the totals of its scopes then, in the same transaction; see [`archive`].
+//! Only requests that may still change stay in memory. A day after a request expires, it is removed
+//! together with its rows, and the same transaction adds its spending to the totals of its scopes;
+//! see [`archive`].
 
 mod archive;
 pub(crate) mod check;
@@ -23,98 +24,99 @@ use self::row::{LedgerRow, Reservation, Vouched};
 use crate::engine::state::effects::Lookup;
 use crate::store::{Change, StoreError, Table};
 
-/// Longer than any window of a policy (366 days), in milliseconds: what was booked before that is of no account.
+/// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
 pub(crate) const LONGEST_MS: u64 = 367 * 86_400_000;
 
-/// How long after its expiry an intent's own record is kept; it cannot be signed any more by then.
+/// Retention of an intent's entry after its expiry, when it can no longer be signed.
 pub(crate) const KEEP_MS: u64 = 86_400_000;
 
-/// How often what no window reaches any more is looked for.
+/// Interval between removals of reservations that are outside every window.
 const FORGET_MS: u64 = 86_400_000;
 
-/// One intent's own record, kept while something may still come of it.
+/// The entry of one intent, kept while it may still change.
 #[derive(Clone, Debug)]
 struct RequestEntry {
     raw: [u8; 32],
     conflicts: Vec<[u8; 32]>,
-    /// The packages for which a share may have left.
+    /// The packages for which a share may have been released.
     packages: BTreeSet<[u8; 32]>,
-    /// Of how many signers the share of one is booked; zero for none.
+    /// The number of signers among which the amount is divided; zero if no signer's share is
+    /// reserved.
     threshold: u16,
-    /// For which sharings this node has vouched.
+    /// The sharings for which this node has issued a reservation proof.
     vouched: Vec<Vouched>,
 }
 
-/// Who uses something on a chain.
+/// The request that holds a conflict key on a chain.
 #[derive(Clone, Copy, Debug)]
 struct ConflictHolder {
-    /// The last request that was booked.
+    /// The last request that reserved it.
     by: [u8; 32],
-    /// Until when any version of it can be signed.
+    /// The time until which any version of the request can be signed.
     expires_ms: u64,
     version: [u8; 32],
 }
 
-/// Requests that are over, all versions of one thing together.
+/// Finished requests that are versions of one transaction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FinishedRequests {
-    /// What counts of them until no window reaches it.
+    /// Their reservation, which counts until it is outside every window.
     booking: Option<Booking>,
-    /// Removes their rows.
+    /// The changes that remove their rows.
     removals: Vec<Change>,
-    /// How many shares were released for them.
+    /// The number of shares released for them.
     shares: u64,
 }
 
-/// What can still be given back of a request.
+/// The refundability of a request's reservation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RefundStatus {
-    /// Nothing is booked.
+    /// Nothing is reserved.
     Nothing,
-    /// A share may have left, or it was vouched for with two sharings: it stays booked.
+    /// Not refundable: a share may have been released, or proofs were issued for two sharings.
     Stays,
-    /// It can be given back with the waivers of these members.
+    /// Refundable with the non-signing commitments of these members.
     Vouched(Vouched),
 }
 
-/// All that this node has booked.
+/// All reservations of this node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     own: BTreeMap<[u8; 32], RequestEntry>,
     /// Pairs of raw transaction digest and request. Different senders can share a digest.
     by_raw: BTreeSet<([u8; 32], [u8; 32])>,
-    /// The number of the last row about a request, also after what was booked for it has been given back.
+    /// The number of each request's last row, kept even after a refund.
     rows: BTreeMap<[u8; 32], u32>,
-    /// What is used on a chain, by its name.
+    /// The holder of each conflict key.
     held: BTreeMap<[u8; 32], ConflictHolder>,
     by_expiry: BTreeSet<(u64, [u8; 32])>,
-    /// Requests that this node will not sign, and whether that is on disk.
+    /// Requests that this node will not sign, and whether that is durable.
     waived: BTreeMap<[u8; 32], bool>,
     bookings: Bookings,
     shares: u64,
-    /// What was spent before this moment is not known here, because it was lost with a store.
+    /// Spending before this time is unknown, because it was lost with a store.
     lost_ms: u64,
-    /// What was spent before this moment is not known here, because this node was not there yet.
+    /// Spending before this time is unknown, because this node had not joined yet.
     late_ms: u64,
-    /// When outdated bookings were last removed.
+    /// The time at which outdated reservations were last removed.
     forgot_ms: u64,
-    /// The keys of the rows about a request.
+    /// The keys of each request's rows.
     keys: BTreeMap<[u8; 32], BTreeSet<Vec<u8>>>,
-    /// Requests that are over while other versions of them are not, by the name of the versions.
+    /// Finished requests that still have live versions, by version id.
     waiting: BTreeMap<[u8; 32], FinishedRequests>,
-    /// What is to leave this ledger.
+    /// The queue of requests to archive.
     finished: VecDeque<FinishedRequests>,
-    /// What has left it and still counts.
+    /// Archived spending that still counts.
     archive: Archive,
 }
 
 impl Ledger {
-    /// Takes in what a row says.
+    /// Applies a row.
     pub(crate) fn record(&mut self, row: &LedgerRow) {
         self.load(row.key(), row);
     }
 
-    /// Takes in what a row of the store says; those of earlier builds have other keys.
+    /// Applies a stored row under its own key, which differs for rows of earlier builds.
     pub(crate) fn load(&mut self, key: Vec<u8>, row: &LedgerRow) {
         self.keys.entry(*row.intent()).or_default().insert(key);
         match row {
@@ -166,7 +168,7 @@ impl Ledger {
         self.bookings.book(entry.intent, entry.version, entry.booking());
     }
 
-    /// Removes the own record of an intent, and lets `with` say what becomes of its bookings.
+    /// Removes an intent's entry, and applies `with` to its reservations.
     fn forget(&mut self, intent: &[u8; 32], with: fn(&mut Bookings, &[u8; 32])) {
         with(&mut self.bookings, intent);
         let Some(own) = self.own.remove(intent) else {
@@ -180,7 +182,7 @@ impl Ledger {
         }
     }
 
-    /// Counts what a store of an earlier build had taken over; each booking under a name of its own.
+    /// Adds the reservations that a store of an earlier build inherited, each under its own id.
     pub(crate) fn inherit(&mut self, bookings: Vec<Booking>) {
         for (number, booking) in (0_u64..).zip(bookings) {
             let mut name = [0xff; 32];
@@ -188,47 +190,50 @@ impl Ledger {
             self.bookings.book(name, name, booking);
             self.bookings.settle(&name);
         }
-        // They stay in rows of another table, and are read from there at every start.
+        // They stay in rows of another table, and are reloaded at every start.
         drop(self.bookings.take_closed());
     }
 
-    /// The store was lost: windows that reach back before this moment count as used up.
+    /// Counts windows that begin before this time as exhausted, because the store was lost.
     pub(crate) const fn mark_lost_before(&mut self, witnessed_ms: u64) {
         self.lost_ms = witnessed_ms;
     }
 
-    /// The same for what was before this node's time.
+    /// Counts windows that begin before this time as exhausted, because this node had not joined
+    /// yet.
     pub(crate) fn mark_unknown_before(&mut self, witnessed_ms: u64) {
         self.late_ms = self.late_ms.max(witnessed_ms);
     }
 
-    /// Before this moment, witnessed milliseconds, this node may have given its word and have forgotten it with its store.
+    /// Returns the witnessed time in milliseconds before which this node may have made commitments
+    /// that were lost with its store.
     pub(crate) const fn lost_ms(&self) -> u64 {
         self.lost_ms
     }
 
-    /// Before this moment this node knows of nothing.
+    /// Returns the time before which all spending is unknown.
     pub(crate) fn unknown_before_ms(&self) -> u64 {
         self.lost_ms.max(self.late_ms)
     }
 
-    /// Whether a share for a request may have left.
+    /// Returns whether a share for a request may have been released.
     pub(crate) fn may_be_signed(&self, intent: &[u8; 32]) -> bool {
         self.own.get(intent).is_some_and(|own| !own.packages.is_empty())
     }
 
-    /// Whether a share for exactly this package may have left.
+    /// Returns whether a share for exactly this package may have been released.
     pub(crate) fn released(&self, intent: &[u8; 32], package: &[u8; 32]) -> bool {
         self.own.get(intent).is_some_and(|own| own.packages.contains(package))
     }
 
-    /// Whether something was booked for a request with another transaction than the one with this digest: its message had another blockhash.
+    /// Returns whether the request has a reservation for a different raw transaction, that is, with
+    /// another blockhash.
     pub(crate) fn has_other_bytes(&self, intent: &[u8; 32], raw: &[u8; 32]) -> bool {
         self.own.get(intent).is_some_and(|own| own.raw != *raw)
     }
 
-    /// Of how many signers the share of one is to be booked when a request is booked again: never of more than before, because what
-    /// left then counts on.
+    /// Returns the number of signers to divide by when a request is reserved again. It never
+    /// increases, because shares released earlier still count.
     pub(crate) fn lasting_threshold(&self, intent: &[u8; 32], threshold: u16) -> u16 {
         let before = self.own.get(intent).map_or(0, |own| own.threshold);
         match (before, threshold) {
@@ -237,23 +242,24 @@ impl Ledger {
         }
     }
 
-    /// Whether this node signs a request no more.
+    /// Returns whether this node has stopped signing a request.
     pub(crate) fn is_waived(&self, intent: &[u8; 32]) -> bool {
         self.waived.contains_key(intent)
     }
 
-    /// Whether that is on disk, so that this node may give its word.
+    /// Returns whether the waiver is durable, so that this node may sign the non-signing
+    /// commitment.
     pub(crate) fn is_waiver_durable(&self, intent: &[u8; 32]) -> bool {
         self.waived.get(intent) == Some(&true)
     }
 
-    /// Signs a request no more; its word follows once that is on disk.
+    /// Stops signing a request. The non-signing commitment follows once that is durable.
     pub(crate) fn begin_waiver(&mut self, intent: [u8; 32], expires_ms: u64) {
         self.waived.entry(intent).or_insert(false);
         self.by_expiry.insert((expires_ms, intent));
     }
 
-    /// How many requests this node has waived and still remembers.
+    /// Returns the number of waived requests that this node still remembers.
     pub(crate) fn waivers(&self) -> usize {
         self.waived.len()
     }
@@ -264,7 +270,7 @@ impl Ledger {
         last.map_or(0, |last| last.saturating_add(1))
     }
 
-    /// What can be given back of a request.
+    /// Returns whether and how a request's reservation can be refunded.
     pub(crate) fn refund_status(&self, intent: &[u8; 32]) -> RefundStatus {
         let Some(own) = self.own.get(intent) else {
             return RefundStatus::Nothing;
@@ -275,18 +281,18 @@ impl Ledger {
         }
     }
 
-    /// When the last booking of a request was made, witnessed milliseconds.
+    /// Returns the witnessed time of a request's last reservation, in milliseconds.
     pub(crate) fn booked_at(&self, intent: &[u8; 32]) -> Option<u64> {
         self.bookings.booking(intent).map(|booking| booking.at_ms)
     }
 
-    /// What is booked for a request on a meter.
+    /// Returns the amount reserved for a request on a limit counter.
     pub(crate) fn part(&self, intent: &[u8; 32], meter: &Meter) -> Part {
         let booking = self.bookings.booking(intent);
         booking.map_or(Part::ZERO, |booking| booking.part(meter))
     }
 
-    /// What counts on a meter since a moment, step by step, in witnessed milliseconds.
+    /// Returns the usage of a limit counter since a witnessed time, by time step.
     pub(crate) fn steps(&self, meter: &Meter, since_ms: u64) -> Vec<(u64, Part)> {
         let step_ms = quorate_policy::ledger::bucket_ms(meter.window());
         let mut steps = self.archive.steps(meter, since_ms, step_ms);
@@ -297,13 +303,13 @@ impl Ledger {
         steps.into_iter().collect()
     }
 
-    /// All that is booked on a meter since a moment, witnessed milliseconds.
+    /// Returns the total usage of a limit counter since a witnessed time.
     pub(crate) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
         let archived = self.archive.used(meter, since_ms);
         archived.saturating_add(self.bookings.used(meter, since_ms))
     }
 
-    /// Forgets the own records of intents that expired long ago, and bookings that no window reaches.
+    /// Drops the entries of long-expired intents, and reservations that are outside every window.
     pub(crate) fn compact(&mut self, wall_ms: u64, witnessed_ms: u64) {
         let old = |expires_ms: u64| expires_ms.saturating_add(KEEP_MS) <= wall_ms;
         while let Some((expires_ms, intent)) =
@@ -334,24 +340,25 @@ impl Ledger {
         }
     }
 
-    /// Removes the rows about a request that is over.
+    /// Returns the changes that remove a finished request's rows.
     fn removals(&mut self, intent: &[u8; 32]) -> Vec<Change> {
         let keys = self.keys.remove(intent).into_iter().flatten();
         let table = Table::Ledger;
         keys.map(|key| Change::Remove { table, key }).collect()
     }
 
-    /// The first requests that are to leave this ledger.
+    /// Returns the first requests in the archive queue.
     pub(crate) fn finished(&self, most: usize) -> Vec<FinishedRequests> {
         self.finished.iter().take(most).cloned().collect()
     }
 
-    /// What has left it.
+    /// The archive of finished requests.
     pub(crate) const fn archive(&self) -> &Archive {
         &self.archive
     }
 
-    /// Lets the first `count` of [`Self::finished`] go. They count in the archive from here on, whose records become these.
+    /// Moves the first `count` of [`Self::finished`] to the archive, whose records become
+    /// `changed`.
     pub(crate) fn move_to_archive(&mut self, count: usize, changed: BTreeMap<String, Totals>) {
         let gone: Vec<FinishedRequests> =
             self.finished.drain(..count.min(self.finished.len())).collect();
@@ -363,18 +370,18 @@ impl Ledger {
         self.archive.take(gone, changed);
     }
 
-    /// What has left is on disk.
+    /// Notes that the archive's changes are durable.
     pub(crate) fn mark_archived(&mut self) {
         self.archive.written();
     }
 
-    /// Reads what left the ledger before from a store.
+    /// Opens the stored archive.
     pub(crate) fn open_archive(&mut self, disk: Arc<dyn Lookup>) -> Result<(), StoreError> {
         self.archive = Archive::of(disk)?;
         Ok(())
     }
 
-    /// Shares released in all.
+    /// The total number of shares released.
     pub(crate) const fn shares(&self) -> u64 {
         self.shares.saturating_add(self.archive.shares())
     }

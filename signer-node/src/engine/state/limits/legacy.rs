@@ -1,7 +1,8 @@
-//! What earlier builds wrote down about limits when a key changed its committee.
+//! Limit data that earlier builds stored when a key changed its committee.
 //!
-//! Each member then kept a part of every limit of its own, and took over a part of what the members before it had let through. Today a
-//! reshare leaves limits alone. What stands in older stores still counts until no window reaches it.
+//! In those builds each member had its own share of every limit, and inherited a share of the
+//! previous members' spending. A reshare no longer affects limits, but inherited spending in older
+//! stores counts until it is outside every window.
 
 use std::collections::BTreeMap;
 
@@ -19,20 +20,22 @@ use crate::store::{Contents, StoreError, Table};
 
 const BAD: Malformed = Malformed("totals");
 
-/// What counts in a store of an earlier build beside its own rows.
+/// The inherited spending in a store of an earlier build.
 #[derive(Debug, Default)]
 pub(crate) struct LegacyLimits {
-    /// What was taken over, as one booking for each moment.
+    /// The inherited spending, as one reservation for each point in time.
     pub(crate) bookings: Vec<Booking>,
-    /// What was spent before this moment, witnessed milliseconds, was never told, or not of single destinations; zero if all was.
+    /// The witnessed time in milliseconds before which spending was not reported, or not by
+    /// destination; zero if all was.
     pub(crate) unknown_before_ms: u64,
 }
 
-/// What a sharing took over: until when it was spent, and what, if that was told.
+/// The inheritance of one sharing: the time up to which it was spent, and the spending if it was
+/// reported.
 type TakenOver = (u64, Option<Vec<Booking>>);
 
 impl LegacyLimits {
-    /// Reads it back; `threshold` says of how many signers a member of a key was one.
+    /// Loads the inherited spending. `threshold` returns the number of signers of a key.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -57,7 +60,7 @@ impl LegacyLimits {
             }
         }
         let mut all = Self::default();
-        // The last one of a key was a part of all that had been spent before.
+        // A key's last inheritance covers all earlier spending.
         let latest: BTreeMap<[u8; 32], _> =
             joined.into_iter().map(|((key, _), part)| (key, part)).collect();
         for (before_ms, bookings) in latest.into_values() {
@@ -70,8 +73,8 @@ impl LegacyLimits {
     }
 }
 
-/// Reads totals scope by scope, each a list of times with amounts and numbers of requests; `None` where no single destination is told of
-/// though something was spent.
+/// Decodes the totals of each scope: a list of times with amounts and request counts. Returns
+/// `None` if there was spending but none is listed by destination.
 fn decode(bytes: &[u8], threshold: u16) -> Result<Option<Vec<Booking>>, Malformed> {
     let mut reader = Reader::new("totals", bytes);
     let mut bookings: BTreeMap<u64, Booking> = BTreeMap::new();

@@ -14,7 +14,7 @@ pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledg
     let mut ledger = Ledger::default();
     let of_key = |key: &[u8; 32]| lowest_threshold(keyring, key);
     let inherited = LegacyLimits::read(contents, of_key)?;
-    // Earlier builds did not write down with which key a wallet signed.
+    // Earlier builds did not record which key a wallet signed with.
     let lowest = keyring.iter().map(|(key, _)| of_key(key)).min();
     let lowest = lowest.unwrap_or(MIN_THRESHOLD);
     for row in contents.rows(Table::Ledger) {
@@ -30,8 +30,9 @@ pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledg
     Ok(ledger)
 }
 
-/// Of how many signers this node was at least one when an earlier build booked whole amounts: the lowest threshold that a key has had, where
-/// all of its history is here; otherwise the lowest there is.
+/// Returns a lower bound on the number of signers for the whole-amount reservations of earlier
+/// builds: the lowest threshold in the key's history if that is complete, otherwise the lowest
+/// possible threshold.
 fn lowest_threshold(keyring: &Keyring, key: &[u8; 32]) -> u16 {
     let Some(held) = keyring.get(key) else {
         return MIN_THRESHOLD;

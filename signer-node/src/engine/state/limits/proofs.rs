@@ -1,5 +1,5 @@
-//! What nodes tell each other about limits, through a coordinator that is not believed: what they have booked, and what they will not
-//! sign.
+//! Reservation proofs and non-signing commitments, which nodes exchange through an untrusted
+//! coordinator.
 
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
@@ -20,10 +20,10 @@ use crate::engine::state::keyring::known_key::place_of;
 use crate::engine::state::keyring::record::SharingPosition;
 use crate::failure::Refusal;
 
-/// How long a voucher counts, by the clock of whoever reads it, in milliseconds.
+/// Validity of a reservation proof in milliseconds, by the verifier's clock.
 const VOUCHER_MS: u64 = 300_000;
 
-/// The most vouchers or waivers of one call: more than one from each node there can be.
+/// Maximum number of proofs or commitments in one call: more than one per possible node.
 pub(crate) const MAX_PROOFS: usize = 64;
 
 /// The result of a request for a refund.
@@ -36,7 +36,7 @@ pub(crate) enum Refund {
 }
 
 impl LimitState {
-    /// What is booked for a request now, signed.
+    /// Signs a proof of the request's current reservation.
     pub(crate) fn voucher(&self, now: Now, approved: &Approved, place: SharingPosition) -> Voucher {
         let (local, intent) = (&self.local, *approved.digest());
         let meters = approved.metered().iter().map(|metered| &metered.meter);
@@ -59,7 +59,8 @@ impl LimitState {
         voucher
     }
 
-    /// Reads what other nodes have booked for a request. One bad voucher refuses the call: whoever shows it can leave it out.
+    /// Verifies other nodes' reservation proofs for a request. One invalid proof refuses the call,
+    /// since the caller can omit it.
     pub(crate) fn open_vouchers(
         &self,
         now: Now,
@@ -69,12 +70,12 @@ impl LimitState {
         peer_times: &mut PeerTimes,
     ) -> Result<Vec<Voucher>, Refusal> {
         if vouchers.len() > MAX_PROOFS {
-            return Err(Refusal::malformed("too many vouchers"));
+            return Err(Refusal::malformed("too many reservation proofs"));
         }
         let digest = signed.digest();
         let open = |bytes: &Bytes| {
             let voucher = Voucher::decode(bytes)
-                .ok_or_else(|| Refusal::malformed("a voucher that does not decode"))?;
+                .ok_or_else(|| Refusal::malformed("malformed reservation proof"))?;
             let number = self.check_voucher(now, &voucher, peer_times)?;
             let about = voucher.intent == digest
                 && voucher.key_id == *public.key_id().as_bytes()
@@ -84,15 +85,16 @@ impl LimitState {
             } else {
                 Err(Refusal::new(
                     FailureCode::Stale,
-                    format!("the voucher of node {number} is for another request or sharing"),
-                    "ask the node to vouch for this one",
+                    format!("the reservation proof of node {number} is for another request or sharing"),
+                    "ask the node for a proof for this request",
                 ))
             }
         };
         vouchers.iter().map(open).collect()
     }
 
-    /// Whether a voucher is by another node that keeps the limits, and fresh. The number of the node.
+    /// Checks that a reservation proof is fresh and signed by another quota holder. Returns that
+    /// node's number.
     fn check_voucher(
         &self,
         now: Now,
@@ -106,13 +108,13 @@ impl LimitState {
         let number = member
             .filter(|member| member.identity.verify(&digest, &voucher.signature))
             .map(|member| member.index.get())
-            .ok_or_else(|| Refusal::malformed("a voucher that no other node has signed"))?;
+            .ok_or_else(|| Refusal::malformed("reservation proof is not signed by another node"))?;
         peer_times.push((node, voucher.given_ms));
         let keepers = self.holders.at(now.witnessed_ms);
         if !keepers.is_some_and(|keepers| keepers.contains(&number)) {
             return Err(Refusal::new(
                 FailureCode::Denied,
-                format!("node {number} has vouched and keeps no limits"),
+                format!("node {number} issued a reservation proof but is not a quota holder"),
                 "ask the nodes that the policy names",
             ));
         }
@@ -122,18 +124,19 @@ impl LimitState {
             return Err(Refusal::new(
                 FailureCode::Stale,
                 format!(
-                    "the voucher of node {number} was given at {}, and here it is {}",
+                    "the reservation proof of node {number} was issued at {}, and this node's time is {}",
                     format_utc(voucher.given_ms),
                     format_utc(now.wall_ms)
                 ),
-                "ask the node again; if this goes on, set the clocks of both nodes right",
+                "ask the node again; if this persists, correct the clocks of both nodes",
             ));
         }
-        // Before this node came back it may have counted on the same bookings for a share that it has forgotten.
+        // Before its restore, this node may have relied on the same reservations for a share that
+        // it has forgotten.
         if voucher.given_ms <= self.unknown_until_ms(now) {
             return Err(Refusal::new(
                 FailureCode::Stale,
-                format!("the voucher of node {number} is from before this node came back"),
+                format!("the reservation proof of node {number} predates this node's return"),
                 "ask the node again in a few minutes",
             ));
         }
@@ -163,7 +166,8 @@ impl LimitState {
         Ok(Refund::Granted(vec![row.append()].into()))
     }
 
-    /// Whether every member of the sharing that this node vouched for has waived the request.
+    /// Checks that every member of the sharing named in this node's proof has committed not to sign
+    /// the request.
     fn check_waivers(
         &self,
         intent: &[u8; 32],
@@ -174,11 +178,11 @@ impl LimitState {
         let mut missing = vouched.members.clone();
         for bytes in waivers {
             let waiver = link::Waiver::decode(bytes)
-                .ok_or_else(|| Refusal::malformed("a waiver that does not decode"))?;
+                .ok_or_else(|| Refusal::malformed("malformed non-signing commitment"))?;
             let digest = waiver.digest(local.cluster.cluster_id.as_str());
             let member = local.roster.get(&NodeId::from_bytes(waiver.node_id));
             if !member.is_some_and(|member| member.identity.verify(&digest, &waiver.signature)) {
-                return Err(Refusal::malformed("a waiver that its node has not signed"));
+                return Err(Refusal::malformed("non-signing commitment has an invalid signature"));
             }
             let about = waiver.intent == *intent
                 && waiver.key_id == vouched.key
@@ -186,8 +190,8 @@ impl LimitState {
             if !about {
                 return Err(Refusal::new(
                     FailureCode::Stale,
-                    "a waiver is for another request or sharing",
-                    "ask the node to waive this one",
+                    "a non-signing commitment is for another request or sharing",
+                    "ask the node for a commitment for this request",
                 ));
             }
             missing.remove(&waiver.node_id);
@@ -199,8 +203,8 @@ impl LimitState {
         let missing: Vec<NodeId> = missing.collect();
         Err(Refusal::new(
             FailureCode::NotYet,
-            format!("{} members have not waived the request", missing.len()),
-            "ask them; what is booked stays until then",
+            format!("{} members have not committed not to sign the request", missing.len()),
+            "ask them; the reservation stays until then",
         )
         .with_culprits(self.local.indices(&missing)))
     }

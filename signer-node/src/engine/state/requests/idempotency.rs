@@ -1,16 +1,18 @@
-//! What initiators call their requests: an idempotency key stands for one request for as long as the policy says, whatever a coordinator
-//! remembers.
+//! Idempotency keys. A key identifies one request for the policy's retention period, regardless of
+//! the coordinator's state.
 //!
-//! A node notes a name before it answers an announcement or gives a share, and refuses every other request under it. A share leaves only if
-//! more than half of the nodes that keep the limits are known to have noted the name, so two requests of one name would have an honest node in
-//! common. A node that came later than the policy, or has lost its store, does not know the names of before: it counts for nobody until it has
-//! copied them from more than half of those that kept the limits before it.
+//! A node records a key before it answers an announcement or releases a share, and refuses every
+//! other request with that key. A share is released only if more than half of the quota holders are
+//! known to have recorded the key, so two requests with one key would have an honest node in
+//! common. A node that joined after the policy, or has lost its store, does not know earlier keys.
+//! Its acknowledgement does not count until it has copied them from more than half of the previous
+//! quota holders.
 //!
 //! ```text
-//! names        initiator and key, hashed 32   ->  request 32 | u8 1 if a share of this node may have left
-//!              "copied"                       ->  u64be up to when the names of before were copied, witnessed ms
-//! 4 | 4 | u16be bucket                                   asks for names, from a bucket of the asked on
-//! 4 | 5 | u8 1 if it knows all | u16be next, 0 at the end | list of (name 32 | request 32)
+//! names        initiator and key, hashed 32   ->  request 32 | u8 1 if this node may have released a share
+//!              "copied"                       ->  u64be witnessed ms up to which earlier keys were copied
+//! 4 | 4 | u16be bucket                           asks for keys, starting at one of the peer's buckets
+//! 4 | 5 | u8 1 if it knows all | u16be next, 0 at the end | list of (key 32 | request 32)
 //! ```
 
 use std::collections::BTreeSet;
@@ -31,13 +33,14 @@ use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
-/// The row that says that all names of before have been copied.
+/// The key of the row that marks all earlier idempotency keys as copied.
 pub(super) const COPIED: &[u8] = b"copied";
 
-/// What a name stands for on which nodes differ: nothing that there is.
+/// The request that a key is bound to if nodes disagree about it. It matches no real request.
 pub(super) const NO_REQUEST: [u8; 32] = [0; 32];
 
-/// What an initiator calls a request, as 32 bytes: the same for every intent under one idempotency key.
+/// Hashes the initiator and the idempotency key. The result is the same for every intent with that
+/// key.
 fn key_digest(signed: &SignedIntent) -> [u8; 32] {
     let intent = signed.intent();
     let named = Writer::new()
@@ -59,7 +62,8 @@ pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed>
     Ok((request, signed == 1))
 }
 
-/// The name in a row of the log of intents, and what it stands for. Whether a share had left is not in that row, so it may have.
+/// Extracts the key and its binding from a row of the intent log. The row does not record whether a
+/// share was released, so this assumes that one was.
 pub(crate) fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
     match IntentRecord::decode(body) {
         Ok(IntentRecord::Announced(seen)) => Some((seen.name, encode_binding(&seen.intent, true))),
@@ -67,7 +71,7 @@ pub(crate) fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)
     }
 }
 
-/// Notes the name of a request.
+/// Builds the row that binds an idempotency key to a request.
 pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
     Change::Put {
         table: Table::Names,
@@ -77,7 +81,7 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
 }
 
 impl Requests {
-    /// The request's name, unless another one has it.
+    /// Returns the request's idempotency key, unless another request has it.
     pub(super) fn unused_key(
         &self,
         limits: &LimitState,
@@ -108,14 +112,15 @@ impl Requests {
         Err(Refusal::new(FailureCode::Conflict, message, hint))
     }
 
-    /// From when on this node was told of every request itself, witnessed milliseconds: since it keeps the limits, and has its store. `None` if
-    /// it does not keep them: others may be signed without its being told.
+    /// Returns the witnessed time in milliseconds since which this node has seen every request:
+    /// since it became a quota holder and has had its store. `None` if it is not a quota holder,
+    /// because requests may then be signed without it.
     pub(super) fn informed_since(&self, limits: &LimitState, now: Now) -> Option<u64> {
         let keeps = limits.quota_holders().since(self.local.index.get(), now.witnessed_ms)?;
         Some(keeps.max(limits.ledger().unknown_before_ms()))
     }
 
-    /// Whether this node knows all names that are remembered.
+    /// Returns whether this node knows every idempotency key that is still remembered.
     pub(crate) fn knows_all_keys(
         &self,
         governance: &Governance,
@@ -134,10 +139,11 @@ impl Requests {
         since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
     }
 
-    /// Whether enough nodes have noted the name of a request that `signers` are about to sign.
+    /// Checks that enough nodes have recorded the idempotency key of a request that `signers` are
+    /// about to sign.
     ///
     /// # Errors
-    /// `NotYet` if not more than half of the keepers are known to.
+    /// `NotYet` unless more than half of the quota holders are known to have recorded it.
     pub(crate) fn check_acknowledged(
         &self,
         governance: &Governance,
@@ -171,10 +177,10 @@ impl Requests {
             return Ok(());
         }
         let message = format!(
-            "{count} of {} nodes that keep the limits are known to have noted the request's name; more than half must",
+            "{count} of {} quota holders are known to have recorded the request's idempotency key; more than half must",
             keepers.len()
         );
-        let hint = "announce it to more of them and show their receipts";
+        let hint = "announce it to more of them and present their acknowledgements";
         Err(Refusal::new(FailureCode::NotYet, message, hint))
     }
 }

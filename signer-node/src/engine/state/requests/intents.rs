@@ -5,22 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::store::{Change, Table};
 
-/// What is remembered of an intent. The first-seen time is never moved, whatever is announced or withdrawn later.
+/// An announced intent. Later announcements and withdrawals never change its first-seen time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SeenIntent {
     /// Digest of the intent.
     pub(crate) intent: [u8; 32],
-    /// Wall time of the first announcement, unix milliseconds: what the receipt says.
+    /// Wall time of the first announcement in Unix milliseconds, as stated in the acknowledgement.
     pub(crate) first_seen_ms: u64,
-    /// The same moment, witnessed milliseconds: what delays are measured from.
+    /// The same moment in witnessed milliseconds. Delays are measured from it.
     pub(crate) witnessed_ms: u64,
-    /// When the intent expires.
+    /// The intent's expiry.
     pub(crate) expires_ms: u64,
     /// Hash over initiator and idempotency key.
     pub(crate) name: [u8; 32],
 }
 
-/// A row of the log of intents.
+/// A row of the intent log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IntentRecord {
     /// An announcement.
@@ -76,12 +76,12 @@ pub(crate) struct Intents {
     names: BTreeMap<[u8; 32], [u8; 32]>,
     by_expiry: BTreeSet<(u64, [u8; 32])>,
     withdrawn: BTreeSet<[u8; 32]>,
-    /// How often coordinators had taken a request over when this node was last asked to sign it.
+    /// The takeover count of each request when this node was last asked to sign it.
     turns: BTreeMap<[u8; 32], u32>,
 }
 
 impl Intents {
-    /// Whether no later coordinator has asked for a signature of this request.
+    /// Returns whether no later coordinator has requested a signature for this request.
     pub(crate) fn is_in_turn(&self, intent: &[u8; 32], turn: u32) -> bool {
         self.turns.get(intent).is_none_or(|last| *last <= turn)
     }
@@ -133,7 +133,7 @@ impl Intents {
         }
     }
 
-    /// Forgets what has expired: it can be neither announced nor signed any more.
+    /// Drops expired intents, which can no longer be announced or signed.
     pub(crate) fn expire(&mut self, wall_ms: u64) {
         while let Some((expires_ms, intent)) =
             self.by_expiry.first().copied().filter(|(at, _)| *at <= wall_ms)

@@ -19,28 +19,31 @@ pub(crate) const KEY_QUERY: u8 = 4;
 
 pub(crate) const KEY_PAGE: u8 = 5;
 
-/// How far another node has come with telling its names.
+/// The progress of copying one peer's idempotency keys.
 #[derive(Clone, Copy, Debug, Default)]
 struct KeySource {
-    /// From which bucket on it is asked next.
+    /// The next bucket to request.
     next: u16,
     is_complete: bool,
-    /// Whether it knows all names itself.
+    /// Set if the peer knows all keys itself.
     knows: bool,
 }
 
-/// How far this node has come with copying the names of before.
+/// The progress of copying earlier idempotency keys.
 #[derive(Debug, Default)]
 pub(crate) struct KeySyncProgress {
-    /// The names of before this moment, witnessed milliseconds.
+    /// The keys to copy are those from before this witnessed time, in milliseconds.
     before_ms: u64,
-    /// Those that kept the limits then.
+    /// The quota holders at that time.
     sources: BTreeMap<u16, KeySource>,
 }
 
-/// Whether enough nodes have told all names that they have. More than half are enough if they know all; where too few do, because their
-/// stores were lost as well, all of them together know what is left. Nothing can be learnt of those that are lost for good: once the policy
-/// names them no more as `keepers`, the others are enough, unless one of them knows all and the rest is only late.
+/// Returns whether enough nodes have sent all their keys.
+///
+/// More than half suffice if they know all keys. If too few do, because their stores were lost as
+/// well, all nodes together know whatever is left. Permanently lost nodes cannot answer: once the
+/// policy no longer lists them as `keepers`, the others suffice, unless one of them knows all keys
+/// and the rest are merely late.
 fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSet<u16>>) -> bool {
     let sure = sources.values().filter(|source| source.is_complete && source.knows).count();
     if sure.saturating_mul(2) > sources.len() || sources.values().all(|source| source.is_complete) {
@@ -48,7 +51,8 @@ fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSe
     }
     let is_left = |index: &u16| keepers.is_some_and(|keepers| keepers.contains(index));
     let left = sources.iter().filter(|(index, _)| is_left(index));
-    // More than half of all: otherwise keepers that are only late could be passed over.
+    // Require more than half of all sources; otherwise quota holders that are merely late could be
+    // skipped.
     let are_most = left.clone().count().saturating_mul(2) > sources.len();
     let mut left = left.map(|(_, source)| source);
     sure == 0 && are_most && left.all(|source| source.is_complete)
@@ -67,7 +71,7 @@ pub(crate) fn merge_keys(names: Vec<&[u8]>, disk: &dyn Lookup) -> Result<Effects
         let (name, request) = pair
             .split_first_chunk::<32>()
             .and_then(|(name, request)| Some((name, <[u8; 32]>::try_from(request).ok()?)))
-            .ok_or_else(|| Refusal::malformed("a name that is not 32 bytes"))?;
+            .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))?;
         let known = disk.lookup(Table::Names, name)?;
         let known = known.map(|body| decode_binding(&body)).transpose();
         let request = match known.map_err(Refusal::internal)? {
@@ -92,7 +96,8 @@ impl Requests {
         limits: &LimitState,
         now: Now,
     ) -> Option<Vec<(NodeId, u16)>> {
-        // A restored node does not know since when until it is confirmed; what it copied before would count for all time.
+        // A restored node does not know the cutoff time until it is confirmed; keys copied earlier
+        // would count as complete forever.
         let missing = self.informed_since(limits, now).filter(|since_ms| *since_ms < u64::MAX);
         let before_ms = missing.filter(|_| !self.knows_all_keys(governance, limits, now))?;
         if self.sync.before_ms != before_ms {
@@ -107,7 +112,7 @@ impl Requests {
             .map(|(index, node)| (index.get(), node))
             .collect();
         let sources = &mut self.sync.sources;
-        // A node that has left the cluster tells nothing more.
+        // A node that has left the cluster will not answer.
         sources.retain(|index, _| others.contains_key(index));
         let asked = others.into_iter().filter_map(|(index, node)| {
             let source = sources.entry(index).or_default();
@@ -137,7 +142,8 @@ impl Requests {
         now: Now,
     ) -> Effects {
         let keepers = limits.quota_holders().at(now.witnessed_ms);
-        // It takes both this node's operator and the policy to say that nothing will be heard of a keeper. All others must tell then.
+        // A quota holder counts as lost only if both this node's operator and the policy say so.
+        // All others must then answer.
         let lost = lost.iter().filter_map(|node| self.local.roster.index(node));
         let mut gone: BTreeSet<u16> = lost.map(|index| index.get()).collect();
         gone.retain(|index| keepers.is_some_and(|keepers| !keepers.contains(index)));

@@ -1,7 +1,8 @@
-//! What counts of requests that are over: for each scope of limits one record, on disk.
+//! The spending of finished requests: one stored record for each limit scope.
 //!
-//! It grows with the number of destinations and not with that of payments, and a limit reads the one record of its scope. A record that
-//! cannot be read counts as spent without end: a damaged store must not open a limit.
+//! The archive grows with the number of destinations, not of payments, and a limit reads only the
+//! record of its scope. An unreadable record counts as unlimited spending, so that a damaged store
+//! cannot lift a limit.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,10 +17,10 @@ use crate::codec::Malformed;
 use crate::engine::state::effects::Lookup;
 use crate::store::{Change, StoreError, Table};
 
-/// How many records stay in memory.
+/// Maximum number of cached records.
 const CACHE_SIZE: usize = 1_024;
 
-/// The key of the number of shares that were released for requests that are over; no scope is empty.
+/// The key of the count of shares released for finished requests. No scope has an empty key.
 const SHARES: &[u8] = b"";
 
 type Records = BTreeMap<String, Arc<Totals>>;
@@ -28,11 +29,11 @@ type Records = BTreeMap<String, Arc<Totals>>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Archive {
     store: Option<Arc<dyn Lookup>>,
-    /// Records as they will be once the changes under way are on disk: these count, and not what is there.
+    /// Records with pending writes. They take precedence over the stored ones.
     fresh: Records,
-    /// What brings the disk up to that.
+    /// The pending writes.
     unwritten: Vec<Change>,
-    /// Records as they are on disk.
+    /// Cache of stored records.
     read: Arc<Mutex<Records>>,
     shares: u64,
 }
@@ -68,11 +69,11 @@ impl Archive {
         found.map(Arc::new).map_err(bad)
     }
 
-    /// The record of a scope, which is likely to be asked for again.
+    /// Returns the record of a scope, and caches it.
     fn of_limit(&self, scope: &str) -> Option<Arc<Totals>> {
         let found = self.find(scope);
         let found = found.inspect_err(|error| {
-            tracing::error!(%error, scope, "what was spent cannot be read: limits there are closed");
+            tracing::error!(%error, scope, "failed to read archived spending; the limits of this scope count as exhausted");
         });
         let found = found.ok()?;
         let mut cache = self.cache();
@@ -83,13 +84,13 @@ impl Archive {
         Some(found)
     }
 
-    /// Everything that counts on a meter since a moment, witnessed milliseconds.
+    /// Returns the total usage of a limit counter since a witnessed time.
     pub(super) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
         let totals = self.of_limit(meter.scope());
         totals.map_or(Part::ENDLESS, |totals| totals.used(meter, since_ms))
     }
 
-    /// The same step by step.
+    /// Returns the usage of a limit counter since a witnessed time, by time step.
     pub(super) fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
         let totals = self.of_limit(meter.scope());
         totals.map_or_else(
@@ -98,7 +99,7 @@ impl Archive {
         )
     }
 
-    /// The records that change with what is over, as they will be.
+    /// Computes the records that change when these finished requests are added.
     pub(crate) fn with(
         &self,
         finished: &[FinishedRequests],
@@ -121,7 +122,7 @@ impl Archive {
         Ok(changed)
     }
 
-    /// Lets changed records count from here on.
+    /// Applies changed records in memory.
     pub(super) fn take(
         &mut self,
         finished: Vec<FinishedRequests>,
@@ -147,12 +148,12 @@ impl Archive {
         }
     }
 
-    /// What is to be written, also if that has failed before.
+    /// Returns the pending writes, including those that failed before.
     pub(crate) const fn unwritten(&self) -> &Vec<Change> {
         &self.unwritten
     }
 
-    /// All of that is on disk.
+    /// Notes that the pending writes are durable.
     pub(super) fn written(&mut self) {
         self.unwritten.clear();
         let fresh = core::mem::take(&mut self.fresh);

@@ -1,8 +1,9 @@
-//! How one request is held against the limits that this node keeps with others.
+//! Checks one request against the limits that this node shares with the other quota holders.
 //!
-//! Of every windowed limit a keeper lets the same part through as every other keeper. As a signer it books its share of a request, or what
-//! is left of the whole where vouchers show that others have booked the rest; as one that vouches it books what it was asked to. A node
-//! that keeps no limits books nothing, and signs where vouchers make up the whole.
+//! Every quota holder has an equal quota share of each windowed limit. As a signer, a node reserves
+//! its share of a request, or the remainder if reservation proofs show that others have reserved
+//! the rest. When issuing a proof, it reserves the requested amount. A node that is not a quota
+//! holder reserves nothing, and signs only if proofs cover the whole amount.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,16 +19,16 @@ use quorate_proto::link::Voucher;
 use super::Ledger;
 use crate::clock::Now;
 
-/// What this node is to a request.
+/// This node's role in a request.
 #[derive(Clone, Debug)]
 pub(crate) enum LimitRole<'a> {
-    /// One of so many signers, who is shown what others have booked.
+    /// A signer, given the reservation proofs of other nodes.
     Signer(&'a [Voucher]),
-    /// One that others will rely on, for these parts.
+    /// The issuer of a reservation proof for these amounts.
     Voucher(&'a BTreeMap<Meter, Part>),
 }
 
-/// The ledger as one request sees it at one moment, without the request's own bookings.
+/// A view of the ledger for one request at one moment, excluding the request's own reservations.
 #[derive(Clone, Debug)]
 pub(crate) struct LimitCheck<'a> {
     pub(crate) ledger: &'a Ledger,
@@ -36,35 +37,37 @@ pub(crate) struct LimitCheck<'a> {
     pub(crate) me: u16,
     pub(crate) intent: [u8; 32],
     pub(crate) now: Now,
-    /// How many sign with the key.
+    /// The key's threshold.
     pub(crate) threshold: u16,
-    /// The higher threshold of key and cluster.
+    /// The higher of the key's and the cluster's thresholds.
     pub(crate) highest: u16,
     pub(crate) role: LimitRole<'a>,
-    /// Whether this node knows the key by itself.
+    /// Set if this node has its own record of the key.
     pub(crate) is_member: bool,
-    /// An earlier version of the request, as the call shows it.
+    /// An earlier version of the request, as presented in the call.
     pub(crate) earlier: Option<Earlier>,
-    /// The time that has come for sure since the policy came.
+    /// The time that has certainly been reached since the policy was accepted.
     pub(crate) reached_ms: u64,
 }
 
 impl LimitCheck<'_> {
-    /// Requests with the same one count once, because their chain takes at most one of them. Whoever shows a key that this node does not
-    /// know may show another, and with it the addresses of another: each request counts for itself then.
+    /// Returns the request's version id. Requests with the same id count once, because their chain
+    /// accepts at most one of them. If this node does not know the key, the caller could present a
+    /// different key with different addresses, so each request counts separately.
     pub(crate) fn version(&self, uses: &[ConflictKey]) -> [u8; 32] {
         let held = |name: &[u8; 32]| self.held_version(name, self.now.wall_ms);
         let version = conflict::version(uses, held).filter(|_| self.is_member);
         version.unwrap_or(self.intent)
     }
 
-    /// Whether this node keeps limits.
+    /// Returns whether this node is a quota holder.
     pub(crate) fn is_keeper(&self) -> bool {
         let since = self.keepers.since(self.me, self.now.witnessed_ms);
         since.is_some()
     }
 
-    /// What others have booked of what a request asks, as far as they are believed: of each the largest part that it has vouched for.
+    /// Returns the amount that other nodes have reserved, as far as it is trusted: the largest
+    /// proven amount of each.
     fn reserved_by_others(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
         let (meter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
         let mut reserved_by_others: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
@@ -75,7 +78,7 @@ impl LimitCheck<'_> {
         reserved_by_others.into_values().fold(Part::ZERO, Part::saturating_add)
     }
 
-    /// What this node has to book of what a request asks.
+    /// Returns the amount that this node must reserve.
     fn needed(&self, asked: &Metered) -> Part {
         match self.role {
             LimitRole::Signer(vouchers) => {
@@ -88,15 +91,17 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// What this node books on a meter: what it has to, or what it had booked for the request before, if that is more.
+    /// Returns the amount that this node reserves on a limit counter: the required amount or the
+    /// request's earlier reservation, whichever is larger.
     pub(crate) fn part(&self, asked: &Metered) -> Part {
         let before = self.ledger.bookings.booking(&self.intent);
         let before = before.map_or(Part::ZERO, |booking| booking.part(&asked.meter));
         self.needed(asked).max(before)
     }
 
-    /// The parts to be written down beside the share of one of `threshold` signers, or of none: those of scopes in which one differs from
-    /// it, and what had been booked on meters that the policy limits no more.
+    /// Returns the amounts to store explicitly beside a signer's share (one of `threshold`, or
+    /// none): those of scopes in which an amount differs from that share, and earlier reservations
+    /// on counters that the policy no longer limits.
     pub(crate) fn parts(&self, metered: &[Metered], threshold: u16) -> BTreeMap<Meter, Part> {
         let before = self.ledger.bookings.booking(&self.intent);
         let mut parts = before.map_or_else(BTreeMap::new, |booking| booking.parts.clone());
@@ -119,7 +124,8 @@ impl LimitCheck<'_> {
         parts
     }
 
-    /// Whether a part fits if the window began at some moment, witnessed milliseconds; otherwise what this node has left.
+    /// Checks that an amount fits in a window that begins at a witnessed time. The error is this
+    /// node's remaining quota.
     fn fits(
         &self,
         asked: &Metered,
@@ -142,7 +148,7 @@ impl LimitCheck<'_> {
 
 impl LedgerView for LimitCheck<'_> {
     fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> quorate_policy::amount::Amount {
-        // Never asked: `weigh` answers for every windowed limit.
+        // Never called: `weigh` handles every windowed limit.
         quorate_policy::amount::Amount::MAX
     }
 
@@ -197,9 +203,9 @@ impl LedgerView for LimitCheck<'_> {
         if !self.is_keeper() {
             return Some(Weighed::Exceeds {
                 message: format!(
-                    "{name}: this node keeps no limits, and no others have booked {part} of it"
+                    "{name}: this node is not a quota holder, and no other nodes have reserved {part} of it"
                 ),
-                remedy: Some("ask nodes that keep the limits to vouch for the rest".to_owned()),
+                remedy: Some("ask the quota holders to reserve the rest".to_owned()),
             });
         }
         let version = self.version(uses);
@@ -211,11 +217,11 @@ impl LedgerView for LimitCheck<'_> {
         let later = unlocks(start, window, |since_ms| fits(since_ms).is_ok());
         Some(Weighed::Exceeds {
             message: format!(
-                "{name}: this node has {left} left of its part, and {part} would be needed"
+                "{name}: this node has {left} left of its quota share, and {part} would be needed"
             ),
             remedy: later.map(|at_ms| {
                 format!(
-                    "ask nodes with more room to vouch, or wait until {} while nothing else is spent",
+                    "ask nodes with remaining quota to reserve it, or wait until {} while nothing else is spent",
                     format_utc(at_ms)
                 )
             }),

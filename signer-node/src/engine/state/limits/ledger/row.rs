@@ -1,4 +1,4 @@
-//! What the log of the ledger says.
+//! Rows of the ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,51 +16,52 @@ use crate::store::{Change, Table};
 
 const BAD: Malformed = Malformed("ledger row");
 
-/// The length of the keys of rows that say who booked whole amounts; see [`LegacyRow`].
+/// The key length of rows from builds that reserved whole amounts; see [`LegacyRow`].
 const WHOLE_KEY: usize = 64;
 
 /// A row of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all rows are bookings, and none is kept")]
 pub(crate) enum LedgerRow {
-    /// Something was booked for a request.
+    /// Quota was reserved for a request.
     Booked(Reservation),
-    /// This node has given its word that it will not sign a request, which expires then (unix milliseconds).
+    /// This node has committed not to sign a request, which expires at `expires_ms` (Unix
+    /// milliseconds).
     Waived { intent: [u8; 32], expires_ms: u64 },
-    /// What was booked for a request was given back.
+    /// A request's reservation was refunded.
     GivenBack { intent: [u8; 32], number: u32 },
 }
 
-/// What is booked of a request from here on, in the place of what was booked before.
+/// A request's reservation. It replaces any earlier one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reservation {
     /// Digest of the intent.
     pub(crate) intent: [u8; 32],
-    /// The how manieth row of the request this is.
+    /// The sequence number of this row among the request's rows.
     pub(crate) number: u32,
-    /// Hash of the exact package, if it was booked for a share that may have left.
+    /// Hash of the exact package, if the reservation is for a share that may have been released.
     pub(crate) package: Option<[u8; 32]>,
-    /// When, witnessed milliseconds.
+    /// The witnessed time of the reservation, in milliseconds.
     pub(crate) at_ms: u64,
-    /// When the intent expires, unix milliseconds.
+    /// The intent's expiry, in Unix milliseconds.
     pub(crate) expires_ms: u64,
     /// Digest of the raw transaction.
     pub(crate) raw: [u8; 32],
-    /// What the transaction uses up on its chain, by name.
+    /// The ids of the conflict keys that the transaction consumes on its chain.
     pub(crate) conflicts: Vec<[u8; 32]>,
-    /// Names the requests of which the chain takes at most one.
+    /// Identifies the requests of which the chain accepts at most one.
     pub(crate) version: [u8; 32],
     /// Gross outflow.
     pub(crate) debits: Vec<Debit>,
-    /// Of how many signers this node is one; zero if it has booked no signer's share.
+    /// The number of signers; zero if this node reserved no signer's share.
     pub(crate) threshold: u16,
-    /// Meters on which it booked another part than a signer's share.
+    /// Limit counters on which it reserved an amount other than a signer's share.
     pub(crate) parts: BTreeMap<Meter, Part>,
-    /// For whom it has vouched, if it has.
+    /// The sharing for which it issued a reservation proof, if any.
     pub(crate) vouched: Option<Vouched>,
 }
 
-/// The sharing that a voucher names, and who could sign with it.
+/// The sharing that a reservation proof names, and its possible signers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Vouched {
     pub(crate) key: [u8; 32],
@@ -68,7 +69,7 @@ pub(crate) struct Vouched {
     pub(crate) members: BTreeSet<[u8; 32]>,
 }
 
-/// A row as earlier builds wrote it: each signer booked the whole amount.
+/// A row of earlier builds, in which each signer reserved the whole amount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LegacyRow {
     pub(crate) intent: [u8; 32],
@@ -81,7 +82,7 @@ pub(crate) struct LegacyRow {
 }
 
 impl LedgerRow {
-    /// The request that it is about.
+    /// The digest of the row's request.
     pub(crate) const fn intent(&self) -> &[u8; 32] {
         match self {
             Self::Booked(entry) => &entry.intent,
@@ -130,8 +131,8 @@ impl LedgerRow {
         Ok(row)
     }
 
-    /// Reads a row of the store. Those of earlier builds are told by their keys; `threshold` says of how many signers the node was one
-    /// when it booked them.
+    /// Decodes a stored row. Rows of earlier builds are recognised by their keys; `threshold` is
+    /// the number of signers to assume for them.
     pub(crate) fn of_store(key: &[u8], body: &[u8], threshold: u16) -> Result<Self, Malformed> {
         if key.len() != WHOLE_KEY {
             return Self::decode(body);
@@ -164,7 +165,7 @@ fn numbered(kind: u8, intent: &[u8; 32], number: u32) -> Vec<u8> {
 }
 
 impl Reservation {
-    /// What counts.
+    /// Returns the reservation as it counts towards limits.
     pub(crate) fn booking(&self) -> Booking {
         let shares = match self.threshold {
             0 => Booking::default(),

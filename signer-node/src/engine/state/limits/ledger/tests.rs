@@ -20,7 +20,7 @@ use crate::codec::Writer;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// A moment to count from: later than any window is long.
+/// The start time, which is later than the length of any window.
 const START_MS: u64 = 400 * DAY_MS;
 
 fn debit(amount: u64) -> Debit {
@@ -48,7 +48,7 @@ fn units(amount: u64) -> Part {
     Part::of(Amount::from_u64(amount), 1)
 }
 
-/// One of two signers books its share of `amount` for a share that may leave.
+/// Returns the reservation of one of two signers for `amount`, with a share that may be released.
 fn signed(intent: u8, package: u8, at_ms: u64, amount: u64) -> Reservation {
     Reservation {
         intent: [intent; 32],
@@ -153,7 +153,8 @@ fn every_row_has_one_encoding() {
 
 #[test]
 fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
-    // Written down by hand from the format of that build: intent, package, times, raw transaction, conflicts, debits.
+    // Encoded directly in that build's format: intent, package, times, raw transaction, conflicts,
+    // debits.
     let address = Address::from_bytes([9; 32]).to_string();
     let debit = Writer::new()
         .bytes(b"hot")
@@ -188,7 +189,7 @@ fn a89_a_second_share_of_one_intent_moves_its_reservation_without_a_refund() {
     ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 40)));
     ledger.record(&LedgerRow::Booked(signed(1, 2, START_MS + DAY_MS / 2, 40)));
     let later = now(START_MS + DAY_MS + DAY_MS / 4, START_MS + DAY_MS + DAY_MS / 4);
-    // 20 of this node's 30 are booked, and count from the second share on.
+    // 20 of this node's 30 are reserved, and count from the second share on.
     let other = limit_check(&ledger, &keepers, 2, later, &[]);
     assert!(fits(&other, 20, 90) && !fits(&other, 21, 90));
     // The request itself may go on.
@@ -207,14 +208,14 @@ fn signing_again_with_more_signers_reserves_no_less_on_future_limits() {
     let threshold = ledger.lasting_threshold(&[1; 32], 3);
     ledger.record(&LedgerRow::Booked(Reservation { threshold, ..signed(1, 2, START_MS, 60) }));
     assert_eq!(ledger.part(&[1; 32], &metered(0, 0).meter), units(30));
-    // A node that has left the committee since goes on counting what it signed.
+    // A node that has since left the committee still counts what it signed.
     assert_eq!(ledger.lasting_threshold(&[1; 32], 0), 2);
 }
 
 #[test]
 fn a_reservation_proof_counts_only_for_its_quota_share() {
     let (ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
-    // Of a limit of 90 each keeper lets 30 through. 90 in one piece takes all three of them.
+    // Each quota holder has 30 of a limit of 90, so a single payment of 90 needs all three.
     let part = |vouchers: &[Voucher]| {
         limit_check(&ledger, &keepers, 1, at, vouchers).part(&metered(90, 90))
     };
@@ -255,7 +256,7 @@ fn a_reservation_without_a_share_can_be_refunded() {
     let other = limit_check(&ledger, &keepers, 2, at, &[]);
     assert!(fits(&other, 60, 90) && other.conflict(&[1; 32]).is_none());
     assert_eq!(other.holder(&[0xee; 32], START_MS), None);
-    // For two sharings it is not: who holds the one cannot speak for the other.
+    // Not with two sharings: the members of one cannot commit for the other.
     let mut second = vouched(1, START_MS, 30);
     second.vouched.as_mut().unwrap().place = (1, 0);
     ledger.record(&LedgerRow::Booked(vouched(1, START_MS, 30)));
@@ -291,7 +292,7 @@ fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
     assert_eq!(holder(&ledger, 2, end - 1), Some([1; 32]));
     assert_eq!(holder(&ledger, 1, end - 1), None);
     assert_eq!(holder(&ledger, 2, end), None);
-    // Whoever comes next keeps it, also when the first is forgotten.
+    // The next request holds it, even after the first is forgotten.
     ledger.record(&LedgerRow::Booked(signed(2, 7, end, 1)));
     ledger.compact(1_010 + KEEP_MS, 0);
     assert_eq!(holder(&ledger, 3, end + 1), Some([2; 32]));
@@ -318,7 +319,7 @@ fn a_new_or_restored_node_has_no_quota_for_one_window() {
     };
     assert!(one_more(&ledger, &keepers, START_MS));
     ledger.mark_lost_before(START_MS);
-    // The step in which a window begins counts whole.
+    // The step in which a window begins counts in full.
     let after = START_MS + DAY_MS + DAY_MS / 60;
     assert!(!one_more(&ledger, &keepers, START_MS + DAY_MS - 1));
     assert!(one_more(&ledger, &keepers, after));

@@ -1,4 +1,4 @@
-//! How the totals of a scope are stored.
+//! Encoding of the totals of a scope.
 
 use quorate_policy::bookings::{Steps, Totals};
 use quorate_policy::meter::{Counted, Meter};
@@ -11,7 +11,7 @@ const WHAT: &str = "totals";
 
 const BAD: Malformed = Malformed(WHAT);
 
-/// Sums without the zeros that they begin with: most are short.
+/// Encodes sums without leading zeros, since most are small.
 fn encode_steps(steps: &Steps) -> Vec<u8> {
     steps
         .iter()
@@ -129,7 +129,8 @@ mod tests {
         for end in 0..bytes.len() {
             assert!(decode_totals(scope, &bytes[..end]).is_err());
         }
-        // The length of the amounts, a time, the length of a part, the part: no zeros may come first, and times ascend.
+        // The length of the amounts, a time, the length of an amount, the amount. Leading zeros are
+        // invalid, and times must ascend.
         let one = [&[0, 0, 0, 10][..], &5_u64.to_be_bytes(), &[1, 7]].concat();
         let rest = [0; 8];
         assert!(decode_totals(scope, &[&one, &rest[..]].concat()).is_ok());
