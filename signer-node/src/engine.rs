@@ -525,7 +525,9 @@ impl Engine {
             }
             Call::FillPool(call) => Answer::PoolEntries(self.0.preprocessor.fill_pool(&call)?),
             Call::Export(call) => Answer::Exported(Box::pin(self.0.exporter.export(call)).await?),
-            Call::Challenge(_) => return Err(Refusal::malformed("unexpected challenge after the handshake")),
+            Call::Challenge(_) => {
+                return Err(Refusal::malformed("unexpected challenge after the handshake"));
+            }
         }))
     }
 
@@ -589,8 +591,8 @@ impl Engine {
             self.0.state.commit(&state, effects)
         };
         pending.durable().await?;
-        self.0.pairs.write_unwritten().await;
-        self.0.governance.write_unwritten().await?;
+        self.0.pairs.retry_writes().await;
+        self.0.governance.retry_writes().await?;
         self.0.submissions.process_submissions().await;
         self.0.governance.reconcile_retirements().await?;
         self.0.replication.compare_records();

@@ -41,11 +41,11 @@ const OUTGOING: usize = 1_024;
 /// Timeout of the handshake.
 const GREETING: Duration = Duration::from_secs(10);
 /// Interval between checks of the cluster file.
-const LOOK: Duration = Duration::from_secs(1);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between pool maintenance runs.
-const FILL: Duration = Duration::from_millis(200);
+const POOL_FILL_INTERVAL: Duration = Duration::from_millis(200);
 /// A connection that lasts this long resets the reconnect backoff.
-const SETTLED: Duration = Duration::from_secs(10);
+const STABLE_CONNECTION: Duration = Duration::from_secs(10);
 
 /// A configuration error that prevents any link.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,10 +58,10 @@ pub enum LinkError {
 
 /// The cause of a connection's end.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+enum DisconnectReason {
     #[error(transparent)]
     Dial(#[from] quorate_proto::channel::dial::DialError),
-    #[error("the coordinator ended the link: {}", words(.0))]
+    #[error("the coordinator ended the link: {}", format_status(.0))]
     Status(Box<tonic::Status>),
     #[error("{}: upgrade {}", .0, .0.older("this node", "the coordinator"))]
     Apart(TooFarApart),
@@ -74,7 +74,7 @@ enum Ended {
 }
 
 /// Formats a coordinator's reason with its hint. Transport errors have no hint.
-fn words(status: &tonic::Status) -> String {
+fn format_status(status: &tonic::Status) -> String {
     let failure = Failure::from(status);
     if failure.hint.is_empty() {
         status.to_string()
@@ -83,7 +83,7 @@ fn words(status: &tonic::Status) -> String {
     }
 }
 
-impl From<tonic::Status> for Ended {
+impl From<tonic::Status> for DisconnectReason {
     fn from(status: tonic::Status) -> Self {
         Self::Status(Box::new(status))
     }
@@ -116,7 +116,11 @@ pub(crate) fn hold<'a>(
         if engine.cluster().coordinator.pins.is_empty() {
             return Err(LinkError::NoPins);
         }
-        tokio::join!(follow(engine, config), keep_time(engine, config), keep_pools(engine));
+        tokio::join!(
+            follow(engine, config),
+            tick_periodically(engine, config),
+            maintain_pools(engine)
+        );
         Ok(())
     })
 }
@@ -126,7 +130,7 @@ pub(crate) fn hold<'a>(
 async fn follow(engine: &Engine, config: &Config) {
     let (told, coordinators) = watch::channel(engine.cluster().coordinator.clone());
     let most = usize::try_from(config.limits.concurrent_calls).unwrap_or(usize::MAX);
-    let line = Line {
+    let line = CoordinatorLink {
         engine: engine.clone(),
         config: Arc::new(config.clone()),
         coordinators,
@@ -139,7 +143,7 @@ async fn follow(engine: &Engine, config: &Config) {
     let mut kept: BTreeMap<String, AbortHandle> = BTreeMap::new();
     let mut number = 0_u32;
     let mut last = Ok(String::new());
-    let mut looks = interval(LOOK);
+    let mut looks = interval(RELOAD_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         looks.tick().await;
@@ -151,7 +155,7 @@ async fn follow(engine: &Engine, config: &Config) {
         let now = told.borrow().clone();
         for addr in now.addresses() {
             if !kept.contains_key(addr) {
-                let line = Line { addr: addr.to_owned(), number, ..line.clone() };
+                let line = CoordinatorLink { addr: addr.to_owned(), number, ..line.clone() };
                 kept.insert(addr.to_owned(), tasks.spawn(line.keep()));
                 number = number.saturating_add(1);
             }
@@ -190,7 +194,7 @@ fn changed(
 
 /// The link to the coordinator at one address.
 #[derive(Clone)]
-struct Line {
+struct CoordinatorLink {
     engine: Engine,
     config: Arc<Config>,
     /// The cluster file's entry for all coordinators.
@@ -205,7 +209,7 @@ struct Line {
     number: u32,
 }
 
-impl Line {
+impl CoordinatorLink {
     /// Maintains the link until the cluster file no longer lists the address.
     async fn keep(self) {
         let times = self.config.link;
@@ -222,7 +226,7 @@ impl Line {
                     tracing::warn!(coordinator = self.addr, reason = ?error.to_string(), "link down");
                 }
             }
-            if begun.elapsed() >= SETTLED {
+            if begun.elapsed() >= STABLE_CONNECTION {
                 pause = first;
             }
             sleep(jittered(pause)).await;
@@ -230,7 +234,7 @@ impl Line {
         }
     }
 
-    async fn session(&self, target: Target) -> Result<(), Ended> {
+    async fn session(&self, target: Target) -> Result<(), DisconnectReason> {
         let recorder = self.engine.recorder();
         let channel = connect(target).await;
         let channel = channel.inspect_err(|error| recorder.note_dial(error))?;
@@ -239,7 +243,7 @@ impl Line {
         }
         // Opened before the link, so that a node that appears connected can be asked for summaries.
         let reader = timeout(GREETING, self.offer_readings(channel.clone()));
-        let reader = reader.await.map_err(|_| Ended::Silent)??;
+        let reader = reader.await.map_err(|_| DisconnectReason::Silent)??;
         tokio::select! {
             // If both end, report the link's error.
             biased;
@@ -249,7 +253,7 @@ impl Line {
         }
     }
 
-    async fn link(&self, channel: Channel) -> Result<(), Ended> {
+    async fn link(&self, channel: Channel) -> Result<(), DisconnectReason> {
         let (engine, config) = (&self.engine, &self.config);
         let mut client = NodeLinkClient::new(channel)
             .max_decoding_message_size(limits::COORDINATOR_FRAME)
@@ -258,15 +262,15 @@ impl Line {
         let (mut incoming, version) = timeout(GREETING, async {
             post(&outgoing, FRAME_VERSION, hello(engine)).await?;
             let mut incoming = client.link(ReceiverStream::new(frames)).await?.into_inner();
-            let first = incoming.next().await.ok_or(Ended::Closed)??;
+            let first = incoming.next().await.ok_or(DisconnectReason::Closed)??;
             let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
-                return Err(Ended::Greeting("its first frame is not a challenge"));
+                return Err(DisconnectReason::Greeting("its first frame is not a challenge"));
             };
             let nonce = challenge
                 .nonce
                 .as_ref()
                 .try_into()
-                .map_err(|_| Ended::Greeting("the challenge is not 32 bytes"))?;
+                .map_err(|_| DisconnectReason::Greeting("the challenge is not 32 bytes"))?;
             let version = agreed(&challenge)?;
             post(
                 &outgoing,
@@ -279,20 +283,20 @@ impl Line {
             Ok((incoming, version))
         })
         .await
-        .map_err(|_| Ended::Silent)??;
+        .map_err(|_| DisconnectReason::Silent)??;
         tracing::info!(coordinator = self.addr, version, "link up");
         let mut unasked = engine.attach_link(self.number, version);
         let mut heartbeat = ticks(config);
         loop {
             tokio::select! {
                 frame = incoming.next() => {
-                    let frame = frame.ok_or(Ended::Closed)??;
+                    let frame = frame.ok_or(DisconnectReason::Closed)??;
                     self.take(&outgoing, version, frame).await?;
                 }
                 frame = unasked.recv() => {
                     // Another connection took over.
                     let Some(frame) = frame else { return Ok(()) };
-                    outgoing.send(frame).await.map_err(|_| Ended::Closed)?;
+                    outgoing.send(frame).await.map_err(|_| DisconnectReason::Closed)?;
                 }
                 _ = heartbeat.tick() => {
                     post(&outgoing, version, node_frame::Body::Status(engine.status())).await?;
@@ -306,7 +310,7 @@ impl Line {
         outgoing: &mpsc::Sender<NodeFrame>,
         version: u32,
         frame: CoordinatorFrame,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), DisconnectReason> {
         let call_id = frame.call_id;
         let refuse = move |refusal: Refusal| NodeFrame {
             version,
@@ -319,7 +323,7 @@ impl Line {
         };
         if let Err(refusal) = good {
             tracing::warn!(reason = %refusal, "a frame of the coordinator was refused");
-            return outgoing.send(refuse(refusal)).await.map_err(|_| Ended::Closed);
+            return outgoing.send(refuse(refusal)).await.map_err(|_| DisconnectReason::Closed);
         }
         if matches!(frame.body, Some(coordinator_frame::Body::Tunnel(_))) {
             // Handled inline to preserve the order; this never waits.
@@ -327,9 +331,11 @@ impl Line {
             return Ok(());
         }
         let Ok(permit) = Arc::clone(&self.calls).try_acquire_owned() else {
-            let busy =
-                Refusal::unavailable("send fewer concurrent calls", "send fewer calls side by side");
-            return outgoing.send(refuse(busy)).await.map_err(|_| Ended::Closed);
+            let busy = Refusal::unavailable(
+                "send fewer concurrent calls",
+                "send fewer calls side by side",
+            );
+            return outgoing.send(refuse(busy)).await.map_err(|_| DisconnectReason::Closed);
         };
         let (engine, number, outgoing) = (self.engine.clone(), self.number, outgoing.clone());
         let deadline = Duration::from_millis(self.config.limits.call_deadline_ms);
@@ -385,7 +391,7 @@ fn jittered(pause: Duration) -> Duration {
 }
 
 /// Stores the clock checkpoint periodically, even without calls or a coordinator.
-async fn keep_time(engine: &Engine, config: &Config) {
+async fn tick_periodically(engine: &Engine, config: &Config) {
     let mut ticks = ticks(config);
     loop {
         ticks.tick().await;
@@ -396,8 +402,8 @@ async fn keep_time(engine: &Engine, config: &Config) {
 }
 
 /// Maintains the pools while a coordinator is connected, which their runs require.
-async fn keep_pools(engine: &Engine) {
-    let mut ticks = interval(FILL);
+async fn maintain_pools(engine: &Engine) {
+    let mut ticks = interval(POOL_FILL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let fill: fn(&Engine) = tokio::select! {
@@ -418,18 +424,18 @@ fn ticks(config: &Config) -> tokio::time::Interval {
 
 /// Returns the version that the coordinator chose for the frames after the handshake. Refuses one
 /// that was not offered.
-fn agreed(challenge: &Challenge) -> Result<u32, Ended> {
+fn agreed(challenge: &Challenge) -> Result<u32, DisconnectReason> {
     let chosen = Versions::said(challenge.version, challenge.version);
-    Versions::OURS.common(chosen).map_err(Ended::Apart)
+    Versions::OURS.common(chosen).map_err(DisconnectReason::Apart)
 }
 
 async fn post(
     outgoing: &mpsc::Sender<NodeFrame>,
     version: u32,
     body: node_frame::Body,
-) -> Result<(), Ended> {
+) -> Result<(), DisconnectReason> {
     let frame = NodeFrame { version, call_id: 0, body: Some(body) };
-    outgoing.send(frame).await.map_err(|_| Ended::Closed)
+    outgoing.send(frame).await.map_err(|_| DisconnectReason::Closed)
 }
 
 fn hello(engine: &Engine) -> node_frame::Body {

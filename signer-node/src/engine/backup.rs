@@ -108,7 +108,7 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
         exchange: open_exchange(&contents, &vault)?,
         keys: active(&contents, &vault)?,
     };
-    leave_backup(&config.store, "read", &secrets);
+    audit_backup(&config.store, "read", &secrets);
     Ok(secrets)
 }
 
@@ -202,7 +202,7 @@ pub fn restore_without(
         changes.extend(restored(&vault, &node, held, now_ms)?);
     }
     Store::create_with(&config.store, &vault, &wraps, &changes)?;
-    leave_backup(&config.store, "restored", secrets);
+    audit_backup(&config.store, "restored", secrets);
     Ok(())
 }
 
@@ -259,7 +259,7 @@ fn restored(
 
 /// Queues an audit entry for a backup or restore. This is best effort, because a read-only store
 /// can be backed up.
-fn leave_backup(store: &Path, event: &str, secrets: &Secrets) {
+fn audit_backup(store: &Path, event: &str, secrets: &Secrets) {
     let now_ms = Reading::take(Reading::kernel_boot()).map_or(0, |reading| reading.wall_ms);
     let keys = secrets.keys.iter().map(|held| held.name.as_str());
     let entry = Entry::new(Kind::BACKUP, now_ms)

@@ -108,10 +108,11 @@ impl GovernanceService {
         Ok(state.governance.freeze_state(now))
     }
 
-    /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside it.
+    /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside
+    /// it.
     ///
-    /// Parsing and comparing large documents takes long, so `evaluate` runs on a blocking thread and
-    /// without the lock of the state: heartbeats and signing go on.
+    /// Parsing and comparing large documents takes long, so `evaluate` runs on a blocking thread
+    /// and without the lock of the state: heartbeats and signing go on.
     async fn decide<T: Send + 'static>(
         &self,
         source: RecordSource,
@@ -171,7 +172,7 @@ impl GovernanceService {
     }
 
     /// Retries writing urgent records whose earlier write failed.
-    pub(crate) async fn write_unwritten(&self) -> Result<(), Refusal> {
+    pub(crate) async fn retry_writes(&self) -> Result<(), Refusal> {
         if !self.state.lock().governance.has_unwritten() {
             return Ok(());
         }

@@ -1,7 +1,8 @@
 //! Folders beside the store through which the CLI passes files to the node.
 //!
-//! Root may run the CLI in a folder that the node's user can change at any moment. So no link is followed, every step starts from an open
-//! folder, and everything created belongs to the owner of the store.
+//! Root may run the CLI in a folder that the node's user can change at any moment. So no link is
+//! followed, every step starts from an open folder, and everything created belongs to the owner of
+//! the store.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -43,10 +44,12 @@ pub struct Submission {
 impl Submission {
     /// Puts a file into the [`folder`](super::host::folder) of the node with this store.
     ///
-    /// `config_owner` is the user who owns the configuration that names the store. Root acts for another user only on that user's own store.
+    /// `config_owner` is the user who owns the configuration that names the store. Root acts for
+    /// another user only on that user's own store.
     ///
     /// # Errors
-    /// The file is too large or cannot be written, or the folder is a link or belongs to another user.
+    /// The file is too large or cannot be written, or the folder is a link or belongs to another
+    /// user.
     pub fn new(store: &Path, config_owner: u32, ending: &str, bytes: &[u8]) -> io::Result<Self> {
         if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
             return Err(too_large());

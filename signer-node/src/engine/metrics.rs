@@ -79,7 +79,8 @@ const UNSAVED_SINCE: Figure = Figure::gauge(
 const SEAL_UP: Figure =
     Figure::gauge("seal_up", "1 if the seal opened the store when it was last tried");
 
-const SEAL_FAILURES: Figure = Figure::counter("seal_failures", "Failed attempts to open the store with a seal");
+const SEAL_FAILURES: Figure =
+    Figure::counter("seal_failures", "Failed attempts to open the store with a seal");
 
 /// Maximum number of limits reported, most used first. A policy may have thousands of wallets.
 const LIMITS: usize = 256;
@@ -214,7 +215,7 @@ impl MetricsReporter {
     }
 
     fn report_limits(&self, scrape: &mut Scrape) {
-        let Some(limits) = self.standing_limits() else {
+        let Some(limits) = self.active_limits() else {
             return;
         };
         let mut used = Vec::new();
@@ -240,7 +241,7 @@ impl MetricsReporter {
 
     /// Returns the limits of the policy in force. They are computed once per policy, outside the
     /// state lock.
-    fn standing_limits(&self) -> Option<Arc<BTreeMap<Meter, Amount>>> {
+    fn active_limits(&self) -> Option<Arc<BTreeMap<Meter, Amount>>> {
         let known = self.cached_limits.lock();
         let mut known = known.unwrap_or_else(PoisonError::into_inner);
         let (name, document) = {

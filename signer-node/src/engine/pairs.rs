@@ -366,7 +366,7 @@ impl Pairs {
     }
 
     /// Retries failed writes.
-    pub(crate) async fn write_unwritten(&self) {
+    pub(crate) async fn retry_writes(&self) {
         let unwritten = core::mem::take(&mut self.write().unwritten);
         for changes in unwritten {
             let failures = poisons_in(&changes);

@@ -177,7 +177,8 @@ impl Peers {
         }
     }
 
-    /// Ends the sessions over a link. With `reconnect`, asks the peers that dial this node to do so.
+    /// Ends the sessions over a link. With `reconnect`, asks the peers that dial this node to do
+    /// so.
     pub(crate) fn end_sessions_over(&self, link: u32, reconnect: bool) {
         let mut tunnels = self.tunnels();
         let frames = tunnels.forget(link, &self.links_up());

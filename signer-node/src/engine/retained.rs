@@ -1,6 +1,8 @@
-//! An operator's recovery from a forged reshare certificate: list a node's shares, resume one, or erase a retained one.
+//! An operator's recovery from a forged reshare certificate: list a node's shares, resume one, or
+//! erase a retained one.
 //!
-//! A share is retained when the active sharing does not descend from it. Changes need the store of a stopped node.
+//! A share is retained when the active sharing does not descend from it. Changes need the store of
+//! a stopped node.
 
 use quorate_audit::{Entry, Kind};
 use quorate_core::keys::KeyShare;
@@ -100,7 +102,8 @@ impl From<SealError> for ShareError {
     }
 }
 
-/// Lists every key of a node with its active sharing and its retained shares. The node may be running.
+/// Lists every key of a node with its active sharing and its retained shares. The node may be
+/// running.
 ///
 /// # Errors
 /// [`OpenError`] if the store cannot be read.
@@ -133,8 +136,8 @@ fn summaries(lineage: &Lineage) -> Vec<SharingSummary> {
     all.map(summary).collect()
 }
 
-/// Makes the sharing with this id active again, forgets the certificates above it and lifts a conflict. From then on the node requires
-/// proofs of possession for the key.
+/// Makes the sharing with this id active again, forgets the certificates above it and lifts a
+/// conflict. From then on the node requires proofs of possession for the key.
 ///
 /// # Errors
 /// [`ShareError`].
@@ -273,8 +276,9 @@ fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
     Some(chain)
 }
 
-/// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if it was never active here. The pair
-/// setups of that record are dropped, because later ones may have replaced them.
+/// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if
+/// it was never active here. The pair setups of that record are dropped, because later ones may
+/// have replaced them.
 fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, ShareError> {
     let (contents, vault) = (share.contents, share.vault);
     let place = place_in_order(&share.sharing);

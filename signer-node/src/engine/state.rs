@@ -79,7 +79,8 @@ impl State {
         self.requests.knows_all_keys(&self.governance, &self.limits, now)
     }
 
-    /// Returns the peers to ask for idempotency keys, each with its next bucket; `None` if no sync is due.
+    /// Returns the peers to ask for idempotency keys, each with its next bucket; `None` if no sync
+    /// is due.
     pub(crate) fn plan_key_sync(&mut self, now: Now) -> Option<Vec<(NodeId, u16)>> {
         self.requests.plan_sync(&self.governance, &self.limits, now)
     }

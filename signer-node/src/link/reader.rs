@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
-use super::{Ended, Line};
+use super::{CoordinatorLink, DisconnectReason};
 use crate::failure::Refusal;
 
 /// Both directions of the stream.
@@ -20,9 +20,12 @@ pub(super) struct Reader {
     answers: mpsc::Sender<ReadingAnswer>,
 }
 
-impl Line {
+impl CoordinatorLink {
     /// Opens the stream; `None` if the coordinator's build does not support it.
-    pub(super) async fn offer_readings(&self, channel: Channel) -> Result<Option<Reader>, Ended> {
+    pub(super) async fn offer_readings(
+        &self,
+        channel: Channel,
+    ) -> Result<Option<Reader>, DisconnectReason> {
         let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
         let (answers, outgoing) = mpsc::channel(1);
         match client.offer(ReceiverStream::new(outgoing)).await {
@@ -41,7 +44,10 @@ impl Line {
 
     /// Answers until the stream ends. Handles one call at a time, so that a coordinator's load
     /// cannot starve signing.
-    pub(super) async fn answer_readings(&self, reader: Option<Reader>) -> Result<(), Ended> {
+    pub(super) async fn answer_readings(
+        &self,
+        reader: Option<Reader>,
+    ) -> Result<(), DisconnectReason> {
         let Some(Reader { mut calls, answers }) = reader else {
             return core::future::pending().await;
         };
@@ -57,9 +63,9 @@ impl Line {
                 reading: reading.ok(),
                 all_coordinators_read: self.all_coordinators_read(),
             };
-            answers.send(answer).await.map_err(|_| Ended::Closed)?;
+            answers.send(answer).await.map_err(|_| DisconnectReason::Closed)?;
         }
-        Err(Ended::Closed)
+        Err(DisconnectReason::Closed)
     }
 
     /// Returns whether all coordinators support summaries. Coordinators count each other's

@@ -12,14 +12,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::Line;
+use super::CoordinatorLink;
 
 /// Delay before reopening a stream that has ended.
 const PAUSE: Duration = Duration::from_secs(5);
 /// Maximum pause after a call.
-const REST: Duration = Duration::from_secs(1);
+const MAX_CALL_PAUSE: Duration = Duration::from_secs(1);
 
-impl Line {
+impl CoordinatorLink {
     /// Serves as a witness while the link lasts. A failure of this stream does not affect the link.
     pub(super) async fn witness(&self, channel: Channel) -> Infallible {
         while self.engine.recorder().log().is_some() {
@@ -46,7 +46,7 @@ impl Line {
             }
             // One call at a time, then a pause as long as the work, so that a coordinator's load
             // cannot starve signing.
-            sleep(took.min(REST)).await;
+            sleep(took.min(MAX_CALL_PAUSE)).await;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What an old node remembers: what was spent, and not every payment.
+//! Archiving: a long-running node remembers total spending, not every payment.
 
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
@@ -22,7 +22,7 @@ impl Cluster {
         database.query_row(&sql, [], |row| row.get(0)).unwrap()
     }
 
-    /// How many steps of the weekly limit a node tells of.
+    /// Returns the number of time steps that a node reports for the weekly limit.
     async fn steps(&self, node: usize) -> usize {
         let meter = v1::Meter {
             scope: "wallet/hot/native".to_owned(),
@@ -38,12 +38,13 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a87_what_was_spent_counts_after_the_payment_is_forgotten() {
+async fn a87_spending_counts_after_the_payment_is_archived() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     let policy = cluster.document(&[WEEKLY]);
     cluster.install(&policy, &["erin", "frank"]).await;
-    // Each of three nodes lets one SOL through, and books half of what two of them sign.
+    // Each of three nodes has a quota of one SOL, and each of two signers reserves half of a
+    // payment.
     let first = cluster.pay(19 * SOL / 10, 1);
     cluster.sign(&[0, 1], &first, &[]).await.unwrap();
     cluster.engine(0).tick().await.unwrap();

@@ -1,4 +1,5 @@
-//! What a hostile coordinator, a thief of backups or a curious operator can try (numbers of the attack catalogue).
+//! Attacks by a hostile coordinator, a backup thief or a curious operator, numbered as in the
+//! attack catalogue.
 
 use quorate_core::frost::wire;
 use quorate_policy::intent::SignedIntent;
@@ -11,7 +12,7 @@ use signer_node::store::StoreError;
 
 use crate::cluster::*;
 
-/// A ready cluster, its policy, a small payment and the approval for it.
+/// Returns a ready cluster, its policy, a small payment and its approval.
 async fn setting() -> (Cluster, String, SignedIntent, SignedStatement) {
     let cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
@@ -21,7 +22,7 @@ async fn setting() -> (Cluster, String, SignedIntent, SignedStatement) {
 }
 
 #[tokio::test]
-async fn a29_a_commitment_answers_once() {
+async fn a29_a_commitment_is_used_once() {
     let (mut cluster, _, signed, approval) = setting().await;
     let mut request = cluster.request(&[0, 1], &signed, &[approval]).await;
     cluster.share(0, &request).await.unwrap();
@@ -38,7 +39,7 @@ async fn a29_a_commitment_answers_once() {
 async fn a30_a_restored_store_brings_back_no_nonces() {
     let (mut cluster, _, signed, approval) = setting().await;
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
-    // A backup while the commitment is unused; then the share is given.
+    // Back up while the commitment is unused, then release the share.
     let live = cluster.home(0).join("node.db");
     let backup = cluster.dir.path().join("backup.db");
     let source = rusqlite::Connection::open(&live).unwrap();
@@ -117,13 +118,14 @@ async fn a61_a_key_generation_is_never_run_again() {
     // The node crashes in round 1; its first message may have left.
     cluster.restart(0).await;
     assert_eq!(code(cluster.call(0, Call::StartDkg(order.clone())).await), FailureCode::Replayed);
-    // Another attempt is another session. (So is another name: nodes that were told different ones do not meet.)
+    // Another attempt is another session. (So is another key name: nodes given different names do
+    // not connect.)
     let again = v1::StartDkg { attempt: 1, ..order.clone() };
     for node in 0..3 {
         cluster.call(node, Call::StartDkg(again.clone())).await.unwrap();
     }
     cluster.finish(&again).await;
-    // A finished one answers with what it made.
+    // A finished key generation answers with its result.
     let Ok(Answer::DkgProgress(done)) = cluster.call(0, Call::StartDkg(order)).await else {
         panic!("no answer")
     };
@@ -134,7 +136,7 @@ async fn a61_a_key_generation_is_never_run_again() {
 }
 
 #[tokio::test]
-async fn a71_frames_of_strangers_and_for_others_change_nothing() {
+async fn a71_frames_from_unknown_nodes_or_for_others_change_nothing() {
     let mut cluster = Cluster::new().await;
     let order = Cluster::order("hot", "ed25519");
     for node in 0..3 {
@@ -163,7 +165,8 @@ async fn a71_frames_of_strangers_and_for_others_change_nothing() {
             assert!(cluster.send(0, frame).await.is_none());
         }
     }
-    // In the name of a member, on a new connection: the session with the real one is replaced, fails, and comes back.
+    // Impersonating a member on a new connection replaces the real session, which fails and then
+    // recovers.
     for (victim, name) in [(0, 1), (1, 0), (2, 0), (0, 2)] {
         let frame = v1::Tunnel {
             from: ids[name].clone().into(),
@@ -196,14 +199,15 @@ async fn a71_a_node_starts_only_under_its_own_index() {
 }
 
 #[tokio::test]
-async fn a85_the_coordinators_word_counts_for_nothing() {
+async fn a85_the_coordinator_cannot_authorise_a_request() {
     let (cluster, policy, signed, approval) = setting().await;
     let sign = |approvals: Vec<SignedStatement>| {
         let (cluster, signed) = (&cluster, &signed);
         async move { cluster.sign(&[0, 1], signed, &approvals).await }
     };
     assert_eq!(code(sign(vec![]).await), FailureCode::NotYet);
-    // Signed by somebody else's key, by a person outside the group, by the initiator, or not signed at all.
+    // Signed by somebody else's key, by a person outside the group, by the initiator, or not signed
+    // at all.
     let forged = cluster.vote(
         &signed,
         &policy,
@@ -232,7 +236,8 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
     let blank =
         SignedStatement::new(approval.body().to_vec(), Signature::Ed25519([0; 64])).unwrap();
     assert_eq!(code(sign(vec![blank]).await), FailureCode::NotYet);
-    // A destination that is not on the list, an amount over the limit of a transaction, an unknown initiator.
+    // A destination that is not on the list, an amount over the limit of a transaction, an unknown
+    // initiator.
     for (intent, signer) in [
         (cluster.intent("hot", place(8), SOL / 10, 2), "svc:payout"),
         (
@@ -279,7 +284,7 @@ async fn a88_counters_survive_everything() {
         let refused = cluster.sign(&[node, 2], &over, core::slice::from_ref(&approval)).await;
         assert!(reasons(refused).contains("limit"));
     }
-    // What still fits is signed; the day after, there is room again.
+    // A payment that still fits is signed; the next day, quota is available again.
     let small = cluster.pay(SOL / 10, 13);
     let votes = [cluster.approve(&small, &policy, "bob")];
     cluster.sign(&[0, 1], &small, &votes).await.unwrap();
@@ -290,13 +295,13 @@ async fn a88_counters_survive_everything() {
 }
 
 #[tokio::test]
-async fn a89_a_share_that_left_is_spent_whatever_follows() {
+async fn a89_a_released_share_counts_as_spent() {
     let (mut cluster, policy, _, _) = setting().await;
     for salt in 10..12 {
         let signed = cluster.pay(9 * SOL / 10, salt);
         let request =
             cluster.request(&[0, 1], &signed, &[cluster.approve(&signed, &policy, "alice")]).await;
-        // Node 2 never answers: the signature does not come about.
+        // Node 2 never answers, so no signature is produced.
         cluster.share(0, &request).await.unwrap();
     }
     cluster.restart(0).await;
@@ -304,14 +309,14 @@ async fn a89_a_share_that_left_is_spent_whatever_follows() {
     let request =
         cluster.request(&[0, 1], &over, &[cluster.approve(&over, &policy, "alice")]).await;
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Limit);
-    // The node that let nothing go has room.
+    // The node that released no share still has quota.
     cluster.share(1, &request).await.unwrap();
 }
 
 #[tokio::test]
 async fn a91_an_approval_is_for_exactly_one_thing() {
     let (cluster, policy, signed, approval) = setting().await;
-    // Any change of the approved text, and any change of the transaction, ends it.
+    // Any change to the approved text or the transaction invalidates the approval.
     let body = approval.body().to_vec();
     for at in (0..body.len()).step_by(7) {
         let mut changed = body.clone();
@@ -341,7 +346,8 @@ async fn a91_an_approval_is_for_exactly_one_thing() {
         code(cluster.sign(&[0, 1], &again, core::slice::from_ref(&approval)).await),
         FailureCode::NotYet
     );
-    // Two votes of one person are one, and a request for the same transaction is refused once the first was signed.
+    // Two votes by one approver count once, and a second request for a signed transaction is
+    // refused.
     let large =
         SignedIntent::sign(cluster.intent("hot", place(9), 3 * SOL / 2, 6), &key("svc:payout"))
             .unwrap();
@@ -410,7 +416,8 @@ async fn a94_the_policy_never_goes_back_and_loosens_slowly() {
         let cluster = &cluster;
         async move { code(cluster.call(0, call).await) }
     };
-    // The old version again, a version with a gap, one on the wrong base, one with too few or the wrong signatures.
+    // The old version again, a version with a gap, one on the wrong base, one with too few or the
+    // wrong signatures.
     assert_eq!(refuse(one.clone(), &["erin", "frank"]).await, FailureCode::NotAuthorised);
     let rules = WALLET_RULES.replace("\"2500000000\"", "\"9000000000\"");
     assert_eq!(
@@ -435,7 +442,7 @@ async fn a94_the_policy_never_goes_back_and_loosens_slowly() {
     assert_eq!((policy(&cluster).version, policy(&cluster).pending_version), (3, 0));
     cluster.restart(0).await;
     assert_eq!(policy(&cluster).version, 3);
-    // Sending it once more is answered, not repeated.
+    // Resubmitting it is acknowledged and has no effect.
     assert_eq!(cluster.install(&three, &["erin", "frank"]).await.version, 3);
 }
 
@@ -464,7 +471,8 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
     let two = cluster.document_version(2, Some(&one), &[WALLET_RULES, &cold]);
     cluster.install(&two, &["erin", "frank"]).await;
     cluster.advance(49 * HOUR);
-    // The easy wallet's name with the strict wallet's key, and the other way round; a foreign cluster; an unknown key.
+    // The easy wallet's name with the strict wallet's key, and the other way round; a foreign
+    // cluster; an unknown key.
     for change in [
         |intent: &mut quorate_policy::intent::Intent, cluster: &Cluster| {
             intent.key_id = cluster.key_id("cold");
@@ -527,7 +535,7 @@ async fn lists_of_commitments_are_checked() {
     }
     let wrong_epoch = v1::Sign { epoch: 1, sharing: None, ..request.clone() };
     assert_eq!(code(cluster.share(0, &wrong_epoch).await), FailureCode::NeedCertificate);
-    // All of that cost neither nonces nor money.
+    // None of that consumed nonces or quota.
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     let share = cluster.share(0, &request).await.unwrap();
     assert_eq!(share.next_commitments.len(), 1);
@@ -537,7 +545,7 @@ async fn lists_of_commitments_are_checked() {
     assert_eq!((next.node, next.boot_id), (cluster.engine(0).node(), cluster.engine(0).boot()));
 }
 
-/// Keeps the writer of a node's store waiting until it is dropped.
+/// Blocks a node's store writer until the result is dropped.
 fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
     let store = rusqlite::Connection::open(cluster.config(node).store).unwrap();
     store.execute_batch("BEGIN IMMEDIATE").unwrap();
@@ -545,7 +553,7 @@ fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
 }
 
 #[tokio::test]
-async fn a86_an_order_to_stop_that_arrives_while_a_share_is_written_down_keeps_it_back() {
+async fn a86_a_freeze_during_the_write_withholds_the_share() {
     let (cluster, _, signed, approval) = setting().await;
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
     let blocked = block_disk(&cluster, 0);

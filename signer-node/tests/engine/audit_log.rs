@@ -1,4 +1,5 @@
-//! A node's audit log: what goes into it, what waits for it, and what its witnesses notice.
+//! A node's audit log: its entries, the operations that wait for it, and tamper detection by
+//! witnesses.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -21,7 +22,7 @@ impl Cluster {
         self.home(node).join("audit")
     }
 
-    /// All that a node has appended.
+    /// Returns all entries that a node has appended.
     pub(crate) async fn recorded(&self, node: usize) -> Vec<Entry> {
         self.engine(node).recorder().flush().await.unwrap();
         let reader = quorate_audit::Reader::open(&self.log_folder(node)).unwrap();
@@ -40,7 +41,7 @@ impl Cluster {
         self.engine(node).recorder().answer(call).await.unwrap()
     }
 
-    /// Has the log of the first node cosigned by the second, as a coordinator that remembers nothing would.
+    /// Has the second node cosign the first node's log, as a stateless coordinator would.
     async fn cosign(&self) -> WitnessRefusal {
         let mut held = String::new();
         for _ in 0..2 {
@@ -70,7 +71,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a_share_is_attested_and_refusals_are_folded() {
+async fn a_share_is_attested_and_refusals_are_aggregated() {
     let mut cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
@@ -158,7 +159,7 @@ async fn no_share_leaves_without_its_entry() {
     assert_eq!(cluster.events(1, Kind::SHARE).await, ["ecdsa"]);
 }
 
-/// A small file system, for as long as this lives.
+/// A small file system, mounted until this is dropped.
 struct Mounted(tempfile::TempDir);
 
 impl Drop for Mounted {
@@ -187,7 +188,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     let mut file = fs::File::create(&ballast).unwrap();
     while std::io::Write::write_all(&mut file, &[0; 4_096]).is_ok() {}
     drop(file);
-    // More than the last block of any file has room for.
+    // More than fits in the last block of any file.
     cluster.grow(1_000, "ballast");
     let engine = cluster.engine(0);
     let failing = patiently(|| engine.recorder().is_failing().then_some(())).await;
@@ -220,7 +221,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
 }
 
 #[tokio::test]
-async fn witnesses_notice_a_log_that_was_put_back_rewritten_or_begun_anew() {
+async fn witnesses_detect_a_rolled_back_rewritten_or_restarted_log() {
     let mut cluster = Cluster::new().await;
     let (folder, aside) = (cluster.log_folder(0), cluster.home(0).join("aside"));
     cluster.stop(0).await;
@@ -308,7 +309,7 @@ fn searches_that_were_given_up_do_not_pile_up() {
         configuration: "",
         secret: &[1; 32],
     };
-    // Each call below asks for the time once, to complain of its offer, and can be held there.
+    // Each call below reads the time once, to log its invalid offer, and can be blocked there.
     let asked = Arc::new(Mutex::new(0));
     let count = Arc::clone(&asked);
     let now = move || {

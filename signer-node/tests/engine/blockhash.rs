@@ -1,4 +1,4 @@
-//! Messages that left their blockhash open: approved once, and good for one transaction.
+//! Messages whose blockhash is filled in after approval. Each yields only one transaction.
 
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::{LateBlockhash, SignedStatement, Statement};
@@ -35,9 +35,9 @@ async fn a_node_takes_one_blockhash_for_a_request_also_after_a_restart() {
     cluster.share(0, &again).await.unwrap();
 }
 
-/// Holders of the old shares may have signed it with a blockhash that the new ones know nothing of.
+/// Holders of the old shares may have signed it with a blockhash that the new holders do not know.
 #[tokio::test]
-async fn new_shares_complete_no_message_that_is_older() {
+async fn new_shares_refuse_a_late_blockhash_for_an_older_request() {
     let (mut cluster, policy) = ready(3).await;
     let old = cluster.pay(1, 0);
     cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;

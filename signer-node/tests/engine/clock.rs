@@ -1,4 +1,4 @@
-//! Clocks that somebody sets (attack A90).
+//! Clock manipulation (attack A90).
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -32,15 +32,16 @@ async fn a90_a_node_whose_clock_was_set_signs_nothing() {
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
 }
 
-/// A copy of a virtual machine's memory is resumed: its clocks go on where it was made, and then the wall clock is set.
+/// A VM snapshot is resumed: its clocks continue from the time of the snapshot, and then the wall
+/// clock is corrected.
 #[tokio::test]
-async fn nonces_do_not_outlive_the_moment_at_which_a_memory_was_copied() {
+async fn nonces_do_not_survive_a_resumed_snapshot() {
     let cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
     let approval = [cluster.approve(&signed, &policy, "alice")];
     let request = cluster.request(&[0, 1], &signed, &approval).await;
-    // It is a minute later than the memory says.
+    // The real time is a minute after the snapshot.
     cluster.clocks[0].wall.fetch_add(MINUTE, Ordering::SeqCst);
     let refused = cluster.call(0, Call::Sign(request.clone())).await;
     assert_eq!(code(refused), FailureCode::Stale);
@@ -75,7 +76,7 @@ async fn a90_setting_every_clock_while_the_machines_are_off_shortens_no_delay_an
     assert_eq!(code(cluster.sign(&[1, 2], &large, &votes).await), FailureCode::NotYet);
     cluster.advance(31 * MINUTE);
     cluster.sign(&[1, 2], &large, &votes).await.unwrap();
-    // A day on the wall, of which the machines saw nothing.
+    // The wall clock gains a day while the machines are off.
     for node in 0..3 {
         cluster.stop(node).await;
         let clock = &cluster.clocks[node];
@@ -88,7 +89,7 @@ async fn a90_setting_every_clock_while_the_machines_are_off_shortens_no_delay_an
     let over = cluster.pay(9 * SOL / 10, 3);
     let votes = [cluster.approve(&over, &policy, "alice")];
     assert_eq!(code(cluster.sign(&[1, 2], &over, &votes).await), FailureCode::Limit);
-    // What the day really brings, it brings.
+    // A day that really passes does count.
     cluster.advance(25 * HOUR);
     let votes = [cluster.approve(&over, &policy, "bob")];
     assert_eq!(
@@ -101,7 +102,7 @@ async fn a90_setting_every_clock_while_the_machines_are_off_shortens_no_delay_an
     cluster.sign(&[1, 2], &fresh, &votes).await.unwrap();
 }
 
-/// Time passes on the wall while the machine of a node is off.
+/// Advances the wall clock while a node's machine is off.
 async fn off(cluster: &mut Cluster, node: usize, ms: u64) {
     cluster.stop(node).await;
     let clock = &cluster.clocks[node];
@@ -144,7 +145,7 @@ async fn a90_no_order_shortens_the_wait_before_signing_resumes() {
     let resume = Call::Order(cluster.unfreeze(&["erin", "frank"], 2));
     cluster.call(0, resume).await.unwrap();
     off(&mut cluster, 0, 3 * HOUR).await;
-    // Neither somebody's order nor a second one of the quorum has the wait counted from another moment.
+    // Neither another party's action nor a second unfreeze changes the start of the delay.
     for names in [&["svc:other"][..], &["erin", "frank"]] {
         let again = Call::Order(cluster.unfreeze(names, 3));
         assert_eq!(code(cluster.call(0, again).await), FailureCode::NotAuthorised);
@@ -225,7 +226,7 @@ async fn a90_clocks_that_were_ahead_while_two_nodes_started_stop_and_shorten_not
 }
 
 #[tokio::test]
-async fn a90_what_had_ended_by_a_wrong_clock_alone_stays_withdrawn() {
+async fn a90_a_request_that_expired_by_a_wrong_clock_stays_withdrawn() {
     let mut cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let taken_back = cluster.pay(SOL / 10, 1);
@@ -266,13 +267,13 @@ async fn a90_no_clock_set_ahead_makes_an_address_usable_before_its_time() {
     cluster.sign(&[1, 2], &signed, &vote).await.unwrap();
 }
 
-/// Hands a node the word of an operator, and reads what became of it.
+/// Submits an operator's clock confirmation to a node, and returns the answer.
 async fn hand_in(cluster: &Cluster, node: usize, name: &str, bytes: &[u8], mode: u32) -> String {
     let file = order_file(cluster, node, name);
     fs::create_dir_all(file.parent().unwrap()).unwrap();
     fs::write(&file, bytes).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
-    // Whether the clock is believed then is for the caller to look at.
+    // The caller checks whether the clock is trusted afterwards.
     let _ = cluster.engine(node).tick().await;
     assert!(!file.exists(), "it is looked at once");
     fs::read_to_string(file.with_extension(host::ANSWER)).unwrap()
@@ -290,7 +291,8 @@ async fn a90_an_operator_settles_the_clock_of_one_node_once() {
     let withdrawn = cluster.pay(SOL / 10, 1);
     cluster.announce(0, &withdrawn).await.unwrap();
     cluster.call(0, withdraw(&withdrawn)).await.unwrap();
-    // It ends, and is forgotten. Then the clocks turn out to have been ahead by ten hours all the time.
+    // The request expires and is forgotten. Then the clocks turn out to have been ten hours ahead
+    // all along.
     cluster.advance(21 * HOUR);
     tick(&cluster, &[0]).await;
     set_right(&cluster, &[0, 1, 2], 10 * HOUR);
@@ -326,7 +328,7 @@ async fn a90_an_operator_settles_the_clock_of_one_node_once() {
         let answer = hand_in(&cluster, node, "good", &word.encode(), 0o600).await;
         assert!(answer.starts_with("taken"), "{answer}");
     }
-    // What is known no more stays ended, also after a restart; what is asked for now is signed.
+    // The forgotten request stays refused, even after a restart; a new request is signed.
     let vote = [cluster.approve(&withdrawn, &policy, "alice")];
     let revived = cluster.sign(&[0, 2], &withdrawn, &vote).await;
     assert_eq!(code(revived), FailureCode::Denied);
@@ -334,7 +336,7 @@ async fn a90_an_operator_settles_the_clock_of_one_node_once() {
     let revived = cluster.sign(&[0, 2], &withdrawn, &vote).await;
     assert_eq!(code(revived), FailureCode::Denied);
     let answer = hand_in(&cluster, 0, "again", &said, 0o600).await;
-    assert!(answer.contains("was taken up before"), "{answer}");
+    assert!(answer.contains("was already applied"), "{answer}");
     cluster.advance(6 * MINUTE);
     let fresh = cluster.pay(SOL / 10, 2);
     let vote = [cluster.approve(&fresh, &policy, "alice")];

@@ -1,4 +1,5 @@
-//! Some real nodes in one process, three unless a test wants more: real stores, real key generation through nested sessions, real policy documents.
+//! A cluster of real nodes in one process, three by default, with real stores, key generation over
+//! peer sessions, and policy documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt as _;
@@ -46,10 +47,10 @@ pub(crate) const SOL: u64 = 1_000_000_000;
 /// A thousandth of an ether, in wei.
 pub(crate) const FINNEY: u64 = 1_000_000_000_000_000;
 
-/// How long a test waits for what has to come. A busy machine is slow, and that is no fault.
+/// Timeout for expected events. It is generous, because a busy machine is slow.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Looks again and again until there is something; none if it does not come.
+/// Polls until `look` returns a value; `None` on timeout.
 pub(crate) async fn patiently<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let end = tokio::time::Instant::now() + PATIENCE;
     loop {
@@ -86,33 +87,33 @@ pub(crate) struct Cluster {
     pub(crate) progress: Arc<Mutex<Vec<(usize, v1::DkgProgress)>>>,
     pub(crate) reshares: Arc<Mutex<Vec<(usize, v1::ReshareProgress)>>>,
     pub(crate) alarms: Arc<Mutex<Vec<(usize, v1::PairAlarm)>>>,
-    /// Evidence that a node has told of.
+    /// The evidence that nodes have reported.
     pub(crate) evidence: Arc<Mutex<Evidence>>,
     /// The last list of entries that a node announced, by node and set.
     pub(crate) pools: Arc<Mutex<Announced>>,
-    /// Entries that were opened. What nodes announce of their pools comes a little later.
+    /// Entries that were opened. The nodes' pool announcements lag slightly behind.
     pub(crate) opened: Mutex<BTreeSet<Vec<u8>>>,
     /// The salt of the next payment for which a test names none.
     pub(crate) salt: AtomicU8,
-    /// What the relay does with a piece of a session between two nodes: it goes on with what this returns.
+    /// Intercepts each tunnel frame; the returned frames are relayed.
     pub(crate) relay: Arc<Mutex<Relay>>,
-    /// The version of frames that the coordinator agrees on with a node that starts.
+    /// The frame version that the coordinator negotiates with a starting node.
     pub(crate) version: u32,
     switch: Arc<Mutex<Vec<Option<Node>>>>,
-    /// The first so many nodes make the keys.
+    /// The number of nodes, counted from the first, that generate keys.
     committee: usize,
 }
 
-/// A relay that may do as it likes.
+/// A relay that may drop, change or add frames.
 pub(crate) type Relay = Box<dyn FnMut(v1::Tunnel) -> Vec<v1::Tunnel> + Send>;
 
-/// Encoded evidence, with the node that told of it.
+/// Encoded evidence, with the node that reported it.
 pub(crate) type Evidence = Vec<(usize, Vec<u8>)>;
 
-/// Names of entries, by node and set of signers.
+/// Entry ids, by node and signer set.
 pub(crate) type Announced = BTreeMap<(usize, Vec<u32>), Vec<Vec<u8>>>;
 
-/// A running node: its own runtime, so that a crash takes all its tasks along.
+/// A running node. It has its own runtime, so that a crash ends all its tasks.
 #[derive(Clone)]
 struct Node {
     engine: Engine,
@@ -149,12 +150,12 @@ impl Cluster {
         Self::of(dir, 3, 3).await
     }
 
-    /// So many nodes, of which the first few make the keys.
+    /// Creates `count` nodes, of which the first few generate the keys.
     pub(crate) async fn of(dir: tempfile::TempDir, count: usize, committee: usize) -> Self {
         Self::with_stores(dir, count, committee, create_store).await
     }
 
-    /// The same with stores made by a function.
+    /// Like [`Self::of`], with stores created by a function.
     pub(crate) async fn with_stores(
         dir: tempfile::TempDir,
         count: usize,
@@ -253,9 +254,9 @@ impl Cluster {
         Engine::open(&self.config(node), Arc::new(move || Ok(clock.reading())))
     }
 
-    /// Takes a node into service, with what a coordinator does for it: passes tunnel frames on.
+    /// Starts serving a node, and relays its tunnel frames as a coordinator would.
     fn run(&self, node: usize, engine: Engine) {
-        // The node dials at once, and the answer has to find it.
+        // The node dials at once, and must be registered before the answer arrives.
         let mut nodes = self.switch.lock().unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -335,8 +336,8 @@ impl Cluster {
         self.start(node).await.unwrap();
     }
 
-    /// Stops a node as a crash would: nothing of its memory survives. Its files are at rest afterwards: the writer closes the database
-    /// before it lets go of the lock.
+    /// Stops a node as a crash would: nothing in memory survives. Its files no longer change
+    /// afterwards, because the writer closes the database before releasing the lock.
     pub(crate) async fn stop(&mut self, node: usize) {
         let Some(running) = self.switch.lock().unwrap()[node].take() else {
             return;
@@ -348,11 +349,11 @@ impl Cluster {
         while store.try_lock().is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        // What it announced is gone with it. Nothing of it runs any more that could announce it again.
+        // Drop its announcements. None of its tasks is left to repeat them.
         self.pools.lock().unwrap().retain(|(at, _), _| *at != node);
     }
 
-    /// Ends every node; what remains is what is on disk.
+    /// Stops every node, leaving only its files.
     pub(crate) async fn shut_down(mut self) -> tempfile::TempDir {
         for node in 0..self.clocks.len() {
             self.stop(node).await;
@@ -373,7 +374,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lets nodes learn nothing from each other, for tests of what one of them is told.
+    /// Isolates the nodes from each other, for tests of what a single node is told.
     pub(crate) fn keep_apart(&self) {
         *self.relay.lock().unwrap() = Box::new(|_| Vec::new());
     }
@@ -393,7 +394,8 @@ impl Cluster {
         self.switch.lock().unwrap()[node].is_some()
     }
 
-    /// Waits until no node runs more than the two tasks of [`Cluster::run`]. A session that was stopped still works off the messages that it has.
+    /// Waits until no node runs more than the two tasks of [`Cluster::run`]. A stopped session
+    /// still processes its queued messages.
     pub(crate) async fn sessions_ended(&self) {
         let rest = || {
             let nodes = self.switch.lock().unwrap();
@@ -403,7 +405,7 @@ impl Cluster {
         patiently(rest).await.expect("the sessions end");
     }
 
-    /// Waits until an order to stop holds at a node, stored or not.
+    /// Waits until a freeze is in force at a node, stored or not.
     pub(crate) async fn until_frozen(&self, node: usize) {
         let frozen = || self.engine(node).status().freeze.filter(|state| state.frozen);
         patiently(frozen).await.expect("the node stops");
@@ -414,7 +416,7 @@ impl Cluster {
         self.switch.lock().unwrap()[node].clone().expect("the node runs").engine
     }
 
-    /// Hands a frame to a node; there may be no answer.
+    /// Sends a frame to a node; there may be no answer.
     pub(crate) async fn send(&self, node: usize, frame: CoordinatorFrame) -> Option<v1::NodeFrame> {
         let running = self.switch.lock().unwrap()[node].clone().expect("the node runs");
         running.runtime.spawn(async move { running.engine.call(frame).await }).await.unwrap()
@@ -430,12 +432,12 @@ impl Cluster {
         }
     }
 
-    /// An order from when the world began.
+    /// A key generation request with the earliest timestamp.
     pub(crate) fn order(name: &str, scheme: &str) -> v1::StartDkg {
         Self::order_of(NOW, name, scheme)
     }
 
-    /// An order from a certain time, which its request id tells.
+    /// A key generation request whose id carries the given time.
     pub(crate) fn order_of(ms: u64, name: &str, scheme: &str) -> v1::StartDkg {
         let mut request = [0xd6; 32];
         request[..8].copy_from_slice(&ms.to_be_bytes());
@@ -476,11 +478,12 @@ impl Cluster {
         let first = patiently(|| (0..self.committee).any(has_it).then_some(())).await;
         let soon = tokio::time::timeout(Duration::from_secs(5), patiently(all)).await;
         if first.is_some() && soon.is_err() {
-            // Who is through says nothing more: a node that missed the last word has it from the coordinator.
+            // A finished node sends nothing more, so a node that missed the last message gets it
+            // from the coordinator.
             self.hand_over(order).await;
         }
         assert!(patiently(all).await.is_some(), "no key: {:?}", self.progress.lock().unwrap());
-        // A node takes its pair setups into use just after the key, and before it answers anything else.
+        // A node activates its pair setups just after the key, and before it answers anything else.
         for node in 0..self.committee {
             let query = Call::StatusQuery(v1::StatusQuery {});
             self.call(node, query).await.unwrap();
@@ -514,7 +517,7 @@ impl Cluster {
         *self.keys[name].key_id().as_bytes()
     }
 
-    /// Version 1 of a document around some parts.
+    /// Builds version 1 of a policy document from some parts.
     pub(crate) fn document(&self, parts: &[&str]) -> String {
         self.document_version(1, None, parts)
     }
@@ -786,14 +789,14 @@ impl Cluster {
         }
     }
 
-    /// Whether more nodes must have noted a request's name before one signs.
+    /// Returns whether the failure says that more nodes must record the request's idempotency key.
     pub(crate) fn is_about_names(&self, failure: &Failure) -> bool {
         failure.code() == FailureCode::NotYet
-            && failure.message.contains("noted the request's name")
+            && failure.message.contains("recorded the request's idempotency key")
     }
 
-    /// Does what a coordinator does then: announces the request to all that are up, and collects their receipts. Meanwhile nodes that are new
-    /// learn the names of before.
+    /// Announces the request to all running nodes and collects their acknowledgements, as a
+    /// coordinator would. Meanwhile new nodes copy the earlier idempotency keys.
     pub(crate) async fn receipts(&self, signed_intent: &Bytes) -> Vec<Bytes> {
         let mut receipts = Vec::new();
         for node in (0..self.clocks.len()).filter(|node| self.runs(*node)) {
@@ -877,7 +880,8 @@ freeze = { any_of = ["security", "treasury"] }
 unfreeze = { quorum = [{ group = "security", min = 2 }], delay = "0s" }
 "#;
 
-/// Up to 1 SOL with one approval, above that two approvals and half an hour; 3 SOL a day, of which one node lets go two.
+/// Up to 1 SOL with one approval, above that two approvals and half an hour; 3 SOL a day, of which
+/// one node signs at most two.
 pub(crate) const WALLET_RULES: &str = r#"[[rule]]
 id = "pay"
 effect = "allow"

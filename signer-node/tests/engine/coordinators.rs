@@ -1,4 +1,5 @@
-//! Two coordinators at a time: sessions between nodes go over one that reaches both, and each hears what nodes say unasked.
+//! Two concurrent coordinators: a peer session uses one that reaches both nodes, and each receives
+//! all unsolicited frames.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +24,7 @@ struct Second {
     heard: Arc<Mutex<Vec<(usize, Answer)>>>,
 }
 
-/// What a relay answers to a piece that it cannot pass on.
+/// Returns a relay's answer to a frame that it cannot deliver.
 fn refused(piece: &v1::Tunnel) -> Option<v1::Tunnel> {
     (!piece.reset).then(|| v1::Tunnel {
         from: piece.to.clone(),
@@ -67,7 +68,7 @@ impl Second {
         }
     }
 
-    /// Whether a node has said how far the generation of a key is.
+    /// Returns whether a node has reported the progress of a key's generation.
     fn has_heard(&self, node: usize, key: &str) -> bool {
         let request = Cluster::order(key, "").request_id;
         let heard = self.heard.lock().unwrap();
@@ -106,7 +107,7 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
     let first = passed.load(Ordering::SeqCst);
     assert!(first > 0, "the nodes that both reach use the first one");
 
-    // It passes on hardly anything of the next generation, and then its links end.
+    // It relays only the start of the next key generation, and then its links close.
     most.store(first + 2, Ordering::SeqCst);
     let order = Cluster::order("cold", "ed25519");
     for node in 0..3 {

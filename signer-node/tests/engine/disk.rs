@@ -29,7 +29,8 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     for size in [64 << 10, 4 << 10, 1] {
         while std::io::Write::write_all(&mut file, &vec![0; size]).is_ok() {}
     }
-    // Small writes may still find room inside the write-ahead log; sooner or later none does, and no share leaves.
+    // Small writes may still fit in the write-ahead log; eventually none does, and no share is
+    // released.
     let mut salt = 100;
     let refused = loop {
         let probe = cluster.pay(SOL / 1_000, salt);
@@ -41,7 +42,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     };
     assert_eq!(refused.code(), FailureCode::Unavailable);
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Unavailable);
-    // A valid order to stop holds although it cannot be stored.
+    // A valid freeze takes effect although it cannot be stored.
     let freeze = cluster.freeze("alice", 1);
     assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Unavailable);
     drop(file);
@@ -63,7 +64,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
 }
 
 #[tokio::test]
-async fn a96_no_refused_write_frees_the_name_of_a_request_that_is_signed() {
+async fn a96_a_failed_write_does_not_free_the_idempotency_key_of_a_signed_request() {
     let mut cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let first = cluster.pay(SOL / 10, 1);

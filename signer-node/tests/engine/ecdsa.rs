@@ -1,4 +1,5 @@
-//! ECDSA at three real nodes: pair setups with the key, pools, signatures, and what a hostile node or relay can do.
+//! ECDSA on three real nodes: pair setups, pools, signatures, and attacks by a hostile node or
+//! relay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,7 +44,7 @@ limits = [{ scope = "wallet", window = "24h", asset = "native", max = "300000000
 require = [{ group = "treasury", min = 1 }]
 "#;
 
-/// The numbers that nodes go by on the wire.
+/// Returns the nodes' indices as used on the wire.
 fn indices(quorum: &[usize]) -> Vec<u32> {
     let index = |at: &usize| u32::try_from(at + 1).unwrap();
     quorum.iter().map(index).collect()
@@ -140,8 +141,9 @@ impl Cluster {
         common
     }
 
-    /// Waits until a quorum has so many entries that nobody has opened. An entry that only some signers have finished takes up room until it is
-    /// too old: if none come, more are asked for, as a coordinator does.
+    /// Waits until a quorum has `count` unopened entries. An entry that only some signers finished
+    /// occupies the pool until it expires, so if none appear, more are requested, as a coordinator
+    /// would.
     pub(crate) async fn filled(&self, quorum: &[usize], count: usize) -> Vec<Vec<u8>> {
         let asked_again = Duration::from_secs(2);
         let free = async {
@@ -173,7 +175,8 @@ impl Cluster {
         entries.expect("nodes make entries")
     }
 
-    /// Leaves the entries that all nodes of a quorum still have. That those of an old setup are gone is announced a little later.
+    /// Retains the entries that all nodes of a quorum still have. The removal of an old setup's
+    /// entries is announced with a delay.
     async fn keep_held(&self, quorum: &[usize], entries: &mut Vec<Vec<u8>>) {
         for node in quorum {
             let call = v1::FillPool { signers: indices(quorum), count: 0 };

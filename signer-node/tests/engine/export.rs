@@ -1,4 +1,4 @@
-//! Handing a key out: only with everybody's consent, and what a node gives opens to the key and to nothing else.
+//! Key export: it requires every consent, and the exported shares reconstruct exactly the key.
 
 use quorate_core::export::{ExportError, GiftFault, open};
 use quorate_core::identity::{ExchangeKey, IdentityKey};
@@ -26,7 +26,7 @@ fn recovery() -> ExchangeKey {
 }
 
 impl Cluster {
-    /// Has a node's configuration name two operators; it is started again with that.
+    /// Adds two export operators to a node's configuration, and restarts it.
     async fn name_operators(&mut self, node: usize) {
         let keys = [1, 2].map(|number| hex::encode(operator(node, number).public().as_bytes()));
         let line = format!("export_operators = \"{}\"\n", keys.join(" "));
@@ -81,7 +81,7 @@ impl Cluster {
 const BOTH: [&str; 2] = ["erin", "frank"];
 
 #[tokio::test]
-async fn nobody_without_all_consents_gets_a_share() {
+async fn an_export_requires_all_consents() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     let closed = cluster.document(&[WALLET_RULES]);
@@ -93,7 +93,7 @@ async fn nobody_without_all_consents_gets_a_share() {
     // The policy in force lets nobody export.
     let refused = cluster.give(0, &order, &BOTH).await.unwrap_err();
     assert_eq!(refused.code(), FailureCode::NotAuthorised);
-    assert!(refused.message.contains("no key is ever exported"), "{refused:?}");
+    assert!(refused.message.contains("key export is disabled"), "{refused:?}");
 
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
@@ -102,7 +102,7 @@ async fn nobody_without_all_consents_gets_a_share() {
     let order = cluster.export_order("hot", recovery().public());
     // The default: this node's operators have never allowed it.
     let refused = cluster.give(0, &order, &BOTH).await.unwrap_err();
-    assert!(refused.message.contains("names no operators"), "{refused:?}");
+    assert!(refused.message.contains("names no export operators"), "{refused:?}");
     for node in 0..2 {
         cluster.name_operators(node).await;
     }
@@ -112,7 +112,7 @@ async fn nobody_without_all_consents_gets_a_share() {
         assert!(refused.message.contains(&said), "{refused:?}");
     };
     consented(cluster.give(0, &order, &BOTH).await.unwrap_err(), 0);
-    // A consent for another node, one by a stranger, one of one operator only.
+    // A consent for another node, one by an unknown party, and one by a single operator.
     cluster.consent(0, 1, &order, 1);
     consented(cluster.give(0, &order, &BOTH).await.unwrap_err(), 0);
     cluster.consent(0, 1, &order, 0);
@@ -125,10 +125,10 @@ async fn nobody_without_all_consents_gets_a_share() {
     consented(cluster.give(0, &order, &BOTH).await.unwrap_err(), 0);
     cluster.consent(0, 1, &order, 0);
     cluster.consent(0, 2, &order, 0);
-    // One person is not enough for the policy, whatever the operators say.
+    // One approver is not enough for the policy, even with the operators' consent.
     let refused = cluster.give(0, &order, &BOTH[..1]).await;
     assert_eq!(code(refused), FailureCode::NotAuthorised);
-    // A node that is stopped gives nothing.
+    // A frozen node exports nothing.
     cluster.keep_apart();
     let stop = cluster.freeze("erin", 5);
     cluster.call(0, Call::Order(stop)).await.unwrap();
@@ -149,7 +149,7 @@ async fn nobody_without_all_consents_gets_a_share() {
 }
 
 #[tokio::test]
-async fn what_the_nodes_give_opens_to_the_key_and_they_sign_no_more() {
+async fn exported_shares_reconstruct_the_key_and_the_nodes_stop_signing() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     let policy = cluster.document(&[WALLET_RULES]).replace("[governance]\n", EXPORTS);
@@ -170,7 +170,7 @@ async fn what_the_nodes_give_opens_to_the_key_and_they_sign_no_more() {
     let opened = open(&gifts, &key, &reason, package).unwrap();
     assert_ne!(opened.secret.expose_secret(), &[0; 32]);
     assert_eq!(opened.refused, []);
-    // Nobody else opens it, it opens for no other order, and a gift that was touched is named.
+    // An export opens only for its recipient and its order, and a tampered share is identified.
     assert!(open(&gifts, &recovery(), &reason, package).is_err());
     assert!(open(&gifts, &key, &[0; 32], package).is_err());
     let mut spoilt = gifts.clone();
@@ -183,7 +183,7 @@ async fn what_the_nodes_give_opens_to_the_key_and_they_sign_no_more() {
     assert_eq!((got, refused.len()), (1, 1));
     assert_eq!((refused[0].node, refused[0].why), (Some(culprit), GiftFault::WrongShare));
 
-    // Both are marked for good; asked again, they give the same share again.
+    // Both nodes mark the key permanently, and return the same share if asked again.
     for node in 0..2 {
         cluster.restart(node).await;
         assert_eq!(cluster.engine(node).status().keys[0].state, "exported");

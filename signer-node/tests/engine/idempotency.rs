@@ -1,4 +1,4 @@
-//! What initiators call their requests, at nodes that begin to keep the limits.
+//! Idempotency keys at nodes that become quota holders.
 
 use quorate_proto::v1::{coordinator_frame::Body as Call, node_frame::Body as Answer};
 
@@ -12,14 +12,15 @@ limits = [{ scope = "tx", asset = "native", max = "2000000000" }]
 "#;
 
 #[tokio::test]
-async fn a_node_that_begins_to_keep_the_limits_counts_once_it_knows_the_names_of_before() {
+async fn a_new_quota_holder_counts_once_it_knows_earlier_idempotency_keys() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     let keepers = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
     let one = cluster.document(&[&keepers("[1, 2]"), RULE]);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
-    // Of those that know the names one is away: the other alone could have been passed over before.
+    // One of the nodes that know the keys is down; the other alone may have missed earlier
+    // requests.
     cluster.stop(0).await;
     let two = cluster.document_version(2, Some(&one), &[&keepers("[1, 2, 3]"), RULE]);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
@@ -34,7 +35,7 @@ async fn a_node_that_begins_to_keep_the_limits_counts_once_it_knows_the_names_of
 }
 
 #[tokio::test]
-async fn a_new_keeper_asks_for_the_names_of_before_at_once() {
+async fn a_new_quota_holder_requests_earlier_idempotency_keys_at_once() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     let keepers = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
@@ -43,8 +44,8 @@ async fn a_new_keeper_asks_for_the_names_of_before_at_once() {
     cluster.advance(HOUR);
     let two = cluster.document_version(2, Some(&one), &[&keepers("[1, 2, 3]"), RULE]);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
-    // No heartbeat comes before one of those that know the names is lost.
-    // There are no names yet: the only row says that they were copied.
+    // No heartbeat occurs before one of the nodes that know the keys is lost. There are no keys
+    // yet: the only row marks them as copied.
     let copied = patiently(|| (cluster.count(2, "names") > 0).then_some(()));
     copied.await.expect("it asks without a heartbeat");
     cluster.stop(0).await;

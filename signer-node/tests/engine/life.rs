@@ -1,4 +1,4 @@
-//! The ordinary life of keys, policies and requests.
+//! The normal lifecycle of keys, policies and requests.
 
 use quorate_policy::approval::Decision;
 use quorate_proto::v1::{
@@ -65,7 +65,7 @@ async fn a_restarted_node_keeps_keys_policy_and_ledger() {
 }
 
 #[tokio::test]
-async fn a_large_payment_waits_for_people_and_time() {
+async fn a_large_payment_waits_for_approvals_and_its_delay() {
     let cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(3 * SOL / 2, 1);
@@ -83,7 +83,7 @@ async fn a_large_payment_waits_for_people_and_time() {
     assert_eq!(code(cluster.sign(&[0, 1], &signed, &both).await), FailureCode::NotYet);
     cluster.advance(2 * MINUTE);
     cluster.sign(&[0, 1], &signed, &both).await.unwrap();
-    // Node 3 was away: the receipts of two nodes stand in for its own, one does not.
+    // Node 3 was offline: the acknowledgements of two nodes replace its own, but one is not enough.
     let mut request = cluster.request(&[0, 2], &signed, &both).await;
     assert_eq!(code(cluster.share(2, &request).await), FailureCode::NotYet);
     request.receipts = vec![receipts[0].clone().into(), receipts[0].clone().into()];
@@ -116,7 +116,7 @@ async fn announcing_again_gives_the_same_receipt_and_withdrawing_ends_it() {
         code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Denied
     );
-    // After a share may have left, nothing can be withdrawn.
+    // A request cannot be withdrawn once a share may have been released.
     cluster.announce(1, &signed).await.unwrap();
     let request = cluster.request(&[1, 2], &signed, &[approval]).await;
     cluster.share(1, &request).await.unwrap();
@@ -135,7 +135,7 @@ async fn a96_an_idempotency_key_counts_though_nothing_was_announced() {
     let second = cluster.sign(&[0, 1], &other, &other_votes).await;
     assert_eq!(code(second), FailureCode::Conflict);
     assert_eq!(code(cluster.announce(0, &other).await), FailureCode::Conflict);
-    // The first one still is what it was, by another quorum too.
+    // The first request can still be signed, even by another quorum.
     cluster.sign(&[0, 2], &one, &votes).await.unwrap();
 }
 
@@ -174,7 +174,7 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
         panic!("not resumed")
     };
     assert!(!state.frozen);
-    // The old order, sent again, stops nothing.
+    // Replaying the old freeze has no effect.
     let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(freeze)).await else {
         panic!("no answer")
     };
@@ -214,7 +214,7 @@ async fn a_node_that_missed_the_certificate_finishes_later() {
         parts.collect::<Option<Vec<_>>>()
     });
     let parts = parts.await.expect("every part");
-    // Once all have stored their shares, it loses its memory; the others may or may not have its signature.
+    // It crashes after all have stored their shares; the others may or may not have its signature.
     cluster.stop(2).await;
     cluster.allow(2);
     cluster.start(2).await.unwrap();
@@ -253,7 +253,7 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     for node in 0..2 {
         cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
-    // Let the two who are there say what they have to say.
+    // Let the two running nodes exchange their messages.
     let other = cluster.id(1);
     let heard = patiently(|| {
         cluster.engine(0).peer_version(&other).filter(|it| *it > quorate_proto::versions::GREETING)
@@ -277,13 +277,13 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     let failure = aborted.failure.unwrap();
     assert_eq!(failure.code(), FailureCode::TimedOut);
     assert!(
-        failure.culprits.is_empty() && failure.reasons == ["node 3 stayed silent"],
+        failure.culprits.is_empty() && failure.reasons == ["node 3 did not respond"],
         "{failure:?}"
     );
 }
 
 #[tokio::test]
-async fn calls_that_make_no_sense_are_refused() {
+async fn invalid_calls_are_refused() {
     let cluster = Cluster::ready().await;
     let order = |change: fn(&mut v1::StartDkg)| {
         let mut order = Cluster::order("other", "ed25519");
@@ -351,7 +351,7 @@ async fn calls_that_make_no_sense_are_refused() {
 }
 
 #[tokio::test]
-async fn a_node_makes_one_key_of_a_name() {
+async fn key_names_are_unique_on_a_node() {
     let cluster = Cluster::ready().await;
     let mut again = Cluster::order("hot", "ed25519");
     let mut request = again.request_id.to_vec();
@@ -362,7 +362,7 @@ async fn a_node_makes_one_key_of_a_name() {
 }
 
 #[tokio::test]
-async fn key_generations_side_by_side_take_turns() {
+async fn concurrent_key_generations_take_turns() {
     let mut cluster = Cluster::new().await;
     let all: Vec<v1::StartDkg> = (0..10)
         .map(|number| v1::StartDkg {

@@ -1,4 +1,4 @@
-//! Limits that several nodes keep together: vouchers, waivers, and what is given back.
+//! Limits shared by several quota holders: reservation proofs, non-signing commitments and refunds.
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::amount::Amount;
@@ -15,7 +15,7 @@ use signer_node::init::create_late_store;
 use crate::cluster::*;
 use crate::reshare::Wish;
 
-/// What a transfer costs at most.
+/// The maximum fee of a transfer.
 const FEE: u64 = 5_000;
 /// The limit of a day, fees included.
 const LIMIT: u64 = 3 * SOL;
@@ -32,7 +32,7 @@ fn meter() -> v1::Meter {
     v1::Meter { scope: SCOPE.to_owned(), window_ms: 24 * HOUR, requests: false }
 }
 
-/// So much of a payment, fee included, divided by so many.
+/// Returns a payment, fee included, divided by `among`.
 fn share(lamports: u64, among: u16) -> Part {
     Part::of(Amount::from_u64(lamports + FEE), among)
 }
@@ -52,7 +52,7 @@ impl Cluster {
         cluster
     }
 
-    /// Asks a node to book a part of a payment and to vouch for it.
+    /// Asks a node to reserve part of a payment and return a reservation proof.
     async fn vouch(
         &self,
         node: usize,
@@ -62,7 +62,7 @@ impl Cluster {
         self.vouch_for(node, signed, part, &self.keys["hot"]).await
     }
 
-    /// The same with this record of the key.
+    /// Like [`Self::vouch`], presenting this record of the key.
     async fn vouch_for(
         &self,
         node: usize,
@@ -95,7 +95,7 @@ impl Cluster {
         }
     }
 
-    /// The same of several nodes, all of which have room.
+    /// Collects reservation proofs from several nodes, all of which have quota.
     async fn vouchers(&self, nodes: &[usize], signed: &SignedIntent, part: Part) -> Vec<Vec<u8>> {
         let mut vouchers = Vec::new();
         for node in nodes {
@@ -104,7 +104,7 @@ impl Cluster {
         vouchers
     }
 
-    /// Asks a node for its share of a signature, showing it what others have booked.
+    /// Asks a node for its signature share, presenting other nodes' reservation proofs.
     async fn share_with(
         &self,
         node: usize,
@@ -132,7 +132,7 @@ impl Cluster {
         }
     }
 
-    /// Until when something stays booked.
+    /// Requests a refund, and returns the time until which a reservation stays.
     async fn give_back(
         &self,
         node: usize,
@@ -149,7 +149,7 @@ impl Cluster {
         }
     }
 
-    /// What a node has booked within the last day.
+    /// Returns a node's reservations of the last day.
     async fn booked(&self, node: usize) -> Part {
         let call = v1::RoomQuery { meters: vec![meter()] };
         match self.call(node, Call::RoomQuery(call)).await {
@@ -170,7 +170,7 @@ async fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
     let signed = cluster.pay(whole, 1);
     assert_eq!(code(cluster.sign(&[0, 1], &signed, &[]).await), FailureCode::Limit);
     let vouchers = cluster.vouchers(&[0, 1, 2], &signed, share(whole, 3)).await;
-    // A node that comes back between its word and its share still has it booked.
+    // A node that restarts between its proof and its share keeps the reservation.
     cluster.restart(1).await;
     assert_eq!(cluster.booked(1).await, share(whole, 3));
     for node in [0, 1] {
@@ -189,7 +189,7 @@ async fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
 }
 
 #[tokio::test]
-async fn signers_that_are_shown_nothing_book_their_shares_and_two_of_three_spend_two_thirds() {
+async fn without_reservation_proofs_two_of_three_signers_spend_two_thirds() {
     let cluster = Cluster::limited(3, 3).await;
     for salt in 1..=4 {
         let signed = cluster.pay(SOL / 2 - FEE, salt);
@@ -199,12 +199,12 @@ async fn signers_that_are_shown_nothing_book_their_shares_and_two_of_three_spend
     let signed = cluster.pay(1, 5);
     let refused = cluster.sign(&[0, 1], &signed, &[]).await;
     assert!(reasons(refused).contains("1d limit of wallet hot for native"));
-    // The third node still has its part.
+    // The third node still has its quota share.
     assert_eq!(cluster.booked(2).await, Part::ZERO);
 }
 
 #[tokio::test]
-async fn vouchers_that_are_not_what_they_should_be_are_refused_by_name() {
+async fn invalid_reservation_proofs_are_refused_naming_the_node() {
     let cluster = Cluster::limited(3, 3).await;
     let (signed, other) = (cluster.pay(SOL / 4, 1), cluster.pay(SOL / 4, 2));
     let part = share(SOL / 4, 2);
@@ -236,7 +236,7 @@ async fn vouchers_that_are_not_what_they_should_be_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_node_that_keeps_no_limits_vouches_for_nothing_and_signs_what_others_have_booked() {
+async fn a_node_without_quota_issues_no_proof_and_signs_what_others_have_reserved() {
     let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 3, 3).await;
     cluster.generate("hot", "ed25519").await;
     let policy = cluster.document(&["[ledger]\nnodes = [1, 2]\n", RULES]);
@@ -262,7 +262,7 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
         cluster.share_with(node, &[0, 1], &signed, &vouchers).await.unwrap();
     }
     assert_eq!(cluster.booked(3).await, share(whole, 4));
-    // It believes nobody's record of a key that too few confirm.
+    // It does not trust a key record that too few members confirm.
     let signed = cluster.pay(1, 2);
     let key = &cluster.keys["hot"];
     let call = v1::Announce {
@@ -287,7 +287,7 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
 }
 
 #[tokio::test]
-async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
+async fn an_unsigned_request_is_refunded_with_the_commitments_of_all_members() {
     let mut cluster = Cluster::limited(3, 3).await;
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
@@ -303,7 +303,7 @@ async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
     let refused = cluster.give_back(0, &signed, &[forged.encode()]).await;
     assert_eq!(code(refused), FailureCode::Malformed);
     for node in 0..3 {
-        // The word outlives a crash, and so does what follows from it.
+        // The commitment and its effects survive a crash.
         cluster.restart(node).await;
         assert_eq!(cluster.give_back(node, &signed, &waivers).await, Ok(0));
         cluster.restart(node).await;
@@ -311,7 +311,7 @@ async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
         let refused = cluster.share_with(node, &[0, 1, 2][..], &signed, &vouchers).await;
         assert_eq!(code(refused), FailureCode::Denied);
     }
-    // The same bytes under another name, and all of the limit.
+    // The same bytes under another idempotency key, for the whole limit.
     let mut intent = signed.intent().clone();
     intent.idempotency_key = "again".to_owned();
     let again = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
@@ -322,7 +322,7 @@ async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
 }
 
 #[tokio::test]
-async fn a_share_that_may_have_left_is_never_waived_and_stays_booked() {
+async fn a_share_that_may_be_released_is_never_waived_or_refunded() {
     let cluster = Cluster::limited(3, 3).await;
     let signed = cluster.pay(SOL, 1);
     cluster.share_with(0, &[0, 1], &signed, &[]).await.unwrap();
@@ -333,7 +333,7 @@ async fn a_share_that_may_have_left_is_never_waived_and_stays_booked() {
 }
 
 #[tokio::test]
-async fn a_reshare_leaves_limits_alone_and_ends_old_vouchers() {
+async fn a_reshare_keeps_limits_and_invalidates_old_reservation_proofs() {
     let mut cluster = Cluster::limited(4, 3).await;
     for (salt, quorum) in [(1, [0, 1]), (2, [1, 2]), (3, [0, 2])] {
         let signed = cluster.pay(SOL / 2 - FEE, salt);
@@ -347,7 +347,8 @@ async fn a_reshare_leaves_limits_alone_and_ends_old_vouchers() {
     assert_eq!(cluster.booked(2).await, share(SOL - FEE, 2));
     let refused = cluster.share_with(2, &[2, 3], &signed, &[old]).await;
     assert_eq!(code(refused), FailureCode::Stale);
-    // Each of four lets three quarters of a SOL through, so the old member has one more quarter.
+    // Each of four nodes has a quota of three quarters of a SOL, so the old member has one quarter
+    // left.
     let next = cluster.pay(SOL / 2 - FEE, 5);
     cluster.sign(&[2, 3], &next, &[]).await.unwrap();
     let next = cluster.pay(1, 6);
@@ -369,7 +370,7 @@ async fn nonces_are_used_for_a_quarter_of_an_hour() {
 }
 
 #[tokio::test]
-async fn who_shows_a_record_of_a_key_cannot_name_others_as_its_members() {
+async fn a_presented_key_record_cannot_substitute_members() {
     let cluster = Cluster::limited(4, 2).await;
     let signed = cluster.pay(SOL, 1);
     // The members' confirmations fit, and the record names nodes 3 and 4 in their places.
@@ -395,11 +396,11 @@ async fn who_shows_a_record_of_a_key_cannot_name_others_as_its_members() {
 }
 
 #[tokio::test]
-async fn a_waiver_is_kept_by_a_node_that_has_booked_nothing() {
+async fn a_node_without_a_reservation_keeps_its_non_signing_commitment() {
     let mut cluster = Cluster::limited(3, 3).await;
     let signed = cluster.pay(SOL, 1);
     cluster.waive(0, &signed).await.unwrap();
-    // What is too old to matter goes with the first tick after a start.
+    // Expired rows are removed at the first tick after a start.
     for _ in 0..2 {
         cluster.restart(0).await;
         let refused = cluster.share_with(0, &[0, 1], &signed, &[]).await;
@@ -414,7 +415,7 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
     let intent = cluster.pay(SOL, 1).intent().clone();
     let forged = SignedIntent::sign(intent.clone(), &key("svc:unknown")).unwrap();
     assert_eq!(code(cluster.waive(0, &forged).await), FailureCode::NotAuthorised);
-    // A node that came back from a backup could not tell that it had waived this.
+    // A restored node could not tell that it had waived this request.
     let ahead = Intent { created_ms: cluster.now() + MINUTE, ..intent };
     let ahead = SignedIntent::sign(ahead, &key("svc:payout")).unwrap();
     assert_eq!(code(cluster.waive(0, &ahead).await), FailureCode::NotYet);
@@ -423,7 +424,7 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
 }
 
 #[tokio::test]
-async fn nodes_that_come_to_a_cluster_in_use_have_no_room_before_a_window_has_passed() {
+async fn nodes_that_join_a_cluster_in_use_have_no_quota_for_one_window() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::with_stores(dir, 3, 3, create_late_store).await;
     let mut cluster = cluster.with_limit().await;

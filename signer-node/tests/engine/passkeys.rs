@@ -1,4 +1,4 @@
-//! Every node verifies a passkey's answer for itself, whatever a coordinator lets through.
+//! Every node verifies a passkey assertion itself, whatever a coordinator accepts.
 
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::passkey::{Assertion, SoftwareAuthenticator};
@@ -36,13 +36,16 @@ async fn a95_nodes_count_a_passkeys_approval_and_no_other_answer_of_it() {
     };
     let another = cluster.approve(&cluster.pay(SOL / 20, 2), &policy, "alice");
     for (answer, why) in [
-        (phone.assert(&signed_hash(another.body()), 0), "another challenge"),
-        (device(1, rp_id, "https://clone.pay.example.org").assert(&challenge, 0), "at an origin"),
-        (device(1, "example.org", origin).assert(&challenge, 0), "another rp_id"),
+        (phone.assert(&signed_hash(another.body()), 0), "a different challenge"),
+        (
+            device(1, rp_id, "https://clone.pay.example.org").assert(&challenge, 0),
+            "origin is not listed",
+        ),
+        (device(1, "example.org", origin).assert(&challenge, 0), "rp_id is not the enrolled one"),
         (device(2, rp_id, origin).assert(&challenge, 0), "does not verify"),
-        (flagged(0x04), "nobody was present"),
+        (flagged(0x04), "did not report user presence"),
         (flagged(0x01), "did not verify its user"),
-        (flagged(0x1d), "no synced passkey"),
+        (flagged(0x1d), "does not accept synced passkeys"),
     ] {
         let approval = approval(&answer.unwrap());
         for (node, signers) in [(0, [0, 1]), (1, [1, 2]), (2, [0, 2])] {

@@ -1,4 +1,5 @@
-//! What people decided reaches nodes that were away, though the signatures are too old for them (attack A94).
+//! Governance records reach nodes that were offline, even after the signatures have expired (attack
+//! A94).
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -13,7 +14,7 @@ use crate::cluster::*;
 
 const DAY: u64 = 24 * HOUR;
 
-/// All records of a node with its testimony.
+/// Returns all records of a node with its attestation.
 async fn records(cluster: &Cluster, node: usize) -> v1::Records {
     match cluster.call(node, Call::RecordsQuery(v1::RecordsQuery::default())).await {
         Ok(Answer::Records(records)) => records,
@@ -25,7 +26,7 @@ fn version(cluster: &Cluster, node: usize) -> u64 {
     cluster.engine(node).status().policy.unwrap().version
 }
 
-/// A cluster whose third node missed a tightening a month ago, and what people signed then.
+/// Returns a cluster whose third node missed a tightening a month ago, and that signed policy.
 async fn behind() -> (Cluster, v1::InstallPolicy) {
     let mut cluster = Cluster::ready().await;
     cluster.keep_apart();
@@ -42,7 +43,7 @@ async fn behind() -> (Cluster, v1::InstallPolicy) {
 }
 
 #[tokio::test]
-async fn a94_a_node_that_slept_takes_a_policy_on_the_word_of_enough_others() {
+async fn a94_a_node_that_was_offline_accepts_a_policy_that_enough_nodes_attest() {
     let (mut cluster, signed) = behind().await;
     let expired = cluster.call(2, Call::InstallPolicy(signed)).await;
     assert_eq!(code(expired), FailureCode::NotAuthorised);
@@ -56,7 +57,7 @@ async fn a94_a_node_that_slept_takes_a_policy_on_the_word_of_enough_others() {
             testimonies: few.testimonies[..1].to_vec(),
             ..few.clone()
         });
-        // A node remembers what others have said: of each alone nothing follows on a fresh start.
+        // A node remembers attestations, so restart it to show that a single one is not enough.
         cluster.restart(2).await;
         cluster.call(2, alone).await.unwrap();
         assert_eq!(version(&cluster, 2), 1);
@@ -73,7 +74,7 @@ async fn a94_a_node_that_slept_takes_a_policy_on_the_word_of_enough_others() {
     assert_eq!(all(2), all(0));
 }
 
-/// Lets every node look around, until one has what is asked for.
+/// Lets the nodes compare records until the condition holds.
 async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> bool) -> bool {
     for _ in 0..50 {
         cluster.advance(61_000);
@@ -90,12 +91,12 @@ async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> bool) -> boo
 }
 
 #[tokio::test]
-async fn nodes_tell_each_other_in_their_own_sessions() {
+async fn nodes_replicate_records_over_peer_sessions() {
     let (mut cluster, _) = behind().await;
     *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
     cluster.restart(2).await;
     assert!(until(&cluster, |cluster| version(cluster, 2) == 2).await);
-    // A freeze that one node alone was given, and its end, of which the one that slept has never heard.
+    // A freeze submitted to only one node, and its unfreeze. The offline node has seen neither.
     let frozen =
         |cluster: &Cluster, node: usize| cluster.engine(node).status().freeze.unwrap().frozen;
     let freeze = Call::Order(cluster.freeze("alice", 1));
@@ -103,7 +104,7 @@ async fn nodes_tell_each_other_in_their_own_sessions() {
     assert!(until(&cluster, |cluster| frozen(cluster, 1) && frozen(cluster, 2)).await);
     cluster.stop(2).await;
     cluster.advance(1_000);
-    // What resumes takes as many nodes that have judged it as must sign.
+    // An unfreeze needs attestations from a threshold of nodes that evaluated it.
     for node in [0, 1] {
         let resume = Call::Order(cluster.unfreeze(&["erin", "frank"], 2));
         cluster.call(node, resume).await.unwrap();
@@ -164,7 +165,7 @@ async fn a_suspension_that_arrives_after_it_has_expired_lifts_no_freeze() {
     }
 }
 
-/// What the node answers to a file in the folder of its own host.
+/// Submits a file on a node's host, and returns the answer.
 async fn hand_in(cluster: &Cluster, node: usize, ending: &str, bytes: &[u8], mode: u32) -> String {
     let folder = host::folder(&cluster.config(node).store);
     std::fs::create_dir_all(&folder).unwrap();
@@ -177,11 +178,11 @@ async fn hand_in(cluster: &Cluster, node: usize, ending: &str, bytes: &[u8], mod
 }
 
 #[tokio::test]
-async fn an_operator_hands_in_what_the_coordinator_keeps_back() {
+async fn an_operator_submits_records_that_the_coordinator_withholds() {
     let (mut cluster, _) = behind().await;
     let mut kept = records(&cluster, 0).await;
     kept.testimonies.clear();
-    // Nobody is there who could testify.
+    // No node is left to attest.
     cluster.stop(0).await;
     cluster.stop(1).await;
     let freeze = v1::Records {
@@ -195,12 +196,12 @@ async fn an_operator_hands_in_what_the_coordinator_keeps_back() {
     let open = hand_in(&cluster, 2, host::JUDGED, &freeze, 0o644).await;
     assert!(open.starts_with("refused") && open.contains("chmod 600"), "{open}");
     let junk = hand_in(&cluster, 2, host::JUDGED, b"not a record", 0o600).await;
-    assert!(junk.starts_with("refused: no file with records"), "{junk}");
+    assert!(junk.starts_with("refused: not a file of governance records"), "{junk}");
     assert!(!cluster.engine(2).status().freeze.unwrap().frozen);
     let taken = hand_in(&cluster, 2, host::JUDGED, &freeze, 0o600).await;
     assert!(taken.starts_with("taken: quorate/freeze/v1 "), "{taken}");
     assert!(cluster.engine(2).status().freeze.unwrap().frozen);
-    // What is a month old comes in on the operator's own word alone.
+    // A month-old record is accepted only if the operator vouches for it.
     let kept = kept.encode_to_vec();
     let refused = hand_in(&cluster, 2, host::JUDGED, &kept, 0o600).await;
     assert!(refused.contains("refused: quorate/policy/v1"), "{refused}");
@@ -211,7 +212,7 @@ async fn an_operator_hands_in_what_the_coordinator_keeps_back() {
 }
 
 #[tokio::test]
-async fn kept_records_count_after_restored_nodes_have_said_that_they_know_nothing() {
+async fn saved_records_count_after_restored_nodes_attest_none() {
     let mut cluster = Cluster::ready().await;
     cluster.keep_apart();
     let of_two = async |cluster: &Cluster| {

@@ -1,4 +1,4 @@
-//! New shares of keys that exist, at real nodes: refresh, other committees, lost messages, crashes.
+//! Reshares on real nodes: refresh, committee changes, lost messages and crashes.
 
 mod batch;
 mod conflict;
@@ -21,7 +21,7 @@ use quorate_proto::versions::POSSESSION_PROOFS;
 
 use crate::cluster::*;
 
-/// A reshare as a test wants it; nodes are counted from 0.
+/// The parameters of a test reshare; nodes are numbered from 0.
 #[derive(Clone)]
 pub(crate) struct Wish {
     pub(crate) dealers: Vec<usize>,
@@ -52,12 +52,12 @@ fn numbers(nodes: &[usize]) -> BTreeSet<u16> {
 }
 
 impl Cluster {
-    /// What people sign, and the request that follows from it.
+    /// Returns the order to sign, and the request derived from it.
     pub(crate) fn draft(&self, name: &str, wish: &Wish) -> (v1::StartReshare, Request) {
         self.draft_all(&[name], wish).remove(0)
     }
 
-    /// The same of one order about several keys.
+    /// Like [`Self::draft`], for one order that covers several keys.
     fn draft_all(&self, names: &[&str], wish: &Wish) -> Vec<(v1::StartReshare, Request)> {
         let keys = names.iter();
         let keys = keys.map(|name| (*name, &self.keys[*name], wish.attempt, wish.attempt));
@@ -97,7 +97,7 @@ impl Cluster {
         names.iter().map(start).collect()
     }
 
-    /// The public history of a key, as a node tells it.
+    /// Returns a key's certificate chain from a node.
     pub(crate) async fn chain(&self, node: usize, name: &str) -> v1::Chain {
         let call = Call::ChainQuery(v1::ChainQuery { key_id: self.key_id(name).to_vec().into() });
         match self.call(node, call).await {
@@ -134,7 +134,7 @@ impl Cluster {
         }
     }
 
-    /// What a node says of a key.
+    /// Returns a key's state as a node reports it.
     pub(crate) fn key_state(&self, node: usize, name: &str) -> v1::KeyState {
         let id = self.key_id(name);
         let keys = self.engine(node).status().keys;
@@ -146,12 +146,12 @@ impl Cluster {
         (sharing.epoch, sharing.attempt)
     }
 
-    /// Starts a reshare at everybody who takes part.
+    /// Starts a reshare on every participant.
     pub(crate) async fn start_wish(&self, name: &str, wish: &Wish) -> Request {
         self.start_wish_from(name, wish, wish.dealers[0]).await
     }
 
-    /// The same, with the chain that new members are shown from a certain node.
+    /// Like [`Self::start_wish`], taking the chain for new members from the given node.
     pub(crate) async fn start_wish_from(&self, name: &str, wish: &Wish, from: usize) -> Request {
         let (mut call, request) = self.draft(name, wish);
         let chain = self.chain(from, name).await;
@@ -174,7 +174,7 @@ impl Cluster {
         );
     }
 
-    /// Takes over what a node knows of a key now.
+    /// Updates the test's record of a key from a node.
     pub(crate) async fn follow(&mut self, node: usize, name: &str) -> PublicKeyPackage {
         let chain = self.chain(node, name).await;
         let mut package = PublicKeyPackage::decode(&chain.base).unwrap();
@@ -186,7 +186,7 @@ impl Cluster {
         package
     }
 
-    /// Carries a reshare through, and shows the certificate to every running node that knows the key.
+    /// Completes a reshare, and sends the certificate to every running node that knows the key.
     pub(crate) async fn reshare(&mut self, name: &str, wish: &Wish) -> PublicKeyPackage {
         let before = self.keys[name].clone();
         let request = self.start_wish(name, wish).await;
@@ -227,7 +227,7 @@ impl Cluster {
     }
 }
 
-/// Every choice of so many nodes.
+/// Returns every subset of the nodes with this size.
 pub(crate) fn quorums(nodes: &[usize], size: usize) -> Vec<Vec<usize>> {
     match (size, nodes.split_first()) {
         (0, _) => vec![Vec::new()],
@@ -281,7 +281,7 @@ async fn a_refresh_keeps_the_key_and_every_quorum_signs_before_and_after_a_resta
 #[tokio::test]
 async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing() {
     let (mut cluster, policy) = ready(6).await;
-    // Node 2 is away and is not to come back; 3 to 5 are new.
+    // Node 2 is permanently offline; nodes 3 to 5 are new.
     cluster.stop(1).await;
     let wish = Wish {
         dealers: vec![0, 2],
@@ -293,7 +293,8 @@ async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing
     let new = cluster.reshare("hot", &wish).await;
     assert_eq!((new.params().threshold(), new.params().parties()), (3, 5));
     cluster.every_quorum_signs(&policy, &[0, 2, 3, 4, 5], 3).await;
-    // It comes back with its old share: nobody signs with it, and once it has seen the certificate it has no share at all.
+    // It comes back with its old share: nobody signs with it, and once it has seen the certificate
+    // it has no share at all.
     cluster.start(1).await.unwrap();
     let signed = cluster.pay(SOL / 100, 200);
     let approval = [cluster.approve(&signed, &policy, "alice")];
@@ -332,7 +333,7 @@ async fn a_node_that_was_away_catches_up_over_several_epochs() {
         cluster.activate(2, "hot", certificate).await.unwrap();
     }
     assert_eq!(cluster.key_state(2, "hot").state, "left");
-    // It is taken back in, and deals again later.
+    // It rejoins the committee, and later deals again.
     let back = Wish { dealers: vec![0, 3], members: vec![0, 2, 3], ..Wish::refresh(&[0, 2, 3]) };
     cluster.reshare("hot", &back).await;
     cluster.every_quorum_signs(&policy, &[0, 2, 3], 2).await;
@@ -340,9 +341,10 @@ async fn a_node_that_was_away_catches_up_over_several_epochs() {
 }
 
 #[tokio::test]
-async fn a_lost_share_is_said_and_mended_by_the_others() {
+async fn a_lost_share_is_reported_and_replaced_by_the_others() {
     let (mut cluster, policy) = ready(3).await;
-    // Node 2 takes part up to the end, and its prepared share is lost with a certificate that it never helped to make: it was away.
+    // Node 2 takes part up to the end, and its prepared share is lost with a certificate that it
+    // never helped to make: it was away.
     cluster.stop(1).await;
     let wish = Wish { dealers: vec![0, 2], members: vec![0, 2], ..Wish::refresh(&[0, 2]) };
     cluster.reshare("hot", &wish).await;

@@ -1,4 +1,5 @@
-//! Nodes that come back from backups: nothing is signed before peers agree, and nothing is spent twice.
+//! Nodes restored from backups: nothing is signed before peers confirm, and no quota is spent
+//! twice.
 
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
@@ -13,7 +14,8 @@ impl Cluster {
         export(&self.config(node)).unwrap()
     }
 
-    /// The disk is lost; a new one gets what the backup has. What is ordered next is ordered later.
+    /// Replaces a node's store with one restored from the backup. Subsequent orders are dated after
+    /// the restore.
     pub(crate) async fn rebuild(&mut self, node: usize, secrets: &Secrets) {
         self.lose(node).await;
         restore_at(&self.config(node), secrets, self.now()).unwrap();
@@ -64,7 +66,7 @@ async fn a30_a_restored_node_signs_when_peers_confirm_and_not_what_it_may_have_s
     assert_eq!(cluster.engine(0).status().catching_up.len(), 32);
     assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::CatchingUp);
     let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
-    // One member may lie; the same one twice is one.
+    // One member may lie, and the same member twice counts once.
     let one = [said[0].clone(), said[0].clone()];
     assert_eq!(code(cluster.catch_up(0, &one).await), FailureCode::CatchingUp);
     let mut forged = said.to_vec();
@@ -72,19 +74,20 @@ async fn a30_a_restored_node_signs_when_peers_confirm_and_not_what_it_may_have_s
     forged[1][end] ^= 1;
     assert_eq!(code(cluster.catch_up(0, &forged).await), FailureCode::CatchingUp);
     assert_eq!(code(cluster.catch_up(0, &forged[1..]).await), FailureCode::Malformed);
-    // Statements answer one start of one node.
+    // Attestations are valid for one start of one node.
     cluster.restart(0).await;
     assert_eq!(code(cluster.catch_up(0, &said).await), FailureCode::Replayed);
     let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
-    // A statement that nobody has signed takes nothing from those of the others.
+    // An unsigned attestation does not invalidate the others.
     let with_garbage = [vec![vec![0; 40]], forged, said.to_vec()].concat();
     let status = cluster.catch_up(0, &with_garbage).await.unwrap();
     assert!(status.catching_up.is_empty());
     cluster.restart(0).await;
     assert!(cluster.engine(0).status().catching_up.is_empty());
-    // It has forgotten what it spent: its part of every window counts as used up until the window is over.
+    // It has forgotten its spending, so its quota share counts as exhausted until each window has
+    // passed.
     cluster.install(&policy, &["erin", "frank"]).await;
-    // It may have given its word not to sign what was asked before, and have forgotten that too.
+    // It may also have forgotten a non-signing commitment for an earlier request.
     let before = cluster.pay(SOL / 100, 239);
     let approval = [cluster.approve(&before, &policy, "alice")];
     let refused = cluster.sign(&[0, 1], &before, &approval).await;
@@ -108,7 +111,8 @@ async fn a_restored_node_makes_no_key_that_was_asked_for_before() {
     let restored = cluster.now();
     cluster.rebuild(0, &secrets).await;
     let at = |ms: u64| Call::StartDkg(Cluster::order_of(ms, "new", "ed25519"));
-    // What was asked for before the restore may have been begun here already, with other randomness.
+    // A key generation requested before the restore may already have started here, with other
+    // randomness.
     for before in [1, restored] {
         assert_eq!(code(cluster.call(0, at(before)).await), FailureCode::Stale);
     }
@@ -119,7 +123,7 @@ async fn a_restored_node_makes_no_key_that_was_asked_for_before() {
 }
 
 #[tokio::test]
-async fn a70_a_restored_share_of_an_old_sharing_is_refused_and_mended() {
+async fn a70_a_restored_share_of_an_old_sharing_is_refused_and_replaced() {
     let (mut cluster, policy) = ready(3).await;
     let secrets = cluster.secrets(0);
     cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;
@@ -132,7 +136,7 @@ async fn a70_a_restored_share_of_an_old_sharing_is_refused_and_mended() {
     assert_eq!(cluster.key_state(0, "hot").state, "lost");
     assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::ShareLost);
     cluster.install(&policy, &["erin", "frank"]).await;
-    // Lost, and not to be dealt from.
+    // The share is lost, and cannot be dealt.
     let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
     assert!(cluster.begin(0, &call).await.is_err());
     let mend = Wish { dealers: vec![1, 2], attempt: 2, ..Wish::refresh(&[0, 1, 2]) };
@@ -166,7 +170,8 @@ async fn after_a_total_loss_all_nodes_come_back_together_and_sign() {
     for node in 0..3 {
         assert_eq!(cluster.key_state(node, "hot").state, "active");
     }
-    // What was spent is in no backup: nothing that a window limits is signed before the window is over.
+    // Backups do not contain spending, so nothing under a windowed limit is signed until the window
+    // has passed.
     cluster.advance(1);
     let signed = cluster.pay(SOL / 100, 99);
     let approval = cluster.approve(&signed, &policy, "alice");
@@ -221,13 +226,13 @@ async fn a18_a_backup_is_no_way_around_a_failed_pair() {
     let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     cluster.catch_up(0, &said).await.unwrap();
     cluster.install(&policy, &["erin", "frank"]).await;
-    // It has forgotten which pair had failed, so it makes none with those peers because somebody asks for another key.
+    // It has forgotten which pair failed, so a key generation creates no setups with those peers.
     for _ in 0..2 {
         assert!(cluster.engine(0).status().pairs.is_empty());
         assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::Denied);
         cluster.restart(0).await;
     }
-    // People may.
+    // A signed order does.
     cluster.advance(HOUR);
     cluster.reshare("eth", &Wish::refresh(&[0, 1, 2])).await;
     let pairs = cluster.engine(0).status().pairs;

@@ -1,4 +1,4 @@
-//! Secrets stay where they are (attack A80).
+//! Secrets do not leak into logs or files (attack A80).
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -33,7 +33,7 @@ impl<'a> MakeWriter<'a> for Captured {
     }
 }
 
-/// Every spelling in which bytes get into logs.
+/// Returns every encoding in which bytes could appear in logs.
 fn spellings(secret: &[u8]) -> Vec<String> {
     let reversed: Vec<u8> = secret.iter().rev().copied().collect();
     let mut out = Vec::new();
@@ -55,7 +55,7 @@ fn spellings(secret: &[u8]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a80_the_most_talkative_log_tells_no_secret() {
+async fn a80_the_most_verbose_log_contains_no_secret() {
     let log = Captured::default();
     let subscriber = tracing_subscriber::fmt()
         .with_writer(log.clone())
@@ -69,7 +69,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
     let approval = cluster.approve(&signed, &policy, "alice");
     cluster.announce(0, &signed).await.unwrap();
     cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await.unwrap();
-    // Refusals and errors talk too.
+    // Refusals and errors are logged too.
     cluster.sign(&[0, 1], &signed, &[]).await.unwrap_err();
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
     cluster.restart(0).await;

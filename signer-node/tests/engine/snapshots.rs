@@ -1,7 +1,8 @@
-//! A node whose memory is resumed after a copy of it has run on.
+//! A node resumed from a VM snapshot after a clone of it has kept running.
 //!
-//! No test can copy the memory of an engine. So the engine is cut off with all its nonces, as in an image, while another one signs under its
-//! identity: the peers and the engine see what they would see of a revert.
+//! A test cannot copy an engine's memory. Instead the engine is disconnected with all its nonces,
+//! as in a snapshot, while another one signs under its identity. The peers and the engine observe
+//! the same as after a revert.
 
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::FileExt as _;
@@ -18,7 +19,7 @@ use tokio::sync::mpsc;
 
 use crate::cluster::*;
 
-/// No answer comes too late, however busy the machine is.
+/// A timeout that no answer exceeds, however busy the machine is.
 const PATIENT: &str = "patience = \"120s\"";
 const CONFIRMED: &str = "patience = \"120s\", confirmations = 2";
 
@@ -37,7 +38,8 @@ impl Hosted {
         Self::with_keys(settings, false).await
     }
 
-    /// A key generation has three rounds: the first notes of its sessions are answered when it ends.
+    /// A key generation has three rounds, so the first markers of its sessions are answered by the
+    /// time it ends.
     async fn with_keys(settings: &str, ecdsa: bool) -> Self {
         let mut hosted = Self { cluster: Cluster::new().await, policy: String::new() };
         hosted.configure(settings).await.unwrap();
@@ -77,7 +79,8 @@ impl Hosted {
         self.share(&self.request().await).await
     }
 
-    /// Cuts the first node off, and lets a copy give a share that both peers hear of.
+    /// Disconnects the first node, and lets a clone release a share whose marker reaches both
+    /// peers.
     async fn run_copy(&self) {
         let (cluster, me) = (&self.cluster, self.cluster.id(0));
         let (inbox, mut incoming) = mpsc::unbounded_channel();
@@ -140,7 +143,7 @@ impl Hosted {
         panic!("no share");
     }
 
-    /// Has the first node take a call, and only then lets it reach its peers again.
+    /// Sends the first node a call, and only then reconnects it to its peers.
     async fn resume_with(&self, call: Call) -> FailureCode {
         let (cluster, engine) = (&self.cluster, self.cluster.engine(0));
         let reconnect = async {
@@ -167,7 +170,7 @@ impl Hosted {
 }
 
 #[tokio::test]
-async fn a79_after_a_pause_a_node_asks_its_peers_and_uses_no_nonce_of_its_image() {
+async fn a79_after_a_pause_a_node_asks_its_peers_and_uses_no_nonce_of_its_snapshot() {
     let hosted = Hosted::new(PATIENT).await;
     assert_eq!(hosted.pay().await, Ok(()));
     let (first, second) = (hosted.request().await, hosted.request().await);
@@ -179,7 +182,7 @@ async fn a79_after_a_pause_a_node_asks_its_peers_and_uses_no_nonce_of_its_image(
 }
 
 #[tokio::test]
-async fn a79_with_confirmations_an_image_is_found_out_though_no_time_has_passed() {
+async fn a79_confirmations_detect_a_snapshot_though_no_time_has_passed() {
     let hosted = Hosted::new(CONFIRMED).await;
     assert_eq!(hosted.pay().await, Ok(()));
     let request = hosted.request().await;
@@ -189,7 +192,7 @@ async fn a79_with_confirmations_an_image_is_found_out_though_no_time_has_passed(
 }
 
 #[tokio::test]
-async fn a79_an_entry_of_an_image_is_neither_opened_nor_answered() {
+async fn a79_an_entry_of_a_snapshot_is_neither_opened_nor_answered() {
     for (settings, is_opened) in [(PATIENT, false), (CONFIRMED, true)] {
         let hosted = Hosted::with_keys(settings, true).await;
         let cluster = &hosted.cluster;
@@ -236,7 +239,7 @@ async fn payments_that_follow_each_other_ask_nobody() {
     let (me, sent) = (hosted.cluster.id(0), Arc::new(AtomicUsize::new(0)));
     let counted = Arc::clone(&sent);
     *hosted.cluster.relay.lock().unwrap() = Box::new(move |piece| {
-        // A note of 42 bytes behind its length, in a record of TLS 1.3.
+        // A length-prefixed marker message of 42 bytes, in a TLS 1.3 record.
         if piece.from == me.as_bytes().as_slice() && piece.data.len() == 42 + 4 + 22 {
             counted.fetch_add(1, Ordering::SeqCst);
         }

@@ -1,4 +1,4 @@
-//! Two nodes of different builds: what the older one does not know is dropped, and held against nobody.
+//! Two nodes of different builds: the older one drops unknown messages, and blames nobody.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,12 +14,12 @@ use zeroize::Zeroizing;
 
 use crate::cluster::*;
 
-/// A node that speaks for itself: the accepting end of its session with another one.
+/// A simulated node of a later build: the accepting end of a peer session.
 struct Later {
     me: NodeId,
     seed: Zeroizing<[u8; 32]>,
     peer: [u8; 32],
-    /// What it says at the beginning of each session.
+    /// The messages that it sends at the start of each session.
     says: Vec<Vec<u8>>,
     live: Option<(Vec<u8>, Tunnel, u64)>,
 }
@@ -89,7 +89,7 @@ impl Later {
 }
 
 #[tokio::test]
-async fn a62_what_a_node_of_a_later_build_says_is_dropped_and_the_session_goes_on() {
+async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
     let mut cluster = Cluster::new().await;
     // The node with the lower id dials.
     let mut nodes = [0, 1, 2];

@@ -216,13 +216,13 @@ impl Resharer {
     }
 
     fn may_batch(&self) -> bool {
-        self.limits.reshare_batches && self.cluster_speaks(BATCHES)
+        self.limits.reshare_batches && self.cluster_supports(BATCHES)
     }
 
     /// Returns whether every node of the cluster file and every coordinator has announced support
     /// for this version. Non-participants count too, because the certificate stays in the key's
     /// chain and they may have to verify it.
-    fn cluster_speaks(&self, version: u32) -> bool {
+    fn cluster_supports(&self, version: u32) -> bool {
         let local = &self.local;
         let mut peers = local.roster.nodes().filter(|node| *node != local.node);
         self.peers.links_up().len() >= local.cluster.coordinator.addresses().count()
@@ -230,8 +230,9 @@ impl Resharer {
             && peers.all(|peer| self.peers.peer_version(&peer) >= Some(version))
     }
 
-    /// Refuses a request that omits proofs of possession without need, and a key's first request with proofs while a connected
-    /// coordinator could not read its certificate. Coordinators do not know each other's versions, so the nodes check this.
+    /// Refuses a request that omits proofs of possession without need, and a key's first request
+    /// with proofs while a connected coordinator could not read its certificate. Coordinators do
+    /// not know each other's versions, so the nodes check this.
     fn check_possession_proofs(&self, request: &Request) -> Result<(), Refusal> {
         let required = {
             let state = self.state.lock();
@@ -246,7 +247,7 @@ impl Resharer {
                     "upgrade every coordinator, then order the reshare again",
                 ));
             }
-        } else if required || self.cluster_speaks(POSSESSION_PROOFS) {
+        } else if required || self.cluster_supports(POSSESSION_PROOFS) {
             return Err(Refusal::new(
                 FailureCode::Version,
                 "this node requires proofs of possession, and the reshare request has none",

@@ -63,7 +63,7 @@ impl VmGeneration {
     pub(super) fn has_changed(&mut self) -> Result<bool, ClockFault> {
         let counter = self.vmclock.as_ref().map_or(Ok(0), read_counter);
         let counter = counter.map_err(|error| ClockFault::Vmclock(error.kind()))?;
-        let forked = self.log.as_mut().map_or(Ok(false), may_tell_of_fork);
+        let forked = self.log.as_mut().map_or(Ok(false), may_indicate_fork);
         let forked = forked.map_err(|error| ClockFault::KernelLog(error.kind()))?;
         Ok(core::mem::replace(&mut self.counter, counter) != counter || forked)
     }
@@ -89,7 +89,7 @@ fn open_log(path: &Path) -> io::Result<File> {
 
 /// Reads new kernel log records. Overwritten records, and records beyond the limit, count as a
 /// possible fork.
-fn may_tell_of_fork(log: &mut impl Read) -> io::Result<bool> {
+fn may_indicate_fork(log: &mut impl Read) -> io::Result<bool> {
     let mut room = [0; RECORD_BYTES];
     for _ in 0..MAX_RECORDS {
         let record = match log.read(&mut room) {
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn an_incomplete_kernel_log_counts_as_a_possible_fork() {
-        let ends_with = |kind| may_tell_of_fork(&mut Failing(kind)).ok();
+        let ends_with = |kind| may_indicate_fork(&mut Failing(kind)).ok();
         assert_eq!(ends_with(ErrorKind::WouldBlock), Some(false));
         assert_eq!(ends_with(ErrorKind::BrokenPipe), Some(true));
         assert_eq!(ends_with(ErrorKind::Interrupted), Some(true));

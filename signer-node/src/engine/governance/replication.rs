@@ -1,8 +1,8 @@
 //! Replication of governance records to nodes that were away or are new.
 //!
-//! Nodes compare digests of their records when a session between them begins and once a minute, and send what the other lacks. A
-//! coordinator does the same with each node and is not trusted. Attestations travel with the records, and
-//! [`Book::replicate`] decides what they are enough for.
+//! Nodes compare digests of their records when a session between them begins and once a minute, and
+//! send what the other lacks. A coordinator does the same with each node and is not trusted.
+//! Attestations travel with the records, and [`Book::replicate`] decides what they are enough for.
 //!
 //! ```text
 //! 4 | 1 | hash 32 | u64 time ms       the sender's records, as one hash, and its clock, if it believes it

@@ -17,7 +17,7 @@ use rustix::fs::{Mode, OFlags};
 use crate::engine::state::keyring::known_key::place_of;
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.
-const MOST_BYTES: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// By key: the epoch and attempt of the last backed-up share, and the backup time in Unix
 /// milliseconds.
@@ -37,7 +37,7 @@ impl BackupTimes {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(beside(store, ".backups"), flags, Mode::empty());
         let file = file.map(File::from).map_err(io::Error::from);
-        let _unread = file.and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
+        let _unread = file.and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
         let row = |line: &str| {
             let (mut words, mut key) = (line.split(' '), [0; 32]);
             hex::decode_to_slice(words.next()?, &mut key).ok()?;

@@ -9,15 +9,11 @@ use quorate_service::metrics::{Figure, Scrape, Tally, Timings};
 
 use crate::failure::{Cause, Refusal};
 
-const SIGN_CALLS: Figure = Figure::counter(
-    "sign_calls",
-    "Calls for a signature share or a reservation proof, by result",
-);
+const SIGN_CALLS: Figure =
+    Figure::counter("sign_calls", "Calls for a signature share or a reservation proof, by result");
 
-const CALL_TIME: Figure = Figure::histogram(
-    "call_duration_seconds",
-    "Duration of signing calls at this node",
-);
+const CALL_TIME: Figure =
+    Figure::histogram("call_duration_seconds", "Duration of signing calls at this node");
 
 const REFUSED_CERTIFICATES: Figure = Figure::counter(
     "reshare_certificates_refused",

@@ -9,8 +9,8 @@
 //! | 5 | `u32be` lowest, `u32be` highest version that the node speaks | here |
 //! | 6 | a liveness marker, or its answer | `clone_detection/wire.rs` |
 //!
-//! Another first byte is a message of a later build: it is dropped, and nothing follows from it. A byte never gets another meaning, and
-//! what follows 5 stays as it is, so that every build can read it.
+//! Any other first byte is a message of a later build, and is ignored. A byte never changes its
+//! meaning, and the format of kind 5 is fixed, so that every build can read it.
 
 use quorate_proto::versions::Versions;
 

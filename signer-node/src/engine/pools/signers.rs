@@ -86,6 +86,7 @@ pub(crate) fn signer_set(
         local.roster.node_id(index)
     };
     let set: Option<BTreeSet<NodeId>> = indices.iter().map(node).collect();
-    set.filter(|set| set.contains(&local.node))
-        .ok_or_else(|| Refusal::malformed("the signers must be cluster nodes and include this node"))
+    set.filter(|set| set.contains(&local.node)).ok_or_else(|| {
+        Refusal::malformed("the signers must be cluster nodes and include this node")
+    })
 }

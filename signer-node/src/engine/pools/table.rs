@@ -372,8 +372,8 @@ impl PoolTable {
         self.list(local, signers)
     }
 
-    /// Chooses the sets for which this node starts a run now, among `all` and those that have a pool.
-    /// Also returns the peers for which `mismatched` holds a run back.
+    /// Chooses the sets for which this node starts a run now, among `all` and those that have a
+    /// pool. Also returns the peers for which `mismatched` holds a run back.
     pub(crate) fn plan_runs(
         &mut self,
         local: &NodeIdentity,
@@ -435,8 +435,8 @@ impl PoolTable {
             && self.size(signers) < most
     }
 
-    /// Passes a message to its run, or keeps it until the run starts. Returns the run if it should be
-    /// joined now.
+    /// Passes a message to its run, or keeps it until the run starts. Returns the run if it should
+    /// be joined now.
     pub(crate) fn deliver(
         &mut self,
         local: &NodeIdentity,

@@ -207,7 +207,9 @@ impl FrostSigner {
         }
         let task = task_of(approved, task)?;
         if public.purpose().needs_pairs() {
-            return Err(Refusal::denied("this call does not support the requested signature scheme"));
+            return Err(Refusal::denied(
+                "this call does not support the requested signature scheme",
+            ));
         }
         let tweak = match task.tweak {
             transaction::Tweak::None => Tweak::None,

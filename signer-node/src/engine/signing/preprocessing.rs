@@ -83,7 +83,7 @@ impl Preprocessor {
             return Err(Refusal::unknown("an ECDSA key with these signers"));
         }
         let count = usize::try_from(call.count).unwrap_or(usize::MAX);
-        let most = self.most_entries();
+        let most = self.max_entries();
         let list = self.pools.lock().request(&self.local, &signers, count, most);
         self.fill_pools();
         Ok(list)
@@ -94,7 +94,7 @@ impl Preprocessor {
     }
 
     /// The maximum number of entries of one set, however many are requested.
-    fn most_entries(&self) -> usize {
+    fn max_entries(&self) -> usize {
         self.target().saturating_mul(4).max(64)
     }
 
@@ -152,7 +152,7 @@ impl Preprocessor {
     /// full.
     fn join_early(self: &Arc<Self>, committees: &BTreeSet<Committee>) {
         let local = &self.local;
-        let due = self.pools.lock().joinable(local, committees, self.most_entries());
+        let due = self.pools.lock().joinable(local, committees, self.max_entries());
         for (pool, signers) in due {
             self.start_run(&signers, pool, false);
         }
@@ -177,7 +177,7 @@ impl Preprocessor {
             &signers,
             from,
             message,
-            self.most_entries(),
+            self.max_entries(),
         );
         if let Some(pool) = join {
             self.start_run(&signers, pool, false);

@@ -25,7 +25,7 @@ use self::late_blockhash::check_late_blockhash;
 use super::State;
 use super::effects::{Capacity, Effects, PeerTimes};
 use super::keyring::known_key::KnownKey;
-use super::limits::ledger::KEEP_MS;
+use super::limits::ledger::ENTRY_RETENTION_MS;
 use super::limits::ledger::check::{LimitCheck, LimitRole};
 use super::limits::ledger::row::{LedgerRow, Reservation, Vouched};
 use super::requests::intents::SeenIntent;
@@ -160,7 +160,7 @@ impl State {
         let is_signer = matches!(limit_check.role, LimitRole::Signer(_))
             || self.limits.ledger().may_be_signed(&digest);
         let threshold = if is_signer && limit_check.is_keeper() { threshold } else { 0 };
-        let threshold = self.limits.ledger().lasting_threshold(&digest, threshold);
+        let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
         let parts = limit_check.parts(approved.metered(), threshold);
         let version = limit_check.version(approved.conflicts());
         let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
@@ -343,7 +343,7 @@ impl State {
         if self.limits.ledger().is_waiver_durable(&digest) {
             return Ok(Effects::default());
         }
-        let forgotten = intent.expires_ms.saturating_add(KEEP_MS) <= now.wall_ms
+        let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
             || intent.created_ms <= self.limits.unknown_until_ms(now)
             || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
         if self.limits.ledger().may_be_signed(&digest) || forgotten {

@@ -117,7 +117,8 @@ impl Keyring {
         }
     }
 
-    /// Adds a prepared sharing, once it is durable. `newcomer` describes a key that may be unknown here.
+    /// Adds a prepared sharing, once it is durable. `newcomer` describes a key that may be unknown
+    /// here.
     pub(crate) fn add_prepared(
         &mut self,
         key: [u8; 32],
@@ -135,7 +136,8 @@ impl Keyring {
         }
     }
 
-    /// Switches a key to a certified sharing, once it is durable. This drops the old share's nonces.
+    /// Switches a key to a certified sharing, once it is durable. This drops the old share's
+    /// nonces.
     pub(crate) fn activate(
         &mut self,
         key: &[u8; 32],

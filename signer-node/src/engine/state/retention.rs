@@ -13,19 +13,19 @@
 //! Ages use witnessed time, which cannot be set: a clock set ahead must not make a node forget its
 //! spending.
 
-use super::limits::ledger::LONGEST_MS;
+use super::limits::ledger::MAX_WINDOW_MS;
 use crate::store::{Change, Table};
 
 /// Longer than any intent lives (30 days), in milliseconds.
-const INTENTS_KEPT_MS: u64 = 31 * 86_400_000;
+const INTENT_RETENTION_MS: u64 = 31 * 86_400_000;
 
 /// Returns the changes that remove the rows that have expired at a witnessed time, in milliseconds.
 pub(super) fn expired_rows(now_ms: u64, key_retention_ms: u64) -> Vec<Change> {
     let kept = [
-        (Table::Names, key_retention_ms.max(INTENTS_KEPT_MS)),
-        (Table::Intents, INTENTS_KEPT_MS),
-        (Table::Entries, INTENTS_KEPT_MS),
-        (Table::Totals, LONGEST_MS),
+        (Table::Names, key_retention_ms.max(INTENT_RETENTION_MS)),
+        (Table::Intents, INTENT_RETENTION_MS),
+        (Table::Entries, INTENT_RETENTION_MS),
+        (Table::Totals, MAX_WINDOW_MS),
     ];
     let expire = kept.into_iter().filter_map(|(table, kept_ms)| {
         let before_ms = now_ms.checked_sub(kept_ms)?;

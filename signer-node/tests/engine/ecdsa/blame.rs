@@ -1,4 +1,4 @@
-//! Explaining a response: once, only after a failure, and only what this node has signed.
+//! Explanations: a node explains only its own response, once, and only after a failure.
 
 use quorate_core::ecdsa::blame::blame;
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient as To};
@@ -64,12 +64,12 @@ fn spoil_response(cluster: &Cluster, node: usize, envelope: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a35_a_spoilt_signature_is_explained_once_by_whoever_did_its_part() {
+async fn a35_an_honest_signer_explains_an_invalid_signature_once() {
     let (cluster, policy) = ready().await;
     let quorum = [0, 1];
     let entries = cluster.filled(&quorum, 2).await;
 
-    // A signature that verifies is nobody's fault, and asking about it leaves nothing to ask again.
+    // A valid signature blames nobody, and asking about it consumes the explanation.
     let signed = cluster.withdrawal(0, FINNEY);
     let [first, second] = cluster.rounds(&quorum, &signed, &policy, &entries[0]).await;
     for expected in [FailureCode::Denied, FailureCode::Stale] {
@@ -90,7 +90,7 @@ async fn a35_a_spoilt_signature_is_explained_once_by_whoever_did_its_part() {
     // Once.
     let again = cluster.explain_entry(0, &entries[1], [&first, &second]).await;
     assert_eq!(code(again), FailureCode::Stale);
-    // What the second node has not signed with this state it does not explain.
+    // The second node does not explain a response that it did not produce from this state.
     let refused = cluster.explain_entry(1, &entries[1], [&first, &second]).await;
     assert_eq!(code(refused), FailureCode::Denied);
     let verdict = blame(&cluster.roster, &request, &name, &first, &second, &[explanation]).unwrap();
@@ -99,7 +99,7 @@ async fn a35_a_spoilt_signature_is_explained_once_by_whoever_did_its_part() {
 }
 
 #[tokio::test]
-async fn what_could_be_explained_is_gone_with_time_with_a_restart_and_with_the_pair() {
+async fn explanations_end_with_a_timeout_a_restart_or_the_pair() {
     let (mut cluster, policy) = ready().await;
     for (nonce, end) in ["time", "restart", "poison"].into_iter().enumerate() {
         let quorum = [0, 1];
@@ -135,11 +135,12 @@ async fn what_could_be_explained_is_gone_with_time_with_a_restart_and_with_the_p
 }
 
 #[tokio::test]
-async fn evidence_is_judged_and_kept_in_a_file() {
+async fn evidence_is_verified_and_stored_in_a_file() {
     let (cluster, policy) = ready().await;
     let quorum = [0, 1];
     let entries = cluster.filled(&quorum, 1).await;
-    // The second node opens something else than it has committed to: provable, and no reason to ban it.
+    // The second node opens a value other than the one it committed to. That is provable, but does
+    // not poison the pair.
     let signed = cluster.withdrawal(0, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
     let call = cluster.open_call(&quorum, &signed, &approval, &entries[0]);
@@ -162,7 +163,7 @@ async fn evidence_is_judged_and_kept_in_a_file() {
     let told = || cluster.evidence.lock().unwrap().pop();
     assert_eq!(cluster.until(told).await, (0, proof.clone()));
 
-    // The others judge for themselves what they are shown.
+    // The other nodes verify the evidence themselves.
     let show = |evidence: Vec<u8>| Call::Evidence(v1::Evidence { evidence: evidence.into() });
     let frame = |body| v1::CoordinatorFrame {
         version: signer_node::engine::FRAME_VERSION,

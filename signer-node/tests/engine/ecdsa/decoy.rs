@@ -1,4 +1,4 @@
-//! A peer that tries to have another message written down than the one that is checked.
+//! A peer that tries to have a decoy stored in place of the message that is checked.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ const CHEAT: usize = 0;
 const VICTIM: usize = 1;
 const POOL: [u8; 32] = [7; 32];
 
-/// The name of a run of all three nodes, and what the cheat says in it: its commitment, the decoys, a guess at the victim's secret.
+/// Returns the id of a run of all three nodes, and the attacker's messages in it: its commitment,
+/// the decoys, and a guess at the victim's secret.
 fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Vec<Vec<u8>>) {
     let pair = |peer| {
         let record = PairRecord::dangerous_from_bytes(&cluster.pair_bytes(CHEAT, peer));
@@ -39,7 +40,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
     let [commit, extend] =
         [0, 1].map(|at| Envelope::open(&cluster.roster, &sent[at].bytes).unwrap());
     let mut guess = extend.body().to_vec();
-    // Behind the name of the setup: the first bit of each column.
+    // After the setup id: the first bit of each column.
     (0..128).for_each(|column| guess[32 + column * 112] ^= 1);
     let (session, to) = (SessionId::from_bytes([9; 32]), Recipient::One(cluster.id(2)));
     let (first, second) = (*commit.header(), *extend.header());
@@ -58,7 +59,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
     (run.first_name(), says.into())
 }
 
-/// Says this in a new session with the victim, whichever of the two dials.
+/// Sends these messages in a new session with the victim, whichever of the two dials.
 async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
     let (me, victim) = (cluster.id(CHEAT), cluster.id(VICTIM));
     let own = TunnelIdentity::from_seed(&identity.dangerous_to_seed()).unwrap();
@@ -105,7 +106,8 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
     }
 }
 
-/// The check waits for the commitment of the third signer, which never comes: so the victim dies between the write and the check.
+/// The check waits for the commitment of the third signer, which never comes: so the victim dies
+/// between the write and the check.
 #[tokio::test]
 async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     let mut cluster = Cluster::new().await;

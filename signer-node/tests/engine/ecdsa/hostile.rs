@@ -1,4 +1,4 @@
-//! What a hostile node, a hostile coordinator, a relay, a crash or an old backup can do to pairs and pools.
+//! Pairs and pools under a hostile node, coordinator or relay, a crash, or an old backup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,9 +18,9 @@ use zeroize::Zeroizing;
 use super::*;
 
 impl Cluster {
-    /// Everything in a node's store, as its thief reads it: from a copy while the node runs.
+    /// Reads a node's whole store as a thief would: from a copy, while the node runs.
     pub(crate) fn steal(&self, node: usize) -> (Contents, Arc<Vault>) {
-        // A folder of its own: the thief before may not have let go of his copy yet.
+        // Use a new folder: the previous copy may still be open.
         let folder = tempfile::tempdir().unwrap();
         let copy = folder.path().join("stolen.db");
         self.backup(node, &copy);
@@ -105,7 +105,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
     let bad = vec![opened[0][0].clone(), spoil(&cluster, &opened[0][1], &hostile)];
     let failure = cluster.finish_entry(0, &entries[0], &bad).await.expect_err("a failed check");
     assert_eq!((failure.code(), failure.culprits), (FailureCode::SecurityAbort, vec![2]));
-    // The other signature with that peer is dead, although its messages are right.
+    // The other signature with that peer is dropped, although its messages are valid.
     let other = cluster.finish_entry(0, &entries[1], &opened[1]).await;
     assert_eq!(code(other), FailureCode::Stale);
     let alarm = || cluster.alarms.lock().unwrap().pop();
@@ -117,7 +117,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
         assert_eq!((pair.status.as_str(), pair.strikes), ("poisoned", 1));
         assert!(pair.why.contains("product"), "{}", pair.why);
         assert_eq!(cluster.pair(0, 3).status, "active");
-        // A18: nothing tries again by itself, not even with a new setup.
+        // A18: nothing retries automatically, not even with a new setup.
         assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::SecurityAbort);
         tokio::time::sleep(Duration::from_millis(300)).await;
         let pools = cluster.engine(0).status().pools;
@@ -125,7 +125,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
         assert!(dead.is_none_or(|pool| pool.entries == 0));
         cluster.restart(0).await;
     }
-    // The other pairs work on.
+    // The other pairs still work.
     let entry = cluster.filled(&[0, 2], 1).await.remove(0);
     let signed = cluster.withdrawal(9, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
@@ -133,8 +133,9 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
 }
 
 #[tokio::test]
-async fn a26_nobody_hears_of_a_failed_check_before_it_is_on_disk_and_the_pair_is_stopped_at_once() {
-    // What a refused transaction leaves of the write-ahead log may hold one small row: then the disk has to be filled anew.
+async fn a26_a_failed_check_stops_the_pair_at_once_and_is_reported_only_when_durable() {
+    // After a failed transaction the write-ahead log may still fit one small row; then the disk
+    // must be filled again.
     for _ in 0..8 {
         if a_full_disk_stops_the_pair().await {
             return;
@@ -143,7 +144,7 @@ async fn a26_nobody_hears_of_a_failed_check_before_it_is_on_disk_and_the_pair_is
     panic!("a full disk takes every failed check");
 }
 
-/// False if the disk took the row of the failed check.
+/// Returns false if the row of the failed check was written.
 async fn a_full_disk_stops_the_pair() -> bool {
     let place = tempfile::tempdir().unwrap();
     let mounted = std::process::Command::new("mount")
@@ -198,7 +199,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     assert_eq!((pair.why.as_str(), pair.at_ms), ("", 0));
     assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::Internal);
     assert!(cluster.alarms.lock().unwrap().is_empty());
-    // It stops before there is room again, and more than once: it has not forgotten.
+    // It restarts repeatedly while the disk is full, and still remembers the failure.
     cluster.stop(0).await;
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
@@ -210,7 +211,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
         cluster.stop(0).await;
     }
     cluster.start(0).await.unwrap();
-    // With room again it is written, and only then said.
+    // Once there is space, the failure is written, and only then reported.
     cluster.engine(0).tick().await.unwrap();
     let alarms = Arc::clone(&cluster.alarms);
     let (alarmed, alarm) = cluster.until(|| alarms.lock().unwrap().pop()).await;
@@ -233,7 +234,8 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
         let hostile = cluster.identity(1);
         let mut bytes = cluster.pair_bytes(1, 0);
         if cheats {
-            // The second seed of the first 16 columns: each is a guess at a bit of the victim's secret.
+            // The second seed of the first 16 columns: each is a guess at a bit of the victim's
+            // secret.
             for column in 0..16 {
                 bytes[69 + column * 32 + 16] ^= 1;
             }
@@ -252,7 +254,7 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
         let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
         let sent = held.release(write.stored()).unwrap().send;
         assert!(sent.iter().all(|said| said.to == Recipient::One(cluster.id(0))));
-        // What the victim had on disk when it died.
+        // The victim's stored state at the time of the crash.
         let list = |item: &[u8]| {
             let length = u32::try_from(item.len()).unwrap().to_be_bytes();
             [&length[..], item].concat()
@@ -281,10 +283,10 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
         written.durable().await.unwrap();
         drop(store);
         tokio::time::sleep(Duration::from_millis(50)).await;
-        // Dying again and again does not help either.
+        // Repeated crashes do not help either.
         for _ in 0..3 {
             cluster.start(0).await.unwrap();
-            // It holds at once, and is told once it is on disk.
+            // The failure applies at once, and is reported once it is durable.
             let expected = if cheats { "stopped" } else { "active" };
             assert_eq!(cluster.pair(0, 2).status, expected);
             cluster.stop(0).await;
@@ -312,7 +314,7 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
     *cluster.relay.lock().unwrap() = Box::new(move |mut piece| {
         let number = seen.fetch_add(1, Ordering::SeqCst);
         match number % 23 {
-            // Flipped, lost, said twice, in another order.
+            // Frames are corrupted, dropped, duplicated or reordered.
             3 => {
                 let mut bytes = piece.data.to_vec();
                 if let Some(byte) = bytes.last_mut() {
@@ -334,7 +336,7 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
             _ => vec![piece],
         }
     });
-    // Use up what is there, again and again.
+    // Repeatedly spend all available entries.
     for round in 0..2_000 {
         if round >= 40 && count.load(Ordering::SeqCst) > 46 {
             break;
@@ -385,7 +387,7 @@ async fn a29_an_entry_is_opened_once_whatever_happens_then() {
     assert_eq!(cluster.engine(0).status().ledger_entries, 1);
 }
 
-/// Keeps the writer of a node's store waiting until it is dropped.
+/// Blocks a node's store writer until the result is dropped.
 fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
     let store = rusqlite::Connection::open(cluster.config(node).store).unwrap();
     store.execute_batch("BEGIN IMMEDIATE").unwrap();
@@ -393,13 +395,13 @@ fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
 }
 
 #[tokio::test]
-async fn a86_an_order_to_stop_that_arrives_while_an_entry_is_burned_keeps_the_opening_back() {
+async fn a86_a_freeze_while_an_entry_is_burned_withholds_the_opening() {
     let (cluster, policy) = ready().await;
     let quorum = [0, 1];
     let entries = cluster.filled(&quorum, 2).await;
     let signed = cluster.withdrawal(0, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
-    // Opened in time, and asked for the second round after the order.
+    // Opened before the freeze, with the second round requested after it.
     let early = cluster.open_call(&quorum, &signed, &approval, &entries[0]);
     let mut round1 = Vec::new();
     for node in quorum {
@@ -425,7 +427,7 @@ async fn a86_an_order_to_stop_that_arrives_while_an_entry_is_burned_keeps_the_op
 }
 
 #[tokio::test]
-async fn a41_signers_that_are_shown_different_requests_accuse_nobody() {
+async fn a41_signers_that_are_shown_different_requests_blame_nobody() {
     let (cluster, policy) = ready().await;
     let quorum = [0, 1];
     let entry = cluster.filled(&quorum, 1).await.remove(0);
@@ -469,14 +471,14 @@ async fn a33_an_entry_is_spent_on_nothing_that_the_policy_has_not_approved() {
         (with(&|call| call.signers = vec![1, 99]), FailureCode::Malformed),
         (with(&|call| call.entry = vec![0; 32].into()), FailureCode::Stale),
         (with(&|call| call.entry = vec![0; 31].into()), FailureCode::Malformed),
-        // Above this node's part of the limit.
+        // Above this node's quota share.
         (cluster.open_call(&quorum, &large, &approval_of_large, &entry), FailureCode::Limit),
     ];
     for (call, expected) in cases {
         assert_eq!(code(cluster.open_entry(0, &call).await), expected, "{call:?}");
     }
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
-    // Stopped between the rounds: no second half.
+    // Frozen between the rounds: no second response.
     let first = cluster.open_entry(0, &good).await.unwrap();
     let second = cluster.open_entry(1, &good).await.unwrap();
     cluster.call(0, Call::Order(cluster.freeze("alice", 8))).await.unwrap();
@@ -491,14 +493,15 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
     let backup = cluster.dir.path().join("old.db");
     cluster.backup(0, &backup);
     cluster.generate("eth", "ecdsa").await;
-    // The others begin first: one that the restored node had greeted before would not offer its old setup.
+    // The others begin first: one that the restored node had greeted before would not offer its old
+    // setup.
     cluster.stop(0).await;
     for node in [1, 2] {
         cluster.ask_key(node, "next").await.unwrap();
     }
     cluster.restore(0, &backup).await;
     assert!(cluster.engine(0).status().pairs.is_empty());
-    // The nodes find out that they hold different things; nobody is accused.
+    // The nodes detect that their setups differ; nobody is blamed.
     cluster.ask_key(0, "next").await.unwrap();
     cluster
         .until(|| {
@@ -513,7 +516,8 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
         (stages.count() >= count).then_some(())
     };
     cluster.until(|| aborted(1)).await;
-    // Who has given up repeats nothing: a peer whose session was replaced just then waits for the deadline.
+    // A node that has aborted resends nothing, so a peer whose session was just replaced waits for
+    // the deadline.
     cluster.advance(MINUTE);
     cluster.until(|| aborted(3)).await;
     cluster.generate("later", "ecdsa").await;

@@ -1,4 +1,4 @@
-//! Pairs that have failed and work again: because people want it, and for no other reason.
+//! Renewal of poisoned pairs, which requires a signed order.
 
 use quorate_policy::governance::Matter;
 use quorate_proto::v1::FailureCode;
@@ -8,7 +8,7 @@ use super::*;
 use crate::reshare::Wish;
 
 impl Cluster {
-    /// The second node spoils an opening, and the first one notices.
+    /// The second node corrupts an opening, and the first one detects it.
     pub(crate) async fn fail_check(&self, policy: &str, nonce: u8) {
         let quorum = [0, 1];
         let entry = self.filled(&quorum, 1).await.remove(0);
@@ -41,7 +41,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a18_a_failed_pair_works_again_when_people_order_it_after_the_failure_and_not_before() {
+async fn a18_only_an_order_signed_after_the_failure_renews_a_pair() {
     let (mut cluster, policy) = ready().await;
     let all = Wish::refresh(&[0, 1, 2]);
     let (early, _) = cluster.draft("eth", &all);
@@ -50,12 +50,12 @@ async fn a18_a_failed_pair_works_again_when_people_order_it_after_the_failure_an
     cluster.fail_check(&policy, 0).await;
     for _ in 0..2 {
         cluster.is_poisoned(1);
-        // Whoever signed this had not seen what would fail.
+        // This order was signed before the failure.
         assert_eq!(code(cluster.begin(0, &early).await), FailureCode::SecurityAbort);
         let kept = Wish { fresh: false, ..all.clone() };
         let (call, _) = cluster.draft("eth", &kept);
         assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
-        // Nor can the coordinator have it, or a person whom the policy does not name for it.
+        // Neither the coordinator nor an approver without that authority can renew it.
         let (mut call, _) = cluster.draft("eth", &all);
         call.statements = vec![cluster.as_signed_by("alice", &call.statements[0])];
         for _ in 0..2 {
@@ -69,11 +69,11 @@ async fn a18_a_failed_pair_works_again_when_people_order_it_after_the_failure_an
     cluster.reshare("eth", &all).await;
     for _ in 0..2 {
         let pair = cluster.pair(0, 2);
-        // What has happened is not forgotten.
+        // The failure is still counted.
         assert_eq!((pair.status.as_str(), pair.generation, pair.strikes), ("active", 2, 1));
         cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
         cluster.restart(0).await;
-        // Its entries are gone; those of the others are not told again.
+        // Its entries are gone; those of the other pairs are not announced again.
         let mut pools = cluster.pools.lock().unwrap();
         pools.retain(|(_, signers), _| !signers.contains(&1));
     }
@@ -105,7 +105,7 @@ async fn a18_a_refresh_that_the_policy_asks_for_renews_no_failed_pair() {
     let (mut call, _) = cluster.draft("eth", &Wish::refresh(&[0, 1, 2]));
     call.statements.clear();
     assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
-    // To the nodes that have seen nothing fail it is due.
+    // The refresh is due at the nodes that saw no failure.
     cluster.begin(2, &call).await.unwrap();
     cluster.is_poisoned(1);
 }

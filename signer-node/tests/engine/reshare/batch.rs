@@ -1,4 +1,4 @@
-//! Many keys under one signature of each node: when it is done, and what becomes of such keys.
+//! Batched reshare certificates, in which each node signs many keys at once.
 
 use prost::bytes::Bytes;
 use quorate_core::reshare::Certificate;
@@ -11,7 +11,8 @@ use super::*;
 const OF_BATCH: u8 = 2;
 
 impl Cluster {
-    /// Starts every node again with a coordinator of this version, and waits until those with keys know what the others speak.
+    /// Restarts every node with a coordinator of this version, and waits until the nodes with keys
+    /// know each other's versions.
     pub(super) async fn speak(&mut self, version: u32) {
         self.version = version;
         for node in 0..self.clocks.len() {
@@ -28,7 +29,7 @@ impl Cluster {
         let end = tokio::time::Instant::now() + PATIENCE;
         while !nodes.iter().all(knows) {
             assert!(tokio::time::Instant::now() < end, "versions stay unknown");
-            // At its heartbeat a node that has started again asks to be dialled.
+            // A restarted node asks to be dialled at its heartbeat.
             for node in nodes {
                 self.engine(*node).tick().await.unwrap();
             }
@@ -53,7 +54,7 @@ impl Cluster {
         certificates
     }
 
-    /// Waits until a node has told of so many votes that it has sent.
+    /// Waits until a node has reported sending `count` votes.
     async fn votes_sent(&self, node: usize, count: usize) -> Vec<Bytes> {
         let told = || {
             let said = self.reshares.lock().unwrap();
@@ -99,7 +100,8 @@ async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old
     assert!(status.keys.iter().all(|key| key.state == "active"));
     cluster.install(&policy, &["erin", "frank"]).await;
 
-    // The old backup catches up with each key by itself. Its shares are worthless, and the restored ones deal it new ones.
+    // The old backup catches up with each key separately. Its shares are obsolete, and the restored
+    // nodes deal it new ones.
     cluster.rebuild(1, &old).await;
     cluster.install(&policy, &["erin", "frank"]).await;
     for (name, certificate) in KEYS.iter().zip(&certificates) {

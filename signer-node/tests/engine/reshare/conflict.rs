@@ -1,4 +1,5 @@
-//! Two sharings certified for one place, which needs every member to have signed twice: the key stops until an operator resumes it.
+//! Two sharings certified for the same position, which requires every member to sign twice. The key
+//! is disabled until an operator resumes it.
 
 use quorate_proto::v1::FailureCode;
 
@@ -19,7 +20,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 }
 
 #[tokio::test]
-async fn two_certificates_for_one_place_stop_the_key_for_good() {
+async fn two_certificates_for_one_position_disable_the_key() {
     let (mut cluster, policy) = ready(3).await;
     let wish = Wish::refresh(&[0, 1, 2]);
     // All three machines are set back to before the first refresh, and refresh again.
@@ -52,7 +53,7 @@ async fn two_certificates_for_one_place_stop_the_key_for_good() {
     assert_ne!(first, second);
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
 
-    // Whoever has the other certificate shows it: twice, and across a restart.
+    // The other certificate is presented twice, and across a restart.
     for _ in 0..2 {
         let shown = cluster.activate(0, "hot", &first).await;
         assert_eq!(code(shown), FailureCode::SecurityAbort);
@@ -66,7 +67,7 @@ async fn two_certificates_for_one_place_stop_the_key_for_good() {
     let refresh = Wish::refresh(&[0, 1, 2]);
     let (call, _) = cluster.draft("hot", &refresh);
     assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
-    // The one in use is no conflict with itself, and nothing else has stopped.
+    // The active certificate does not conflict with itself, and no other key is disabled.
     cluster.activate(1, "hot", &second).await.unwrap();
     assert_eq!(cluster.key_state(1, "hot").state, "active");
 }

@@ -1,8 +1,9 @@
-//! Crashes at every durable step of a reshare, at every node, just before the write and just after it; full disks.
+//! Crashes at every durable step of a reshare, at every node, just before the write and just after
+//! it; full disks.
 
 use super::*;
 
-/// What a node writes in the course of a reshare.
+/// The durable steps of a reshare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Replay,
@@ -37,7 +38,7 @@ impl Cluster {
         database
     }
 
-    /// Lets every write of a step fail at a node: what follows is as if it had died before.
+    /// Makes every write of a step fail at a node, as if it had crashed just before.
     pub(crate) fn forbid(&self, node: usize, step: &str, filter: &str) {
         let filter = filter.replace("body", "NEW.body");
         let sql = format!(
@@ -55,13 +56,14 @@ impl Cluster {
         self.database(node).query_row(&sql, [], |row| row.get(0)).unwrap()
     }
 
-    /// What a coordinator does after the crash, from nothing but what the nodes say: a certificate goes round, or one is made of the
-    /// parts, or the attempt is given up and another one follows. Returns whether the attempt came to something.
+    /// Recovers from a crash as a coordinator would, using only the nodes' reports: distributes a
+    /// certificate, assembles one from its parts, or abandons the attempt for a new one. Returns
+    /// whether the attempt succeeded.
     async fn recover(&mut self, wish: &Wish, policy: &str) -> bool {
         let epoch = self.keys["hot"].epoch().0 + 1;
         let wanted = (epoch, wish.attempt);
         let nodes = [0, 1, 2];
-        // What is still under way is stopped first: then the nodes say what will stay.
+        // Stop running sessions first, so that the nodes report their final state.
         for node in nodes {
             let stop = v1::StopReshare {
                 key_id: self.key_id("hot").to_vec().into(),
@@ -196,7 +198,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
     for size in [64 << 10, 4 << 10, 1] {
         while std::io::Write::write_all(&mut file, &vec![0; size]).is_ok() {}
     }
-    // Whatever still fits into the write-ahead log is used up by attempts that come to nothing, at one node or another.
+    // Failed attempts use up the remaining space in the write-ahead log of one of the nodes.
     let mut failed = false;
     for attempt in 1..40 {
         let wish = Wish { attempt, ..Wish::refresh(&[0, 1, 2]) };
@@ -234,7 +236,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
     assert!(failed, "the disk never fills");
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
-    // With room again every node comes to the highest certified sharing, and signs.
+    // Once there is space, every node reaches the highest certified sharing and signs.
     for node in 0..3 {
         cluster.restart(node).await;
     }

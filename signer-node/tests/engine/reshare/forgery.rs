@@ -1,4 +1,5 @@
-//! Certificates forged with the identity keys of former holders, and an operator's recovery from them.
+//! Certificates forged with the identity keys of former holders, and an operator's recovery from
+//! them.
 
 use quorate_core::group::{Ed25519, Point, Scalar};
 use quorate_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
@@ -31,14 +32,16 @@ impl Cluster {
         }
     }
 
-    /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1. Returns the records before and after.
+    /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1. Returns the records
+    /// before and after.
     async fn replace_holders(&mut self) -> (PublicKeyPackage, PublicKeyPackage) {
         let base = self.keys["hot"].clone();
         let wish = Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) };
         (base, self.reshare("hot", &wish).await)
     }
 
-    /// A certificate for the epoch after `parent`, made without any share. Returns it with the record that it certifies.
+    /// A certificate for the epoch after `parent`, made without any share. Returns it with the
+    /// record that it certifies.
     fn forge(&self, parent: &PublicKeyPackage, attempt: u32) -> (Vec<u8>, PublicKeyPackage) {
         let members = FORMER.map(|node| *self.roster.get(&self.id(node)).unwrap());
         let roster = Roster::new(members).unwrap();
@@ -109,14 +112,14 @@ impl Cluster {
         (bytes, package)
     }
 
-    /// The places of the shares that a node retains.
+    /// Returns the positions of the shares that a node retains.
     fn retained(&self, node: usize) -> Vec<(u32, u32)> {
         let key = retained::list(&self.config(node)).unwrap().remove(0);
         let place = |it: &SharingSummary| (it.sharing.epoch.0, it.sharing.attempt.0);
         key.sharings.iter().filter(|it| !it.is_active).map(place).collect()
     }
 
-    /// Whether a node's store has a share of this place, under either label.
+    /// Returns whether a node's store has a share for this position, under either label.
     fn stores_share(&self, node: usize, (epoch, attempt): (u32, u32)) -> bool {
         let (contents, _) = self.steal(node);
         let label = |kind| Label::new(kind, self.key_id("hot"), epoch, attempt);
@@ -214,7 +217,7 @@ async fn a_key_reshared_with_proofs_refuses_forged_certificates_and_keeps_signin
     let (mut cluster, policy) = ready(4).await;
     cluster.upgrade_coordinator().await;
     let (base, _) = cluster.replace_holders().await;
-    // The same place as the genuine sharing, and a higher one.
+    // The same position as the genuine sharing, and a higher one.
     for attempt in [1, 2] {
         let (forged, _) = cluster.forge(&base, attempt);
         for node in MEMBERS {

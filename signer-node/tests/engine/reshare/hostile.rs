@@ -1,4 +1,4 @@
-//! What a hostile coordinator, a hostile member or an old disk can do to the sharings of a key: nothing.
+//! A hostile coordinator, a hostile member or an old disk cannot harm the sharings of a key.
 
 use signer_node::seal::{Kind, Label};
 
@@ -7,7 +7,7 @@ use super::*;
 #[tokio::test]
 async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     let (mut cluster, policy) = ready(4).await;
-    // The first attempt is certified, and only node 1 gets to know of it.
+    // The first attempt is certified, and only node 1 learns of it.
     for node in [1, 2] {
         cluster.forbid(node, "sharings", "substr(body, 1, 1) = x'03'");
     }
@@ -30,7 +30,8 @@ async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     let (call, _) = cluster.draft("hot", &second);
     let shown = cluster.begin(0, &call).await;
     assert_eq!(code(shown), FailureCode::StaleSharing);
-    // The others pass it with another committee, and everybody ends there, also those who see the first certificate late.
+    // The others supersede it with another committee, and all nodes converge there, even those that
+    // see the first certificate late.
     let passing = Wish { dealers: vec![1, 2], members: vec![1, 2, 3], attempt: 2, ..first };
     let request = cluster.start_wish_from("hot", &passing, 1).await;
     for node in [1, 2, 3] {
@@ -45,7 +46,8 @@ async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     assert_eq!(back.sharing.unwrap().attempt, 2, "nobody moves down");
     cluster.follow(1, "hot").await;
     cluster.every_quorum_signs(&policy, &[1, 2, 3], 2).await;
-    // Node 1 did not sign the winner, which does not descend from its sharing: it retains that share.
+    // Node 1 did not sign the winner, which does not descend from its sharing: it retains that
+    // share.
     let (contents, _) = cluster.steal(0);
     for attempt in 0..3 {
         let label = Label::new(Kind::Share, cluster.key_id("hot"), 1, attempt);
@@ -103,7 +105,7 @@ async fn a65_no_refresh_changes_committee_or_threshold_and_no_order_goes_below_t
         let (mut call, _) = cluster.draft("hot", &wish);
         call.statements.clear();
         assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
-        // One of the two people who must agree is not enough, and one twice is not two.
+        // One of the two required approvers is not enough, even if they sign twice.
         let (mut call, _) = cluster.draft("hot", &wish);
         call.statements.truncate(1);
         let one = call.statements[0].clone();
@@ -126,7 +128,7 @@ async fn a66_nodes_of_different_epochs_never_sign_together() {
     cluster.reached(2, "hot", (1, 1)).await;
     cluster.sessions_ended().await;
     cluster.allow(1);
-    // The one that is ahead answers nothing of the old sharing, the one behind nothing of the new one.
+    // The node that is ahead refuses the old sharing, and the one behind refuses the new one.
     let stale = cluster.share(0, &old).await.expect_err("an old sharing");
     assert_eq!(stale.code(), FailureCode::StaleSharing);
     assert_eq!(stale.sharing.unwrap().epoch, 1);
@@ -138,7 +140,7 @@ async fn a66_nodes_of_different_epochs_never_sign_together() {
     let mut mixed = cluster.request(&[0, 2], &signed, &approval).await;
     mixed.commitments[0] = old.commitments[0].clone();
     assert_eq!(code(cluster.share(2, &mixed).await), FailureCode::Stale);
-    // Only the number is new, the sharing is the old one: somebody is lying about what is certified.
+    // The new number with the old sharing: the caller misrepresents what is certified.
     let mut forged = cluster.request(&[0, 2], &signed, &approval).await;
     forged.sharing.as_mut().unwrap().id = before.sharing().as_bytes().to_vec().into();
     assert_eq!(code(cluster.share(0, &forged).await), FailureCode::SecurityAbort);
@@ -168,7 +170,8 @@ async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused(
             "{refused:?}"
         );
     }
-    // A new member believes no chain of another key, none that is cut, and none without people's order.
+    // A new member refuses another key's chain, a truncated chain, and a chain without a signed
+    // order.
     let chain = cluster.chain(0, "hot").await;
     let mut strange = chain.clone();
     let mut base = strange.base.to_vec();
@@ -183,9 +186,9 @@ async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused(
     assert_eq!(code(cluster.begin(3, &unsigned).await), FailureCode::NotAuthorised);
     call.chain = None;
     assert_eq!(code(cluster.begin(3, &call).await), FailureCode::Unknown);
-    // A node that takes no part in it takes no part in it.
+    // A node that is not a participant refuses.
     assert_eq!(code(cluster.begin(2, &good).await), FailureCode::Malformed);
-    // What was ordered runs.
+    // The reshare runs as ordered.
     call.chain = Some(chain);
     for node in [0, 1, 3] {
         cluster.begin(node, &call).await.unwrap();
@@ -218,7 +221,7 @@ async fn a69_entries_and_nonces_of_before_a_refresh_are_dead() {
     for name in ["eth", "hot"] {
         cluster.reshare(name, &Wish::refresh(&[0, 1, 2])).await;
     }
-    // Opened before, answered after: never.
+    // An entry opened before the refresh is not answered after it.
     let finish = cluster.finish_entry(0, &entries[0], &round1).await;
     assert_eq!(code(finish), FailureCode::Stale);
     // Made with the old setups.
@@ -292,7 +295,7 @@ async fn a83_a_share_of_an_older_sharing_put_back_is_found_at_the_start() {
 }
 
 #[tokio::test]
-async fn a84_a_certificate_is_judged_anew_whatever_was_judged_before() {
+async fn a84_every_certificate_is_verified_regardless_of_earlier_ones() {
     let (mut cluster, policy) = ready(3).await;
     cluster.stop(1).await;
     let wish = Wish { dealers: vec![0, 2], members: vec![0, 2], ..Wish::refresh(&[0, 2]) };
@@ -305,7 +308,7 @@ async fn a84_a_certificate_is_judged_anew_whatever_was_judged_before() {
         bytes[at] ^= 1;
         bytes
     };
-    // The signatures stand at its end.
+    // The signatures are at its end.
     for at in [1, 40, 100, 200] {
         assert!(cluster.activate(1, "hot", &bad(at)).await.is_err());
         assert_eq!(cluster.place(1, "hot"), (0, 0));

@@ -1,4 +1,4 @@
-//! Orders about many keys, whose reshares go through their rounds together.
+//! Orders that cover many keys, whose reshares run in lockstep.
 
 use super::*;
 
@@ -15,14 +15,15 @@ pub(super) async fn with_keys(count: usize) -> (Cluster, String) {
 }
 
 impl Cluster {
-    /// The calls for one order about all of [`KEYS`], under which sessions wait for each other as long as they may.
+    /// The calls for one order about all of [`KEYS`], under which sessions wait for each other as
+    /// long as they may.
     pub(super) fn draft_many(&self, wish: &Wish) -> Vec<v1::StartReshare> {
         let patient = |(call, _)| v1::StartReshare { deadline_ms: 600_000, ..call };
         let drafts = self.draft_all(&KEYS, wish);
         drafts.into_iter().map(patient).collect()
     }
 
-    /// One node after the other: no key gets beyond round 2 before all have begun everywhere.
+    /// Starts the nodes one after another: no key passes round 2 before all have begun everywhere.
     pub(super) async fn begin_many(&self, nodes: &[usize], calls: &[v1::StartReshare]) {
         for node in nodes {
             for call in calls {
@@ -45,7 +46,7 @@ impl Cluster {
 async fn a_key_that_one_node_never_begins_keeps_no_other_from_its_new_shares() {
     let (mut cluster, policy) = with_keys(3).await;
     let mut calls = cluster.draft_many(&Wish::refresh(&NODES));
-    // The others give up on it by the real clock. No round ever ends by that of the test.
+    // The others stop waiting for it by the real clock. The test clock never times out a round.
     calls.iter_mut().for_each(|call| call.deadline_ms = 1_000);
     cluster.begin_many(&[0, 1], &calls).await;
     cluster.begin_many(&[2], &calls[..4]).await;

@@ -189,7 +189,8 @@ impl KeyGenerator {
                 self.audit.note_generation(&order.request, &order.name, Some(&key_id));
                 Ok(answer)
             }
-            // The session and the coordinator's certificate may finish the same key at the same time.
+            // The session and the coordinator's certificate may finish the same key at the same
+            // time.
             Err(refusal) if refusal.code() == FailureCode::Replayed => Ok(answer),
             Err(refusal) => Err(refusal),
         }

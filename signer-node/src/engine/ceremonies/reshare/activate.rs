@@ -240,7 +240,8 @@ impl Resharer {
         })))
     }
 
-    /// Raises an alert if the refused certificate continues the key's history and so was signed by holders of the key, present or former.
+    /// Raises an alert if the refused certificate continues the key's history and so was signed by
+    /// holders of the key, present or former.
     fn alert_refused(
         &self,
         key: &[u8; 32],

@@ -1,4 +1,5 @@
-//! Takes a reshare through the gates of the [`Lockstep`](crate::engine::ceremony_table::lockstep::Lockstep).
+//! Takes a reshare through the gates of the
+//! [`Lockstep`](crate::engine::ceremony_table::lockstep::Lockstep).
 
 use core::time::Duration;
 
@@ -9,7 +10,7 @@ use super::{ApprovedReshare, Resharer};
 use crate::engine::ceremony_table::lockstep::{Gate, GateWaiter};
 
 /// A session waits for the others for the round timeout divided by this.
-const PATIENCE_PARTS: u64 = 16;
+const GATE_TIMEOUT_DIVISOR: u64 = 16;
 
 impl Resharer {
     /// Makes the other sessions of a batch wait for this one. Its slot must be open; closing the
@@ -33,7 +34,7 @@ impl Resharer {
             GateWaiter { name: approved.digest, attempt: approved.place.1, gate, send, passed };
         let open = self.state.lock().ceremonies.lockstep().arrive(waiting);
         self.sessions.release_waiters(open);
-        let patience = Duration::from_millis(approved.timeout_ms / PATIENCE_PARTS);
+        let patience = Duration::from_millis(approved.timeout_ms / GATE_TIMEOUT_DIVISOR);
         if let Ok(sent) = tokio::time::timeout(patience, &mut sent).await {
             return sent.unwrap_or_default();
         }

@@ -34,7 +34,7 @@ pub(super) fn check_late_blockhash(
     if !on_solana || !solana::is_open(&intent.raw_tx) {
         return Ok(());
     }
-    if ledger.has_other_bytes(approved.digest(), approved.raw_digest()) {
+    if ledger.has_other_transaction(approved.digest(), approved.raw_digest()) {
         return Err(Refusal::new(
             FailureCode::Conflict,
             "this node has accepted another blockhash for the request",

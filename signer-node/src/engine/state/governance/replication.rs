@@ -57,7 +57,8 @@ impl ReplicationState {
         self.refused.clear();
     }
 
-    /// The number of records that another node's newest attestation lists and this node does not follow.
+    /// The number of records that another node's newest attestation lists and this node does not
+    /// follow.
     pub(crate) fn disagreements(&mut self, book: &Book, now: &Moment) -> usize {
         let attestations = &self.attestations;
         self.disagreements.retain(|id, disagreement| {
@@ -119,7 +120,8 @@ impl Governance {
                 self.replication.attestations.insert(*node, said.clone());
             }
         }
-        // A node that has lost its store attests less than it did. Its older attestations stay true.
+        // A node that has lost its store attests less than it did. Its older attestations stay
+        // true.
         let newest = self.replication.attestations.values().cloned();
         // An operator vouches for a file, not for what peers have sent.
         let newest = newest.filter(|_| role != Role::Operator);
@@ -134,7 +136,8 @@ impl Governance {
         self.replication.disagreements(&self.book, &now.into())
     }
 
-    /// Returns the peers to compare records with, if a comparison is due. `now_ms` is the boot clock.
+    /// Returns the peers to compare records with, if a comparison is due. `now_ms` is the boot
+    /// clock.
     pub(crate) fn peers_to_compare(&mut self, now_ms: u64) -> Option<BTreeSet<NodeId>> {
         let last = self.replication.compared_ms;
         if last.is_some_and(|last| now_ms < last.saturating_add(COMPARE_MS)) {

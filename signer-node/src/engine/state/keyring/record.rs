@@ -51,7 +51,8 @@ pub(crate) enum SharingRecord {
         sealed: [u8; 32],
         lineage: [u8; 32],
     },
-    /// An operator made a sharing active again whose share this node holds. This also lifts an earlier [`Self::Conflict`].
+    /// An operator made a sharing active again whose share this node holds. This also lifts an
+    /// earlier [`Self::Conflict`].
     Resumed {
         key: [u8; 32],
         place: SharingPosition,

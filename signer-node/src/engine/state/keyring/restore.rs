@@ -204,8 +204,8 @@ impl Keyring {
         RestoreAttestation { from: *self.local.node.as_bytes(), about, challenge, keys }
     }
 
-    /// Decides which restored keys the attestations confirm. Call [`Self::confirm`] for each of them
-    /// once the effects are durable.
+    /// Decides which restored keys the attestations confirm. Call [`Self::confirm`] for each of
+    /// them once the effects are durable.
     pub(crate) fn evaluate_attestations(
         &self,
         attestations: &[RestoreAttestation],

@@ -57,7 +57,8 @@ pub(crate) fn load_retirements(
 }
 
 impl Keyring {
-    /// Returns the keys that a governance record retires and that are still in use, with their rows.
+    /// Returns the keys that a governance record retires and that are still in use, with their
+    /// rows.
     pub(crate) fn pending_retirements(&self, governance: &Governance) -> (Vec<[u8; 32]>, Effects) {
         let records = governance.book().records();
         let retired = records.filter_map(|(_, record, at)| {
@@ -85,7 +86,8 @@ impl Keyring {
         (keys, rows.into())
     }
 
-    /// Authorises a retirement and returns its row. There are no effects if the key is already disabled.
+    /// Authorises a retirement and returns its row. There are no effects if the key is already
+    /// disabled.
     pub(crate) fn authorize_retirement(
         &self,
         governance: &Governance,

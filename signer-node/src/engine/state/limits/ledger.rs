@@ -25,13 +25,13 @@ use crate::engine::state::effects::Lookup;
 use crate::store::{Change, StoreError, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
-pub(crate) const LONGEST_MS: u64 = 367 * 86_400_000;
+pub(crate) const MAX_WINDOW_MS: u64 = 367 * 86_400_000;
 
 /// Retention of an intent's entry after its expiry, when it can no longer be signed.
-pub(crate) const KEEP_MS: u64 = 86_400_000;
+pub(crate) const ENTRY_RETENTION_MS: u64 = 86_400_000;
 
 /// Interval between removals of reservations that are outside every window.
-const FORGET_MS: u64 = 86_400_000;
+const PRUNE_INTERVAL_MS: u64 = 86_400_000;
 
 /// The entry of one intent, kept while it may still change.
 #[derive(Clone, Debug)]
@@ -228,13 +228,13 @@ impl Ledger {
 
     /// Returns whether the request has a reservation for a different raw transaction, that is, with
     /// another blockhash.
-    pub(crate) fn has_other_bytes(&self, intent: &[u8; 32], raw: &[u8; 32]) -> bool {
+    pub(crate) fn has_other_transaction(&self, intent: &[u8; 32], raw: &[u8; 32]) -> bool {
         self.own.get(intent).is_some_and(|own| own.raw != *raw)
     }
 
     /// Returns the number of signers to divide by when a request is reserved again. It never
     /// increases, because shares released earlier still count.
-    pub(crate) fn lasting_threshold(&self, intent: &[u8; 32], threshold: u16) -> u16 {
+    pub(crate) fn effective_threshold(&self, intent: &[u8; 32], threshold: u16) -> u16 {
         let before = self.own.get(intent).map_or(0, |own| own.threshold);
         match (before, threshold) {
             (0, one) | (one, 0) => one,
@@ -311,7 +311,7 @@ impl Ledger {
 
     /// Drops the entries of long-expired intents, and reservations that are outside every window.
     pub(crate) fn compact(&mut self, wall_ms: u64, witnessed_ms: u64) {
-        let old = |expires_ms: u64| expires_ms.saturating_add(KEEP_MS) <= wall_ms;
+        let old = |expires_ms: u64| expires_ms.saturating_add(ENTRY_RETENTION_MS) <= wall_ms;
         while let Some((expires_ms, intent)) =
             self.by_expiry.first().copied().filter(|(at, _)| old(*at))
         {
@@ -334,9 +334,9 @@ impl Ledger {
             let waited = self.waiting.remove(&version).unwrap_or_default();
             self.finished.push_back(FinishedRequests { booking: Some(booking), ..waited });
         }
-        if witnessed_ms >= self.forgot_ms.saturating_add(FORGET_MS) {
+        if witnessed_ms >= self.forgot_ms.saturating_add(PRUNE_INTERVAL_MS) {
             self.forgot_ms = witnessed_ms;
-            self.bookings.forget_before(witnessed_ms.saturating_sub(LONGEST_MS));
+            self.bookings.forget_before(witnessed_ms.saturating_sub(MAX_WINDOW_MS));
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) struct LegacyLimits {
 
 /// The inheritance of one sharing: the time up to which it was spent, and the spending if it was
 /// reported.
-type TakenOver = (u64, Option<Vec<Booking>>);
+type Inheritance = (u64, Option<Vec<Booking>>);
 
 impl LegacyLimits {
     /// Loads the inherited spending. `threshold` returns the number of signers of a key.
@@ -43,7 +43,7 @@ impl LegacyLimits {
         contents: &Contents,
         threshold: impl Fn(&[u8; 32]) -> u16,
     ) -> Result<Self, StoreError> {
-        let mut joined: BTreeMap<([u8; 32], SharingPosition), TakenOver> = BTreeMap::new();
+        let mut joined: BTreeMap<([u8; 32], SharingPosition), Inheritance> = BTreeMap::new();
         for row in contents.rows(Table::Sharings) {
             let bad = damaged_row(Table::Sharings, row);
             match SharingRecord::decode(&row.body).map_err(&bad)? {

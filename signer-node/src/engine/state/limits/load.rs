@@ -18,7 +18,7 @@ pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledg
     let lowest = keyring.iter().map(|(key, _)| of_key(key)).min();
     let lowest = lowest.unwrap_or(MIN_THRESHOLD);
     for row in contents.rows(Table::Ledger) {
-        let booked = LedgerRow::of_store(&row.key, &row.body, lowest);
+        let booked = LedgerRow::decode_stored(&row.key, &row.body, lowest);
         let booked = booked.map_err(damaged_row(Table::Ledger, row))?;
         ledger.load(row.key.clone(), &booked);
     }

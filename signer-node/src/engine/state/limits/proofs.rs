@@ -13,7 +13,7 @@ use tonic::codegen::Bytes;
 
 use super::LimitState;
 use super::ledger::row::{LedgerRow, Vouched};
-use super::ledger::{LONGEST_MS, RefundStatus};
+use super::ledger::{MAX_WINDOW_MS, RefundStatus};
 use crate::clock::Now;
 use crate::engine::state::effects::{Effects, PeerTimes};
 use crate::engine::state::keyring::known_key::place_of;
@@ -85,7 +85,9 @@ impl LimitState {
             } else {
                 Err(Refusal::new(
                     FailureCode::Stale,
-                    format!("the reservation proof of node {number} is for another request or sharing"),
+                    format!(
+                        "the reservation proof of node {number} is for another request or sharing"
+                    ),
                     "ask the node for a proof for this request",
                 ))
             }
@@ -155,7 +157,7 @@ impl LimitState {
             RefundStatus::Stays => {
                 let booked_ms = self.ledger.booked_at(&intent).unwrap_or_default();
                 return Ok(Refund::Unchanged(Kept {
-                    until_ms: now.on_wall(booked_ms.saturating_add(LONGEST_MS)),
+                    until_ms: now.on_wall(booked_ms.saturating_add(MAX_WINDOW_MS)),
                 }));
             }
             RefundStatus::Vouched(vouched) => vouched,

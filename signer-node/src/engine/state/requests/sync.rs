@@ -134,7 +134,8 @@ impl Requests {
         }
     }
 
-    /// Returns the row that completes the sync; no effects until enough nodes have sent all their keys.
+    /// Returns the row that completes the sync; no effects until enough nodes have sent all their
+    /// keys.
     pub(crate) fn finish_sync(
         &self,
         limits: &LimitState,

@@ -12,7 +12,7 @@ use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 
 use super::totals::{decode_count, decode_totals, encode_count, encode_totals};
-use super::{FinishedRequests, LONGEST_MS};
+use super::{FinishedRequests, MAX_WINDOW_MS};
 use crate::codec::Malformed;
 use crate::engine::state::effects::Lookup;
 use crate::store::{Change, StoreError, Table};
@@ -70,7 +70,7 @@ impl Archive {
     }
 
     /// Returns the record of a scope, and caches it.
-    fn of_limit(&self, scope: &str) -> Option<Arc<Totals>> {
+    fn cached_totals(&self, scope: &str) -> Option<Arc<Totals>> {
         let found = self.find(scope);
         let found = found.inspect_err(|error| {
             tracing::error!(%error, scope, "failed to read archived spending; the limits of this scope count as exhausted");
@@ -86,13 +86,13 @@ impl Archive {
 
     /// Returns the total usage of a limit counter since a witnessed time.
     pub(super) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
-        let totals = self.of_limit(meter.scope());
+        let totals = self.cached_totals(meter.scope());
         totals.map_or(Part::ENDLESS, |totals| totals.used(meter, since_ms))
     }
 
     /// Returns the usage of a limit counter since a witnessed time, by time step.
     pub(super) fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
-        let totals = self.of_limit(meter.scope());
+        let totals = self.cached_totals(meter.scope());
         totals.map_or_else(
             || Steps::from([(u64::MAX, Part::ENDLESS)]),
             |totals| totals.steps(meter, since_ms, step_ms),
@@ -117,7 +117,7 @@ impl Archive {
                 }
             }
         }
-        let forget_ms = now_ms.saturating_sub(LONGEST_MS);
+        let forget_ms = now_ms.saturating_sub(MAX_WINDOW_MS);
         changed.values_mut().for_each(|totals| totals.age(now_ms, forget_ms));
         Ok(changed)
     }

@@ -17,7 +17,7 @@ use crate::store::{Change, Table};
 const BAD: Malformed = Malformed("ledger row");
 
 /// The key length of rows from builds that reserved whole amounts; see [`LegacyRow`].
-const WHOLE_KEY: usize = 64;
+const LEGACY_KEY_LEN: usize = 64;
 
 /// A row of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,8 +133,12 @@ impl LedgerRow {
 
     /// Decodes a stored row. Rows of earlier builds are recognised by their keys; `threshold` is
     /// the number of signers to assume for them.
-    pub(crate) fn of_store(key: &[u8], body: &[u8], threshold: u16) -> Result<Self, Malformed> {
-        if key.len() != WHOLE_KEY {
+    pub(crate) fn decode_stored(
+        key: &[u8],
+        body: &[u8],
+        threshold: u16,
+    ) -> Result<Self, Malformed> {
+        if key.len() != LEGACY_KEY_LEN {
             return Self::decode(body);
         }
         let whole = LegacyRow::decode(body)?;

@@ -14,7 +14,7 @@ use quorate_proto::link::Voucher;
 
 use super::check::{LimitCheck, LimitRole};
 use super::row::{LedgerRow, LegacyRow, Reservation, Vouched};
-use super::{KEEP_MS, Ledger, RefundStatus};
+use super::{ENTRY_RETENTION_MS, Ledger, RefundStatus};
 use crate::clock::Now;
 use crate::codec::Writer;
 
@@ -143,7 +143,7 @@ fn every_row_has_one_encoding() {
     for row in rows {
         let bytes = row.encode();
         assert_eq!(LedgerRow::decode(&bytes).as_ref(), Ok(&row));
-        assert_eq!(LedgerRow::of_store(&row.key(), &bytes, 9).as_ref(), Ok(&row));
+        assert_eq!(LedgerRow::decode_stored(&row.key(), &bytes, 9).as_ref(), Ok(&row));
         assert!(keys.insert(row.key()));
         for end in 0..bytes.len() {
             assert!(LedgerRow::decode(&bytes[..end]).is_err());
@@ -174,7 +174,7 @@ fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
         .finish();
     assert!(LegacyRow::decode(&body).is_ok());
     let key = [[1; 32], [2; 32]].concat();
-    let row = LedgerRow::of_store(&key, &body, 3).unwrap();
+    let row = LedgerRow::decode_stored(&key, &body, 3).unwrap();
     let mut ledger = Ledger::default();
     ledger.record(&row);
     assert!(ledger.released(&[1; 32], &[2; 32]));
@@ -203,13 +203,13 @@ fn a89_a_second_share_of_one_intent_moves_its_reservation_without_a_refund() {
 #[test]
 fn signing_again_with_more_signers_reserves_no_less_on_future_limits() {
     let mut ledger = Ledger::default();
-    assert_eq!(ledger.lasting_threshold(&[1; 32], 3), 3);
+    assert_eq!(ledger.effective_threshold(&[1; 32], 3), 3);
     ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 60)));
-    let threshold = ledger.lasting_threshold(&[1; 32], 3);
+    let threshold = ledger.effective_threshold(&[1; 32], 3);
     ledger.record(&LedgerRow::Booked(Reservation { threshold, ..signed(1, 2, START_MS, 60) }));
     assert_eq!(ledger.part(&[1; 32], &metered(0, 0).meter), units(30));
     // A node that has since left the committee still counts what it signed.
-    assert_eq!(ledger.lasting_threshold(&[1; 32], 0), 2);
+    assert_eq!(ledger.effective_threshold(&[1; 32], 0), 2);
 }
 
 #[test]
@@ -294,9 +294,9 @@ fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
     assert_eq!(holder(&ledger, 2, end), None);
     // The next request holds it, even after the first is forgotten.
     ledger.record(&LedgerRow::Booked(signed(2, 7, end, 1)));
-    ledger.compact(1_010 + KEEP_MS, 0);
+    ledger.compact(1_010 + ENTRY_RETENTION_MS, 0);
     assert_eq!(holder(&ledger, 3, end + 1), Some([2; 32]));
-    ledger.compact(end + 10 + KEEP_MS, 0);
+    ledger.compact(end + 10 + ENTRY_RETENTION_MS, 0);
     assert!(ledger.held.is_empty() && ledger.own.is_empty());
 }
 
