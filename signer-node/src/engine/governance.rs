@@ -21,7 +21,7 @@ use crate::engine::state::governance::policies::with_document;
 use crate::engine::status::StatusReporter;
 use crate::failure::Refusal;
 
-/// The most signatures under one document.
+/// Maximum number of signatures on one document.
 const MAX_SIGNATURES: usize = 64;
 
 /// Maximum number of statements in one governance action.
@@ -108,10 +108,11 @@ impl GovernanceService {
         Ok(state.governance.freeze_state(now))
     }
 
-    /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside it.
+    /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside
+    /// it.
     ///
-    /// Parsing and comparing large documents takes long, so `evaluate` runs on a blocking thread and
-    /// without the lock of the state: heartbeats and signing go on.
+    /// Parsing and comparing large documents takes long, so `evaluate` runs on a blocking thread
+    /// and without the lock of the state: heartbeats and signing go on.
     async fn decide<T: Send + 'static>(
         &self,
         source: RecordSource,
@@ -171,7 +172,7 @@ impl GovernanceService {
     }
 
     /// Retries writing urgent records whose earlier write failed.
-    pub(crate) async fn write_unwritten(&self) -> Result<(), Refusal> {
+    pub(crate) async fn retry_writes(&self) -> Result<(), Refusal> {
         if !self.state.lock().governance.has_unwritten() {
             return Ok(());
         }
@@ -185,8 +186,8 @@ impl GovernanceService {
         Ok(())
     }
 
-    /// After people's decisions have changed what holds here: the coordinator is told at once, and who keeps the limits since then asks for the
-    /// names of before while those that know them are there.
+    /// Reacts to a governance change: notifies the coordinators at once and, if this node became a
+    /// quota holder, requests earlier idempotency keys while their holders are still available.
     fn announce_change(&self) {
         self.status.broadcast();
         self.idempotency.sync_in_background();

@@ -1,7 +1,8 @@
 //! Folders beside the store through which the CLI passes files to the node.
 //!
-//! Root may run the CLI in a folder that the node's user can change at any moment. So no link is followed, every step starts from an open
-//! folder, and everything created belongs to the owner of the store.
+//! Root may run the CLI in a folder that the node's user can change at any moment. So no link is
+//! followed, every step starts from an open folder, and everything created belongs to the owner of
+//! the store.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -43,10 +44,12 @@ pub struct Submission {
 impl Submission {
     /// Puts a file into the [`folder`](super::host::folder) of the node with this store.
     ///
-    /// `config_owner` is the user who owns the configuration that names the store. Root acts for another user only on that user's own store.
+    /// `config_owner` is the user who owns the configuration that names the store. Root acts for
+    /// another user only on that user's own store.
     ///
     /// # Errors
-    /// The file is too large or cannot be written, or the folder is a link or belongs to another user.
+    /// The file is too large or cannot be written, or the folder is a link or belongs to another
+    /// user.
     pub fn new(store: &Path, config_owner: u32, ending: &str, bytes: &[u8]) -> io::Result<Self> {
         if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
             return Err(too_large());
@@ -125,7 +128,7 @@ pub(crate) fn open_folder(
         other => File::from(other?),
     };
     if folder.metadata()?.uid() != owner.st_uid {
-        // Another folder may have been given the name of the one that was just made. Only an empty one is handed over.
+        // The new folder may have been swapped for another. Change the owner only if it is empty.
         for file in Dir::read_from(&folder)? {
             if ![c".", c".."].contains(&file?.file_name()) {
                 return Err(refused("does not belong to the owner of the store"));
@@ -150,7 +153,8 @@ pub(crate) fn write_file(folder: &File, name: &str, ending: &str, bytes: &[u8]) 
     folder.sync_all()
 }
 
-/// The files in the folder with this ending, as many as one tick reads. A link in the folder's place is ignored.
+/// Lists the files with this extension, up to the limit per tick. Ignores a link in place of the
+/// folder.
 pub(crate) fn list_files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let (false, Ok(files)) = (folder.is_symlink(), fs::read_dir(folder)) else {
         return Vec::new();

@@ -1,6 +1,8 @@
-//! An operator's recovery from a forged reshare certificate: list a node's shares, resume one, or erase a retained one.
+//! An operator's recovery from a forged reshare certificate: list a node's shares, resume one, or
+//! erase a retained one.
 //!
-//! A share is retained when the active sharing does not descend from it. Changes need the store of a stopped node.
+//! A share is retained when the active sharing does not descend from it. Changes need the store of
+//! a stopped node.
 
 use quorate_audit::{Entry, Kind};
 use quorate_core::keys::KeyShare;
@@ -30,7 +32,7 @@ pub struct KeySharings {
     pub name: String,
     /// The state of the key at this node, as in the node's status.
     pub state: &'static str,
-    /// Whether this node refuses certificates without proofs of possession.
+    /// Set if this node refuses certificates without proofs of possession.
     pub requires_proofs: bool,
     /// The active sharing, then those of the retained shares.
     pub sharings: Vec<SharingSummary>,
@@ -100,7 +102,8 @@ impl From<SealError> for ShareError {
     }
 }
 
-/// Lists every key of a node with its active sharing and its retained shares. The node may be running.
+/// Lists every key of a node with its active sharing and its retained shares. The node may be
+/// running.
 ///
 /// # Errors
 /// [`OpenError`] if the store cannot be read.
@@ -133,8 +136,8 @@ fn summaries(lineage: &Lineage) -> Vec<SharingSummary> {
     all.map(summary).collect()
 }
 
-/// Makes the sharing with this id active again, forgets the certificates above it and lifts a conflict. From then on the node requires
-/// proofs of possession for the key.
+/// Makes the sharing with this id active again, forgets the certificates above it and lifts a
+/// conflict. From then on the node requires proofs of possession for the key.
 ///
 /// # Errors
 /// [`ShareError`].
@@ -188,7 +191,7 @@ async fn change(
             })
         });
         let share = found.ok_or_else(|| ShareError::NotHeld(hex::encode(sharing_id)))?;
-        // The node's own clock mark stays: this process has not checked the host's clock.
+        // Keep the node's own clock checkpoint: this process has not checked the host's clock.
         let mark =
             contents.mark.unwrap_or_else(|| Clock::resume(config.clock, None, reading).mark());
         store.commit(plan(&share)?, mark).durable().await?;
@@ -253,7 +256,8 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     Ok(vec![seal, row, Change::Seal { label, record }, prepared])
 }
 
-/// The chain to a sharing whose certificate came after a forgery for the same place, and so is stored only with the conflict.
+/// Returns the chain to a sharing whose certificate came after a forgery for the same position, and
+/// so is stored only with the conflict.
 fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
     let mut rows = share.contents.rows(Table::Sharings).iter();
     let last = rows.find_map(|row| match SharingRecord::decode(&row.body).ok()? {
@@ -272,8 +276,9 @@ fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
     Some(chain)
 }
 
-/// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if it was never active here. The pair
-/// setups of that record are dropped, because later ones may have replaced them.
+/// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if
+/// it was never active here. The pair setups of that record are dropped, because later ones may
+/// have replaced them.
 fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, ShareError> {
     let (contents, vault) = (share.contents, share.vault);
     let place = place_in_order(&share.sharing);
@@ -291,8 +296,9 @@ fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, Sh
     opened.ok_or_else(|| ShareError::NotHeld(share.sharing.to_string()))
 }
 
-/// Whether the key's last conflict is between two certificates with proofs. A backup does not keep the certificates of a conflict; such a
-/// conflict counts as proven if the key requires proofs.
+/// Returns whether the key's last conflict is between two certificates with proofs. A backup does
+/// not keep the certificates of a conflict; such a conflict counts as proven if the key requires
+/// proofs.
 fn has_proven_conflict(share: &StoredShare<'_>) -> bool {
     let is_proven = |bytes: &[u8]| match Certificate::decode(bytes) {
         Ok(certificate) => certificate.request().has_possession_proofs(),

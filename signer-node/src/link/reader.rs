@@ -1,4 +1,4 @@
-//! The second stream of a connection, on which a coordinator asks what this node reads in a request.
+//! The second stream of a connection, on which a coordinator requests signed transaction summaries.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
-use super::{Ended, Line};
+use super::{CoordinatorLink, DisconnectReason};
 use crate::failure::Refusal;
 
 /// Both directions of the stream.
@@ -20,9 +20,12 @@ pub(super) struct Reader {
     answers: mpsc::Sender<ReadingAnswer>,
 }
 
-impl Line {
-    /// Opens the stream; `None` with a coordinator of a build that has none.
-    pub(super) async fn offer_readings(&self, channel: Channel) -> Result<Option<Reader>, Ended> {
+impl CoordinatorLink {
+    /// Opens the stream; `None` if the coordinator's build does not support it.
+    pub(super) async fn offer_readings(
+        &self,
+        channel: Channel,
+    ) -> Result<Option<Reader>, DisconnectReason> {
         let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
         let (answers, outgoing) = mpsc::channel(1);
         match client.offer(ReceiverStream::new(outgoing)).await {
@@ -39,8 +42,12 @@ impl Line {
         }
     }
 
-    /// Answers until the stream ends. One call at a time: however much a coordinator asks, it takes no room from signatures.
-    pub(super) async fn answer_readings(&self, reader: Option<Reader>) -> Result<(), Ended> {
+    /// Answers until the stream ends. Handles one call at a time, so that a coordinator's load
+    /// cannot starve signing.
+    pub(super) async fn answer_readings(
+        &self,
+        reader: Option<Reader>,
+    ) -> Result<(), DisconnectReason> {
         let Some(Reader { mut calls, answers }) = reader else {
             return core::future::pending().await;
         };
@@ -48,20 +55,21 @@ impl Line {
             let engine = self.engine.clone();
             let reading = tokio::task::spawn_blocking(move || engine.read(&call))
                 .await
-                .unwrap_or_else(|_| Err(Refusal::internal("the call ended badly")))
+                .unwrap_or_else(|_| Err(Refusal::internal("the call's task failed")))
                 .inspect_err(
-                    |refusal| tracing::info!(reason = ?refusal.to_string(), "no reading given"),
+                    |refusal| tracing::info!(reason = ?refusal.to_string(), "transaction summary refused"),
                 );
             let answer = ReadingAnswer {
                 reading: reading.ok(),
                 all_coordinators_read: self.all_coordinators_read(),
             };
-            answers.send(answer).await.map_err(|_| Ended::Closed)?;
+            answers.send(answer).await.map_err(|_| DisconnectReason::Closed)?;
         }
-        Err(Ended::Closed)
+        Err(DisconnectReason::Closed)
     }
 
-    /// Coordinators count each other's approvals, and only the nodes meet all of them.
+    /// Returns whether all coordinators support summaries. Coordinators count each other's
+    /// approvals, and only the nodes connect to all of them.
     fn all_coordinators_read(&self) -> bool {
         let (named, known) = (self.coordinators.borrow(), self.with_readings());
         named.addresses().all(|addr| known.contains(addr))

@@ -1,4 +1,5 @@
-//! Takes a reshare through the gates of the [`Lockstep`](crate::engine::ceremony_table::lockstep::Lockstep).
+//! Takes a reshare through the gates of the
+//! [`Lockstep`](crate::engine::ceremony_table::lockstep::Lockstep).
 
 use core::time::Duration;
 
@@ -8,11 +9,12 @@ use tokio::sync::oneshot;
 use super::{ApprovedReshare, Resharer};
 use crate::engine::ceremony_table::lockstep::{Gate, GateWaiter};
 
-/// What part of a round's time a session waits for the others.
-const PATIENCE_PARTS: u64 = 16;
+/// A session waits for the others for the round timeout divided by this.
+const GATE_TIMEOUT_DIVISOR: u64 = 16;
 
 impl Resharer {
-    /// From now on the others wait for this session, if it is one of many. Its slot must be open: closing that ends it.
+    /// Makes the other sessions of a batch wait for this one. Its slot must be open; closing the
+    /// slot removes it from the lockstep.
     pub(super) fn join_lockstep(&self, approved: &ApprovedReshare) {
         if approved.together {
             let participants = approved.request.participants();
@@ -20,7 +22,7 @@ impl Resharer {
         }
     }
 
-    /// Waits at a gate, and sends these messages when it opens. Gives them back as they were sent.
+    /// Waits at a gate and sends these messages when it opens. Returns them as sent.
     pub(super) async fn pass_gate(
         &self,
         approved: &ApprovedReshare,
@@ -32,7 +34,7 @@ impl Resharer {
             GateWaiter { name: approved.digest, attempt: approved.place.1, gate, send, passed };
         let open = self.state.lock().ceremonies.lockstep().arrive(waiting);
         self.sessions.release_waiters(open);
-        let patience = Duration::from_millis(approved.timeout_ms / PATIENCE_PARTS);
+        let patience = Duration::from_millis(approved.timeout_ms / GATE_TIMEOUT_DIVISOR);
         if let Ok(sent) = tokio::time::timeout(patience, &mut sent).await {
             return sent.unwrap_or_default();
         }
