@@ -440,7 +440,7 @@ fn decide(
         denials.push(
             Reason::new(
                 Code::Conflict,
-                format!("the same transaction was already asked for by request {other}"),
+                format!("the same transaction was already submitted as request {other}"),
             )
             .remedy("follow that request; a second one for the same bytes is never signed"),
         );
@@ -512,7 +512,7 @@ fn decide(
         let remedy = if intent.expires_ms <= not_before_ms {
             "a request's lifetime must be longer than the delay"
         } else {
-            "no request can pass: of the rules that apply, one expires before the delay of another has ended"
+            "no request can pass: one matching rule expires before the delay of another has ended"
         };
         denials.push(Reason {
             rule: matched.delay_reason(not_before_ms).rule,

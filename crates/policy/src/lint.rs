@@ -165,7 +165,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
                     "the effect of typed data is known only for Safe transactions, permits and transfers: for any other, limits count only the number of requests",
                 ),
                 (Some(_), None) => Some(
-                    "the effect of the calls it names is not known here: only the coin that goes with them is counted, not the tokens that they move",
+                    "its contract calls are not decoded: limits count only the native coin sent with them, not the tokens that they move",
                 ),
                 (None, None) => None,
             };
@@ -209,7 +209,7 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
         ),
         details: vec![
             "build them on a durable nonce".to_owned(),
-            "or leave the blockhash open until everything else holds: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
+            "or add the blockhash once all other conditions are met: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
                 .to_owned(),
         ],
     })
@@ -222,9 +222,9 @@ fn keepers_unnamed(document: &Document) -> Option<Warning> {
     (windowed && document.keepers().is_none()).then(|| Warning {
         lint: Lint::KeepersUnnamed,
         rule: None,
-        message: "no [ledger] nodes are named, so every node of the cluster file keeps the limits over a window".to_owned(),
+        message: "no [ledger] nodes are named, so every node of the cluster file holds a quota share of each windowed limit".to_owned(),
         details: vec![
-            "one that is enrolled has no room until a whole window has passed".to_owned(),
+            "a newly enrolled node has no quota until a whole window has passed".to_owned(),
             "name the nodes before another one is enrolled".to_owned(),
         ],
     })
@@ -233,7 +233,7 @@ fn keepers_unnamed(document: &Document) -> Option<Warning> {
 fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     let wallets = wallets_of(document, &rule.matches);
     if wallets.is_empty() {
-        return Some("there is no wallet it could match".to_owned());
+        return Some("it matches no wallet".to_owned());
     }
     let kinds: BTreeSet<Kind> = wallets.iter().flat_map(|wallet| &wallet.kinds).copied().collect();
     let possible = |kind: &Kind| {
@@ -316,7 +316,10 @@ fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint
     if rule.require.is_empty() && rule.delay.as_ms() > 0 {
         report(
             Lint::DelayWithoutApprovals,
-            format!("its delay of {} passes without anybody being asked", rule.delay),
+            format!(
+                "its delay of {} has no approval requirement, so nobody is asked to review",
+                rule.delay
+            ),
         );
     }
     let initiators = rule.matches.initiators.as_ref();
@@ -330,7 +333,7 @@ fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint
             report(Lint::UnreachableGroup, message);
         } else if size == one.min && members.iter().any(may_ask) {
             let message = format!(
-                "all {size} of group {} must approve, so no request that one of them starts can be signed",
+                "all {size} of group {} must approve, so a request initiated by a member can never be signed",
                 one.group
             );
             report(Lint::UnreachableGroup, message);
@@ -390,7 +393,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
     let groups: BTreeSet<&GroupId> =
         people.chain(document.machines().values().flat_map(|machine| &machine.groups)).collect();
     for group in groups.difference(&named) {
-        report(Lint::GroupUnused, format!("nothing names group {group}"));
+        report(Lint::GroupUnused, format!("no rule or quorum uses group {group}"));
     }
     let alone = document.people().values().find(|person| {
         authority.loosen.quorum.iter().all(|one| one.min == 1 && person.groups.contains(&one.group))

@@ -23,7 +23,7 @@ fn the_annotated_example_parses() {
     let [call] = found.as_slice() else {
         panic!("{found:?}");
     };
-    assert!(call.to_string().starts_with("rule stake: the effect of the calls"));
+    assert!(call.to_string().starts_with("rule stake: its contract calls are not decoded"));
 }
 
 /// The example in docs/reference/policy.md parses and has only the expected lint.
@@ -40,7 +40,7 @@ fn the_example_of_the_manual_parses() {
     let [call] = found.as_slice() else {
         panic!("{found:?}");
     };
-    assert!(call.starts_with("rule eth-stake: the effect of the calls"));
+    assert!(call.starts_with("rule eth-stake: its contract calls are not decoded"));
 }
 
 /// Every file under `data/bad` begins with its expected problems, one `#! ` line each.

@@ -197,7 +197,7 @@ async fn two_senders_sign_equal_bytes_once_each() {
     assert_ne!(signed[0].1.signed_tx(), signed[1].1.signed_tx());
     for (wallet, first) in &signed {
         let again = treasury.submit(wallet, &format!("{wallet}-again"), sweep.clone()).await;
-        let duplicate = format!("already asked for by request {}", first.status().id);
+        let duplicate = format!("already submitted as request {}", first.status().id);
         assert_eq!(again.state, State::Denied);
         assert!(again.why().contains(&duplicate), "{}", again.why());
     }

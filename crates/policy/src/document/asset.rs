@@ -54,11 +54,11 @@ fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
         }
         None => Ok(()),
         _ if entry.name.eq_ignore_ascii_case(coin.name) => Err(format!(
-            "{} stands for the coin of {chain}; give the token another name",
+            "{} is reserved for the coin of {chain}; give the token another name",
             coin.name
         )),
         Some(token) if token.is_on(chain) => Ok(()),
-        _ => Err("the token is not one of its chain".to_owned()),
+        _ => Err("the token does not belong to this chain".to_owned()),
     }
 }
 

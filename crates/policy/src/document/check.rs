@@ -89,7 +89,7 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
                 &format!("{path}.credential"),
                 |first| {
                     format!(
-                        "the key of credential {id} is already that of {first}: one key cannot speak for two"
+                        "the key of credential {id} is already used by {first}: each key must be unique"
                     )
                 },
             );
@@ -109,7 +109,7 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
             CredentialKey::Ed25519(key).material(),
             offset,
             &format!("{path}.key"),
-            |first| format!("the key is already that of {first}: one key cannot speak for two"),
+            |first| format!("the key is already used by {first}: each key must be unique"),
         );
     }
 }
@@ -126,7 +126,7 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
         let twin = before.iter().find(|other| overlap(&other.value, value));
         if let Some(first) = twin {
             let message = format!(
-                "the key and path meet those of {}: one transaction would be good for both, each with limits of its own",
+                "the key and path overlap with those of {}: one transaction would be valid for both wallets, each with separate limits",
                 first.path
             );
             problems.add(*offset, &format!("{path}.key_id"), message);
@@ -164,7 +164,7 @@ fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {
             (value.chain, &value.label),
             *offset,
             &format!("{path}.label"),
-            |first| format!("the label is already that of {first}"),
+            |first| format!("the label is already used by {first}"),
         );
     }
 }
@@ -187,7 +187,7 @@ fn check_assets(parts: &Parts, problems: &mut Problems<'_>) {
             (value.chain, value.name.to_ascii_lowercase()),
             *offset,
             &format!("{path}.name"),
-            |first| format!("the name is already that of {first}"),
+            |first| format!("the name is already used by {first}"),
         );
     }
 }
@@ -242,7 +242,7 @@ fn check_groups(parts: &Parts, problems: &mut Problems<'_>) {
         }
         for group in mixed {
             let message = format!(
-                "group {group} has people: a machine belongs to groups of machines unless may_count_as_human = true"
+                "group {group} contains people: a machine may join it only with may_count_as_human = true"
             );
             problems.add(*offset, &format!("{path}.groups"), message);
         }
@@ -283,9 +283,10 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
                 .partition(|person| person.credentials.values().any(|key| options.may_count(key)));
             let members = able.len();
             if u32::try_from(members).unwrap_or(u32::MAX) < one.min {
-                let which = if unable.is_empty() { "" } else { " whose credentials count there" };
+                let which =
+                    if unable.is_empty() { "" } else { " with credentials that the group accepts" };
                 let message = format!(
-                    "{} people of group {} are asked for and it has {members}{which}: nobody could ever do this",
+                    "{} people of group {} are required but it has {members}{which}: the quorum can never be met",
                     one.min, one.group
                 );
                 problems.add(*offset, &format!("{path}.{name}.quorum"), message);

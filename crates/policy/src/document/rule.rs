@@ -180,7 +180,7 @@ pub(super) fn read_rule(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> O
     }
     if denies && !rule.matches.fields.is_empty() {
         return value.fault(
-            "a deny rule cannot name fields; an allow rule lets nothing else through than its fields say",
+            "a deny rule cannot name fields; restrict field values in an allow rule instead",
             problems,
         );
     }
@@ -228,23 +228,21 @@ pub(super) fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     if matches.types.is_some() {
         if matches.contracts.is_none() || matches.selectors.is_some() {
             return value.fault(
-                "type and contract stand together, without selector: typed data is named by its primary type and the contract that verifies it",
+                "type requires contract and excludes selector: typed data is identified by its primary type and verifying contract",
                 problems,
             );
         }
     } else if !matches.fields.is_empty() {
-        return value.fault(
-            "fields are those of typed data: name its type and contract beside them",
-            problems,
-        );
+        return value
+            .fault("fields applies only to typed data: also set type and contract", problems);
     } else if matches.contracts.is_some() != matches.selectors.is_some() {
         return value
-            .fault("contract and selector stand together: a function is named by both", problems);
+            .fault("contract and selector must be set together to identify a function", problems);
     }
     let one_asset = matches.assets.as_ref().is_some_and(|assets| assets.len() == 1);
     if matches.amount_over.is_some() && !one_asset {
         return value.fault(
-            "amount_over needs exactly one asset beside it: amounts of different assets cannot be compared",
+            "amount_over needs exactly one asset in the same match: amounts of different assets cannot be compared",
             problems,
         );
     }
@@ -266,8 +264,7 @@ fn read_destinations(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Opti
         .one_or_more(problems, |text| {
             Address::read(text).map_err(|error| match error {
                 Misspelt::Unknown(_) => {
-                    "to must be \"allowlist\", \"any\" or addresses, each in its one form"
-                        .to_owned()
+                    "to must be \"allowlist\", \"any\" or addresses in canonical form".to_owned()
                 }
                 misspelt => misspelt.to_string(),
             })
@@ -285,7 +282,7 @@ fn parse_contract(text: &str) -> Result<Address, String> {
         {
             Err(misspelt.to_string())
         }
-        _ => Err("contract must be an ethereum address in the case of EIP-55".to_owned()),
+        _ => Err("contract must be an ethereum address with EIP-55 checksum case".to_owned()),
     }
 }
 
@@ -302,7 +299,7 @@ fn parse_selector(
     };
     match Selector::parse(text) {
         Ok(selector) if is_understood(selector) => Err(
-            "calls of this function are understood and are never of unknown effect; name them by the kind erc20_transfer or erc20_approve",
+            "calls of this function are decoded and never match a selector; match them by the kind erc20_transfer or erc20_approve",
         ),
         Ok(selector) => Ok(selector),
         Err(_) => Err("selector must be 0x and eight lower-case hexadecimal digits"),
@@ -346,10 +343,8 @@ pub(super) fn read_requirements(
     let all = value.list(problems, read_requirement)?;
     let groups: BTreeSet<&GroupId> = all.iter().map(|one| &one.group).collect();
     if groups.len() != all.len() {
-        return value.fault(
-            "a group is listed twice; one entry with the higher min says the same",
-            problems,
-        );
+        return value
+            .fault("a group is listed twice; keep only the entry with the higher min", problems);
     }
     Some(all)
 }
@@ -364,7 +359,7 @@ fn read_requirement(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Optio
     table.optional("exclude", problems, |v, p| {
         v.parsed(p, |text| match text {
             "initiator" => Ok(()),
-            _ => Err("exclude can only be \"initiator\", which is also what its absence means"),
+            _ => Err("exclude can only be \"initiator\", which is also the default"),
         })
     });
     table.finish(problems);

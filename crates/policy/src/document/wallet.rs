@@ -78,7 +78,7 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     let refresh_every = table.optional("refresh_every", problems, |v, p| {
         let every = v.parsed(p, Period::parse)?;
         if every.as_ms() == 0 {
-            return v.fault("the interval must not be zero; left out, there is no refresh", p);
+            return v.fault("the interval must not be zero; omit it to disable refresh", p);
         }
         Some(every)
     });
@@ -87,14 +87,17 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     let max_replacement_fee = max_replacement_fee?;
     if max_replacement_fee.is_some_and(|max| max > max_fee) {
         return value.fault(
-            "max_replacement_fee is above max_fee, which no transaction of the wallet exceeds",
+            "max_replacement_fee is above max_fee, the cap for every transaction of the wallet",
             problems,
         );
     }
     let family = chain.implementation().info();
     if max_replacement_fee.is_some() && !family.has_replacements {
         return value.fault(
-            format!("max_replacement_fee is for chains on which a payment can be replaced; on {} none can", family.prefix),
+            format!(
+                "max_replacement_fee is not supported on {}: payments there cannot be replaced",
+                family.prefix
+            ),
             problems,
         );
     }
@@ -131,7 +134,7 @@ pub(super) fn read_address(
         usable_after_ms: usable_after?,
     };
     if !entry.to.is_on(entry.chain) {
-        return value.fault("the address is not one of its chain", problems);
+        return value.fault("the address does not belong to this chain", problems);
     }
     if entry.usable_after_ms < entry.added_ms {
         return value.fault("usable_after is before added", problems);

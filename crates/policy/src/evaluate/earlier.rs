@@ -65,18 +65,19 @@ pub(super) fn find(
     let cancels = purpose.is_none() && asked.remarks.purpose.is_some();
     let (terms, approved) = (&request.remarks.terms, &asked.remarks.terms);
     if let Some(term) = terms.difference_from(approved, cancels) {
-        let message =
-            format!("it replaces request {id}, whose approvals do not hold for another {term}");
+        let message = format!(
+            "it replaces request {id}, whose approvals do not carry over to a different {term}"
+        );
         return Err(Reason::new(Code::ApprovalIgnored, message));
     }
     let (fee, wallet) = (request.transaction.fee_max, request.wallet);
     let why = match wallet.max_replacement_fee {
         Some(max) if fee <= max => None,
         Some(max) => Some(format!(
-            "it replaces request {id}, whose approvals hold for a fee of at most {max}; this one can reach {fee}"
+            "it replaces request {id}, whose approvals carry over for a fee of at most {max}; this one can reach {fee}"
         )),
         None => Some(format!(
-            "it replaces request {id}, whose approvals do not hold for it: wallet {} names no max_replacement_fee",
+            "it replaces request {id}, whose approvals do not carry over: wallet {} sets no max_replacement_fee",
             wallet.id
         )),
     };

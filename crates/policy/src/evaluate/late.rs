@@ -89,7 +89,7 @@ pub fn late_blockhash<'s>(
 pub(super) fn missing() -> Reason {
     Reason::new(
         Code::BlockhashMissing,
-        "everything else holds; the initiator has to put in a recent blockhash",
+        "all other conditions are met; the initiator must supply a recent blockhash",
     )
     .remedy("`quorate request submit --wait` and `quorate request status --wait` do it with --blockhash-from, `quorate request blockhash` by hand")
 }

@@ -44,6 +44,7 @@ pub(super) fn no_rule(transfer: &Transfer, request: &Request<'_>) -> Option<Reas
         _ => return None,
     };
     let message = format!("no rule lets {initiator} have wallet {wallet} sign {what}");
-    let remedy = format!("a rule that does has match = {{ wallet = \"{wallet}\", {names} }}");
+    let remedy =
+        format!("to allow it, add a rule with match = {{ wallet = \"{wallet}\", {names} }}");
     Some(Reason::new(Code::NoRule, message).remedy(remedy))
 }

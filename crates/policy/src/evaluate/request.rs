@@ -148,7 +148,7 @@ impl<'d> Request<'d> {
                 continue;
             }
             let message = format!("request {} uses {key}", hex::encode(other));
-            let remedy = "spend all that it spends, so that the chain takes one of the two; or wait until it has expired";
+            let remedy = "spend all of that request's inputs, so that only one of the two can be confirmed; or wait until it has expired";
             denials.push(Reason::new(Code::Conflict, message).remedy(remedy));
         }
     }
@@ -161,9 +161,9 @@ impl<'d> Request<'d> {
                 let message = format!("wallet {wallet} may not make a {kind}");
                 let reason = Reason::new(Code::KindNotAllowed, message);
                 denials.push(match kind {
-                    Kind::Message | Kind::TypedData => {
-                        reason.remedy(format!("\"{kind}\" among the wallet's kinds allows it"))
-                    }
+                    Kind::Message | Kind::TypedData => reason.remedy(format!(
+                        "\"{kind}\" must be added to the wallet's kinds to allow it"
+                    )),
                     _ => reason,
                 });
             }

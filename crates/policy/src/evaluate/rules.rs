@@ -135,7 +135,7 @@ impl<'d> Matched<'d> {
         // forward it to anyone.
         let anywhere = |found: &RuleMatch<'_>| found.rule.matches.to == Destinations::Any;
         if request.remarks.has_data && !self.allow.iter().any(anywhere) {
-            let message = "the transaction writes data on the chain, by which a recipient may send the value on, and no rule allows that";
+            let message = "the transaction writes data on the chain, which may instruct a recipient to forward the funds, and no rule allows that";
             let remedy = "a rule without `to`, or with to = \"any\", allows data";
             denials.push(Reason::new(Code::NoRule, message).remedy(remedy));
         }
@@ -174,7 +174,7 @@ impl<'d> Matched<'d> {
             )
         });
         let change = request.remarks.maybe_change.contains(&index).then(|| {
-            "this may be your change: the psbt does not name its path; have your wallet write the paths of outputs too".to_owned()
+            "this may be your change: the psbt has no derivation path for it; make your wallet include the paths of outputs".to_owned()
         });
         let remedies: Vec<String> = change.into_iter().chain(listed).collect();
         if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }

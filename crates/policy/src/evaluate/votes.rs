@@ -93,7 +93,7 @@ impl Votes {
     pub(super) fn check_rejections(&self, denials: &mut Vec<Reason>) {
         for id in &self.rejecters {
             denials.push(
-                Reason::new(Code::Rejected, format!("{id} said no")).remedy(
+                Reason::new(Code::Rejected, format!("{id} rejected the request")).remedy(
                     "ask them why; a rejection does not stop other versions of the payment",
                 ),
             );
@@ -134,7 +134,7 @@ impl Votes {
             }
             if possible < min {
                 let message = format!(
-                    "{min} of {group} must approve and only {possible} besides the initiator could"
+                    "{min} of {group} must approve and only {possible} besides the initiator are eligible"
                 );
                 denials.push(Reason::new(Code::ApprovalsUnreachable, message).rule(rule));
             }
@@ -179,7 +179,7 @@ fn vote(
             let credential = signed.credential();
             match document.enrolled(signed.person(), credential) {
                 Some(_) => format!("the credential {credential} is suspended"),
-                None => format!("the policy has no credential {credential} of that name"),
+                None => format!("the policy has no credential {credential} for that approver"),
             }
         })?;
     let assurance = signed.authenticate(&key).map_err(|error| error.to_string())?;
@@ -189,7 +189,7 @@ fn vote(
             lines.check(approval, intent, hash.as_bytes()).map_err(|error| error.to_string())?;
             approval.common.check_time(now_ms, MAX_SKEW_MS).map_err(|error| error.to_string())?;
             if signed.person() == intent.initiator {
-                return Err("the initiator cannot approve the own request".to_owned());
+                return Err("the initiator cannot approve their own request".to_owned());
             }
             match document.objection_of_all(asked_groups(voter, matched), assurance) {
                 Some(why) => Err(why),
@@ -225,6 +225,6 @@ fn reject(
     if voter.is_person() || asked_groups(voter, matched).next().is_some() {
         Ok(Vote::Reject(voter.id()))
     } else {
-        Err("no rule that applies asks this machine".to_owned())
+        Err("no matching rule requires this machine's approval".to_owned())
     }
 }

@@ -86,7 +86,10 @@ fn single_credential(document: &Document) -> Option<Advice> {
     Some(Advice::new(
         level,
         format!("only one credential is enrolled for {names}"),
-        &["replacing a lost one is a loosening and waits for its delay", "enrol a second one"],
+        &[
+            "replacing a lost one loosens the policy and is subject to the loosening delay",
+            "enrol a second one",
+        ],
     ))
 }
 

@@ -97,7 +97,7 @@ fn check_assets(
     if any_token {
         report(
             Lint::AssetWithoutLimit,
-            "it moves any token and a limit counts one: name the assets it is about".to_owned(),
+            "it allows any token, but each limit counts only one asset: list the assets in match.asset".to_owned(),
         );
     }
 }
@@ -125,7 +125,7 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
                 lint: Lint::NodeShare,
                 rule: Some(rule.id.clone()),
                 message: format!(
-                    "{} limit of {}, kept by {keepers} nodes together",
+                    "{} limit of {}, shared among {keepers} nodes",
                     describe(limit),
                     write(whole)
                 ),
@@ -155,8 +155,8 @@ fn outcomes(
     let without_one =
         if others < threshold { "nothing".to_owned() } else { write(each.times(others).floor()) };
     let mut outcomes = vec![
-        "all of it passes while they are up".to_owned(),
-        format!("{without_one} with one of them away"),
+        "the full limit is available while all are up".to_owned(),
+        format!("{without_one} with one of them down"),
     ];
     // An honest signer has seen reservations from all but the hostile nodes.
     let hostile = threshold.saturating_sub(1);

@@ -153,7 +153,7 @@ fn change_without_a_path_is_explained() {
     case.outputs[1].hint = None;
     let rules = rule(", to = \"allowlist\"", "");
     let reasons = ask(&rules, &case.keys, "m/3", case.maps(0).write()).unwrap_err();
-    let said = "this may be your change: the psbt does not name its path";
+    let said = "this may be your change: the psbt has no derivation path for it";
     assert!(reasons.iter().any(|reason| reason.contains(said)), "{reasons:?}");
     // Where some output is known to be change, the others are payments.
     let case = Case::new(quorate_policy::transaction::Scheme::Ecdsa);

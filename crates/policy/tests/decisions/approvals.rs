@@ -75,7 +75,7 @@ fn a92_the_initiators_approval_does_not_count() {
     assert_eq!(have, 1);
     assert_eq!(
         ignored.unwrap(),
-        "the statement by alice does not count: the initiator cannot approve the own request"
+        "the statement by alice does not count: the initiator cannot approve their own request"
     );
     let votes = [approve(&intent, &policy, "bob"), approve(&intent, &policy, "carol")];
     assert!(is_approved(&Case::new(&policy).decide(&intent, &votes)));
@@ -90,7 +90,7 @@ fn a92_a_quorum_that_needs_the_initiator_is_reported_unreachable() {
     assert_eq!(denied(&verdict), [Code::ApprovalsUnreachable]);
     assert_eq!(
         sentences(&verdict),
-        ["3 of treasury must approve and only 2 besides the initiator could (rule two)"]
+        ["3 of treasury must approve and only 2 besides the initiator are eligible (rule two)"]
     );
 }
 
@@ -333,7 +333,7 @@ fn statements_of_other_kinds_and_unknown_signers_do_not_count() {
         said,
         [
             "the statement by erin does not count: it is not an approval",
-            "the statement by mallory does not count: the policy has no credential laptop of that name",
+            "the statement by mallory does not count: the policy has no credential laptop for that approver",
         ]
     );
 }

@@ -233,7 +233,7 @@ fn a102_the_approve_of_permit2_is_an_unknown_call_at_any_other_contract() {
     };
     assert!(is_approved(&decide(&installed(&naming(OTHER)), &approve(OTHER))));
     let error = Document::parse(naming(permit2).as_bytes()).unwrap_err();
-    assert!(error.to_string().contains("are understood"), "{error}");
+    assert!(error.to_string().contains("are decoded and never match a selector"), "{error}");
 }
 
 #[test]

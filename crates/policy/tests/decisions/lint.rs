@@ -54,7 +54,7 @@ fn each_warning_is_given_for_its_cause_alone() {
             document(&GOOD.replace("wallet = \"hot-sol\"", "kind = \"spl_transfer\""))
                 .replace("kinds = [\"transfer\"]", "kinds = [\"spl_transfer\"]"),
             Lint::AssetWithoutLimit,
-            "rule pay: it moves any token and a limit counts one: name the assets it is about",
+            "rule pay: it allows any token, but each limit counts only one asset: list the assets in match.asset",
         ),
         (
             allow(by_service, limits),
@@ -64,7 +64,7 @@ fn each_warning_is_given_for_its_cause_alone() {
         (
             allow(&format!("to = \"{}\"", place(1)), &format!("{limits}delay = \"1h\"\n")),
             Lint::DelayWithoutApprovals,
-            "rule r: its delay of 1h passes without anybody being asked",
+            "rule r: its delay of 1h has no approval requirement, so nobody is asked to review",
         ),
         (
             allow(by_service, &format!("{limits}require = [{{ group = \"risk\", min = 2 }}]\n")),
@@ -74,7 +74,7 @@ fn each_warning_is_given_for_its_cause_alone() {
         (
             allow("initiator = \"dave\"", &format!("{limits}{asked}")),
             Lint::UnreachableGroup,
-            "rule r: all 1 of group risk must approve, so no request that one of them starts can be signed",
+            "rule r: all 1 of group risk must approve, so a request initiated by a member can never be signed",
         ),
         (
             allow(&format!("{by_service}, kind = \"spl_transfer\""), &format!("{limits}{asked}")),
@@ -115,7 +115,7 @@ fn each_warning_is_given_for_its_cause_alone() {
         (
             document(GOOD).replace(&machine("svc:payout", ""), &machine("svc:payout", "\"payouts\"")),
             Lint::GroupUnused,
-            "nothing names group payouts",
+            "no rule or quorum uses group payouts",
         ),
         (
             document(&GOOD.replace("wallet = \"hot-sol\"", "wallet = \"cold\"")).replacen(
@@ -163,16 +163,16 @@ fn the_spendable_amount_of_a_limit_is_reported() {
     assert_eq!(
         print(&good, 2, 3),
         [
-            "rule pay: 1d wallet limit of 3 SOL (3000000000 lamports), kept by 3 nodes together: all of it passes while they are up; \
-             2 SOL (2000000000 lamports) with one of them away; \
+            "rule pay: 1d wallet limit of 3 SOL (3000000000 lamports), shared among 3 nodes: the full limit is available while all are up; \
+             2 SOL (2000000000 lamports) with one of them down; \
              at most 4 SOL (4000000000 lamports) if 1 of them and the coordinator are hostile"
         ]
     );
     assert_eq!(
         print(&good, 3, 3),
         [
-            "rule pay: 1d wallet limit of 3 SOL (3000000000 lamports), kept by 3 nodes together: all of it passes while they are up; \
-             nothing with one of them away"
+            "rule pay: 1d wallet limit of 3 SOL (3000000000 lamports), shared among 3 nodes: the full limit is available while all are up; \
+             nothing with one of them down"
         ]
     );
     assert!(print(&good, 3, 2).is_empty());
@@ -181,8 +181,8 @@ fn the_spendable_amount_of_a_limit_is_reported() {
     assert_eq!(
         print(&counted, 2, 32),
         [
-            "rule pay: 1d wallet limit of 9 transactions, kept by 5 nodes together: all of it passes while they are up; \
-             7 transactions with one of them away; at most 14 transactions if 1 of them and the coordinator are hostile"
+            "rule pay: 1d wallet limit of 9 transactions, shared among 5 nodes: the full limit is available while all are up; \
+             7 transactions with one of them down; at most 14 transactions if 1 of them and the coordinator are hostile"
         ]
     );
 }
@@ -202,8 +202,8 @@ fn enrolling_a_node_changes_nothing_if_quota_holders_are_listed() {
     assert_eq!(
         about(&unnamed, nodes(4), Lint::KeepersUnnamed),
         [
-            "no [ledger] nodes are named, so every node of the cluster file keeps the limits over a window: \
-             one that is enrolled has no room until a whole window has passed; name the nodes before another one is enrolled"
+            "no [ledger] nodes are named, so every node of the cluster file holds a quota share of each windowed limit: \
+             a newly enrolled node has no quota until a whole window has passed; name the nodes before another one is enrolled"
         ]
     );
 }
@@ -217,7 +217,7 @@ fn a_limit_on_two_chains_is_shown_in_both_coins() {
     let shares = about(&document(&format!("{ether}{both}")), (2, 2), Lint::NodeShare);
     assert!(
         shares[0].starts_with(
-            "rule pay: 1d wallet limit of 50000000000 base units (50 SOL, 0.00000005 ETH), kept by 2 nodes"
+            "rule pay: 1d wallet limit of 50000000000 base units (50 SOL, 0.00000005 ETH), shared among 2 nodes"
         ),
         "{shares:?}"
     );
@@ -231,7 +231,7 @@ fn delayed_solana_payments_get_a_blockhash_note() {
     let expected = Some((
         Level::Note,
         "payments on Solana wait under pay, and an ordinary blockhash lives about a minute: build them on a durable nonce; \
-         or leave the blockhash open until everything else holds: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
+         or add the blockhash once all other conditions are met: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
             .to_owned(),
     ));
     assert_eq!(told(&document(GOOD)), expected);

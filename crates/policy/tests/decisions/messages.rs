@@ -87,7 +87,7 @@ fn a_text_is_signed_where_a_rule_names_the_kind() {
     assert_eq!(
         sentences(&refused),
         [
-            "no rule lets svc:payout have wallet eth sign a text; a rule that does has match = { wallet = \"eth\", kind = \"message\" }"
+            "no rule lets svc:payout have wallet eth sign a text; to allow it, add a rule with match = { wallet = \"eth\", kind = \"message\" }"
         ]
     );
     let named = allow("wallet = \"eth\", kind = \"message\"");
@@ -96,7 +96,10 @@ fn a_text_is_signed_where_a_rule_names_the_kind() {
     let wallet = installed(&text_with("\"transfer\"", &named));
     let refused = decide(&wallet, &proof);
     assert_eq!(denied(&refused), [Code::KindNotAllowed]);
-    assert!(sentences(&refused)[0].ends_with("\"message\" among the wallet's kinds allows it"));
+    assert!(
+        sentences(&refused)[0]
+            .ends_with("\"message\" must be added to the wallet's kinds to allow it")
+    );
 
     let denies = format!(
         "{named}[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = {{ wallet = \"eth\" }}\n"
@@ -132,7 +135,7 @@ fn typed_data_is_signed_where_a_rule_names_contract_and_type() {
     assert_eq!(
         sentences(&refused),
         [format!(
-            "no rule lets svc:payout have wallet eth sign typed data Mail for {MAIL}; a rule that does has match = {{ wallet = \"eth\", contract = \"{MAIL}\", type = \"Mail\" }}"
+            "no rule lets svc:payout have wallet eth sign typed data Mail for {MAIL}; to allow it, add a rule with match = {{ wallet = \"eth\", contract = \"{MAIL}\", type = \"Mail\" }}"
         )]
     );
     let named = format!("contract = \"{MAIL}\", type = \"Mail\"");

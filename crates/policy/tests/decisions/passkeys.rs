@@ -138,7 +138,7 @@ fn a92_a_passkeys_key_is_unique_across_kinds_and_domains() {
         let text = document("")
             .replace(&laptop("bob"), &table("a", &one))
             .replace(&laptop("carol"), &table("b", &other));
-        refused(&text, "one key cannot speak for two");
+        refused(&text, "each key must be unique");
     }
 }
 
@@ -169,7 +169,7 @@ fn a95_a_synced_passkey_approves_only_where_accepted_and_can_always_reject() {
     }
     assert_contains(
         &sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(),
-        "bob said no",
+        "bob rejected the request",
     );
 
     let none = text(&group("treasury", NO_PASSKEYS));
@@ -179,7 +179,7 @@ fn a95_a_synced_passkey_approves_only_where_accepted_and_can_always_reject() {
     );
     assert_contains(
         &sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(),
-        "bob said no",
+        "bob rejected the request",
     );
 
     let both = strict
@@ -303,7 +303,7 @@ fn a_suspended_passkey_does_not_count() {
 #[test]
 fn passkeys_that_cannot_count_do_not_lock_governance() {
     let text = text(&group("security", NO_SYNCED)).replace("rp_id", "synced = true\nrp_id");
-    refused(&text.replace(&laptop("erin"), ""), "it has 1 whose credentials count there");
+    refused(&text.replace(&laptop("erin"), ""), "it has 1 with credentials that the group accepts");
     // Erin has nothing else that counts, so her suspended key completes the quorum.
     let book = suspend(&book(&text), "erin", "laptop");
     let looser = signed_document(&successor(&text).replace(NO_SYNCED, ""), &GOVERNORS, NOW);
@@ -405,7 +405,10 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
     let touched = book.with(Record::Policy(consented(&next, BOUND)), now);
     assert_contains(&touched.unwrap_err(), "group board accepts no passkeys");
     book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now).unwrap();
-    refused(&text.replace(&laptop("grace"), ""), "it has 0 whose credentials count there");
+    refused(
+        &text.replace(&laptop("grace"), ""),
+        "it has 0 with credentials that the group accepts",
+    );
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));

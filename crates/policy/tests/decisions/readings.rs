@@ -173,12 +173,12 @@ fn a104_misleading_asset_entries_are_refused() {
     let other = asset("ethereum:1", Asset::Erc20(OTHER), "usdc", 6);
     let cases = [
         (token("USDC", 78), "at most 77 decimals"),
-        (token("eth", 18), "stands for the coin"),
+        (token("eth", 18), "is reserved for the coin"),
         (token("USDC", 6) + &token("DAI", 6), "already named"),
-        (token("USDC", 6) + &other, "already that of"),
+        (token("USDC", 6) + &other, "already used by"),
         (asset("ethereum:1", Asset::Native, "X", 18), "is ETH"),
         (asset("ethereum:5", Asset::Native, "X", 9), "18 decimals"),
-        (asset("solana:devnet", Asset::Erc20(TOKEN), "X", 6), "not one of its chain"),
+        (asset("solana:devnet", Asset::Erc20(TOKEN), "X", 6), "does not belong to this chain"),
     ];
     for (entries, why) in cases.into_iter().chain(names.map(|name| (token(name, 6), "a name has")))
     {

@@ -174,7 +174,7 @@ fn approvals_carry_over_only_to_a_fee_bump_within_the_bound() {
         assert_eq!(needs(&verdict)[0], Code::ApprovalsMissing, "{why}");
     }
     let said = sentences(&after(&pay_wei("d", 4, 2 * PRICE + 1, (7, 1_000), &[])));
-    let expected = format!("hold for a fee of at most {BOUND}");
+    let expected = format!("carry over for a fee of at most {BOUND}");
     assert!(said.iter().any(|one| one.contains(&expected)), "{said:?}");
 }
 
@@ -338,7 +338,7 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
     ] {
         assert_eq!(needs(&verdict), [Code::ApprovalsMissing, Code::ApprovalIgnored]);
         let said = &sentences(&verdict)[1];
-        assert!(said.ends_with(&format!("another {term}")), "{said}");
+        assert!(said.ends_with(&format!("a different {term}")), "{said}");
     }
     assert!(is_approved(&bump(BLOCKS, |_| {})));
     assert!(is_approved(&bump(UNLOCKED, |it| it.inputs[1].sequence = UNLOCKED)));

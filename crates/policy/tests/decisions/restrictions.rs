@@ -363,7 +363,7 @@ fn invalid_or_unauthorised_restrictions_are_refused() {
     assert!(Restriction::parse(guarded(PAY).as_bytes()).is_err());
     let twice = document(PAY) + &guardian("svc:payout");
     let faults = Document::parse(twice.as_bytes()).unwrap_err().to_string();
-    assert!(faults.contains("already taken") && faults.contains("cannot speak for two"));
+    assert!(faults.contains("already taken") && faults.contains("each key must be unique"));
 }
 
 fn limit() -> impl Strategy<Value = String> {
