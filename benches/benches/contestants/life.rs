@@ -1,4 +1,4 @@
-//! A key of this workspace after it was made: refreshes, and reshares to another committee. Every run starts from the same sharing.
+//! Refreshes and reshares of a Quorate key. Every run starts from the same sharing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use quorate_core::reshare::{Proposal, Request, Session, Setup};
 use quorate_core::roster::{Member, Roster};
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
 
-/// What becomes of the pair setups of nodes that stay.
+/// The treatment of pair setups between nodes that stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pairs {
-    /// They are used on.
+    /// They are reused.
     Kept,
-    /// They are made anew.
+    /// They are regenerated.
     Fresh,
 }
 
-/// How many nodes may join.
+/// The number of nodes that may join.
 const NEWCOMERS: u16 = 2;
 
 /// A key, the nodes that hold it, and nodes that may join them.
@@ -67,17 +67,18 @@ impl Life {
         Self { threshold, parties, nodes, active, shares, pairs, runs: 0, possession_proofs }
     }
 
-    /// New shares for the same nodes; says how many bytes were sent.
+    /// New shares for the same nodes. Returns the bytes sent.
     pub(crate) fn refresh(&mut self, pairs: Pairs) -> usize {
         self.reshare(self.threshold, self.parties, pairs)
     }
 
-    /// New shares for two nodes more, one more of which will have to sign; says how many bytes were sent.
+    /// Adds two nodes and raises the threshold by one. Returns the bytes sent.
     pub(crate) fn grow(&mut self, pairs: Pairs) -> usize {
         self.reshare(self.threshold + 1, self.parties + NEWCOMERS, pairs)
     }
 
-    /// New shares for the first `parties` nodes; says how many bytes were sent. As many old nodes as are needed deal.
+    /// New shares for the first `parties` nodes. Returns the bytes sent. A threshold of old nodes
+    /// deal.
     fn reshare(&mut self, threshold: u16, parties: u16, pairs: Pairs) -> usize {
         let request = self.request(threshold, parties, pairs);
         let mut stage = Stage::new(request.participants());

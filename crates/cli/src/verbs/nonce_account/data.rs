@@ -163,11 +163,7 @@ mod tests {
             (account(&parsed).to_string(), Exit::Invalid, "no account data"),
             (json!({"result": {"value": null}}).to_string(), Exit::CheckFailed, "no such account"),
             (token.to_string(), Exit::CheckFailed, "belongs to program"),
-            (
-                account(&json!(["", "base64"])).to_string(),
-                Exit::CheckFailed,
-                "not a nonce account",
-            ),
+            (account(&json!(["", "base64"])).to_string(), Exit::CheckFailed, "not a nonce account"),
             (BASE64_STANDARD.encode([0; 80]), Exit::CheckFailed, "not initialised"),
         ] {
             let fail = parse(file.as_bytes()).expect_err(&file);
