@@ -28,7 +28,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Export the audit trail, oldest first */
+        /** Export the event table, oldest first */
         get: operations["exportAudit"];
         put?: never;
         post?: never;
@@ -132,7 +132,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Stop or resume choosing a node */
+        /** Stop or resume selecting a node for signing */
         post: operations["drainNode"];
         delete?: never;
         options?: never;
@@ -164,10 +164,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the latest 1000 orders, newest first */
+        /** List the latest 1000 key operations, newest first */
         get: operations["listOrders"];
         put?: never;
-        /** Add statements to an order; with enough of them it is carried out */
+        /** Add statements to a key operation; it runs once a quorum has signed */
         post: operations["submitOrder"];
         delete?: never;
         options?: never;
@@ -184,7 +184,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Say what the statements would do, and keep nothing */
+        /** Evaluate the statements as a dry run */
         post: operations["explainOrder"];
         delete?: never;
         options?: never;
@@ -199,7 +199,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Read an order, or wait for it */
+        /** Read a key operation, or wait for it */
         get: operations["getOrder"];
         put?: never;
         post?: never;
@@ -218,7 +218,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Begin no further attempt, and end the one that runs */
+        /** Cancel a key operation and stop its running attempt */
         post: operations["cancelOrder"];
         delete?: never;
         options?: never;
@@ -286,7 +286,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Say what installing would do, and keep nothing */
+        /** Evaluate a policy as a dry run */
         post: operations["explainPolicy"];
         delete?: never;
         options?: never;
@@ -321,7 +321,7 @@ export interface paths {
         /** List requests, newest first */
         get: operations["listRequests"];
         put?: never;
-        /** Submit a signed intent; the same again gives the same request */
+        /** Submit a signed intent; repeating it returns the same request */
         post: operations["submitRequest"];
         delete?: never;
         options?: never;
@@ -338,7 +338,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Say what would become of an intent, and keep nothing */
+        /** Evaluate an intent as a dry run */
         post: operations["explainRequest"];
         delete?: never;
         options?: never;
@@ -372,7 +372,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Hand in an approval, a rejection or a late blockhash */
+        /** Submit an approval, a rejection or a late blockhash */
         post: operations["approveRequest"];
         delete?: never;
         options?: never;
@@ -389,7 +389,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Take a request back, as its initiator */
+        /** Cancel a request, as its initiator */
         post: operations["cancelRequest"];
         delete?: never;
         options?: never;
@@ -404,7 +404,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Ask every node what it reads in a request */
+        /** Get every node's signed transaction summary of a request */
         get: operations["getReadings"];
         put?: never;
         post?: never;
@@ -423,7 +423,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Add a deny, a limit, a delay or a block list beside the policy */
+        /** Add a deny, a limit, a delay or a block list on top of the policy */
         post: operations["addRestriction"];
         delete?: never;
         options?: never;
@@ -521,14 +521,15 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         /**
-         * @description What the caller does next: `ask` people or wait, `fix` the call, `retry` the same bytes later, or `stop` and investigate.
+         * @description The caller's next step: `ask` approvers or wait, `fix` the call, `retry` the same bytes later,
+         *     or `stop` and investigate.
          * @enum {string}
          */
         Action: "ask" | "fix" | "retry" | "stop";
         /** @description An address of a wallet. */
         Address: {
             address: string;
-            /** @description From the key that the nodes hold shares of. */
+            /** @description The derivation path from the root key. */
             path: number[];
             public_key: components["schemas"]["Hex"];
         };
@@ -537,7 +538,7 @@ export interface components {
             /** @description Left out on the last page. A branch has 2^31 addresses. */
             next_cursor?: string;
         };
-        /** @description A decision that was handed in. */
+        /** @description A submitted decision. */
         Approval: {
             credential: string;
             /** @description Such as `approve` or `reject`. */
@@ -546,13 +547,13 @@ export interface components {
             issued_ms: number;
             person: string;
         };
-        /** @description A row of the audit trail. */
+        /** @description A row of the coordinator's event table. */
         AuditEvent: {
             /** Format: int64 */
             at_ms: number;
-            /** @description JSON, as the text that the hash is over. */
+            /** @description JSON, as the exact text that the hash covers. */
             detail: string;
-            /** @description Over this row and the hash of the one before. */
+            /** @description The hash over this row and the previous row's hash. */
             hash: components["schemas"]["Hex"];
             kind: string;
             request_id?: components["schemas"]["Hex"];
@@ -569,31 +570,31 @@ export interface components {
         };
         /** @description The cluster as its coordinator sees it. */
         Cluster: {
-            /** @description What is wrong with the coordinator's clock. */
+            /** @description A description of any fault of the coordinator's clock. */
             clock_fault?: string;
             /** Format: int64 */
             clock_ms: number;
             cluster_id: string;
-            /** @description Numbers of the nodes that evidence stands against. */
+            /** @description Numbers of the nodes against which there is evidence. */
             convicted: number[];
             freeze: components["schemas"]["FreezeState"];
             policy?: components["schemas"]["PolicyState"];
             software: string;
-            /** @description Sets of nodes whose signatures did not verify; they are not asked together. */
+            /** @description Signer sets whose signatures did not verify; they are no longer used. */
             stopped: number[][];
             suspended: components["schemas"]["Suspension"][];
             /** Format: int32 */
             threshold: number;
         };
-        /** @description Whether a node is to be out of the choice of signers. */
+        /** @description The new drain state of a node. A drained node is not selected for signing. */
         Drain: {
             drained: boolean;
         };
         /** @description `{}`. Every call that changes something has a JSON body, which no form of another site can send. */
         Empty: Record<string, never>;
-        /** @description Why something that was taken in did not succeed. */
+        /** @description The failure of a request or operation that had been accepted. */
         Failure: {
-            /** @description As in a problem. */
+            /** @description The same codes as in a problem document. */
             code: string;
             /** @description Numbers of the nodes at fault. */
             culprits: number[];
@@ -601,19 +602,19 @@ export interface components {
             message: string;
             reasons: string[];
         };
-        /** @description One person's order to stop. */
+        /** @description A freeze signed by one person. */
         Freeze: {
             by: string;
             record: components["schemas"]["Hex"];
             /** Format: int64 */
             since_ms: number;
         };
-        /** @description Whether signing is stopped. */
+        /** @description The freeze state of the cluster. */
         FreezeState: {
             frozen: boolean;
             /**
              * Format: int64
-             * @description When an unfreeze that has been signed takes effect.
+             * @description The time at which a signed unfreeze takes effect.
              */
             lifts_ms?: number;
             /** Format: int64 */
@@ -621,7 +622,7 @@ export interface components {
             /** @description The freezes that an unfreeze has to name. */
             standing: components["schemas"]["Freeze"][];
         };
-        /** @description How many of a group must approve, how many have, and who could. */
+        /** @description The approvals required from a group, the number given, and the possible approvers. */
         GroupNeed: {
             candidates: string[];
             group: string;
@@ -632,9 +633,9 @@ export interface components {
         };
         /** @description Bytes as hexadecimal digits without `0x`; lower case in answers. */
         Hex: string;
-        /** @description What is asked for: one transaction or message of one wallet. */
+        /** @description One transaction or message to be signed by one wallet. */
         Intent: {
-            /** @description The wallet's, such as `ethereum:1`. */
+            /** @description The wallet's chain, such as `ethereum:1`. */
             chain: string;
             cluster_id: string;
             /** Format: int64 */
@@ -644,19 +645,19 @@ export interface components {
              * @description After `created_ms`, by 30 days at most.
              */
             expires_ms: number;
-            /** @description The initiator's own name for the payment. It never stands for two requests. */
+            /** @description The initiator's own identifier for the payment. It never stands for two requests. */
             idempotency_key: string;
             /** @description The machine or person of the policy that signs this. */
             initiator: string;
-            /** @description The wallet's. */
+            /** @description The id of the wallet's key. */
             key_id: string;
-            /** @description Why, for people: one line of at most 256 bytes, in NFC, without invisible characters. */
+            /** @description A note for approvers: one line of at most 256 bytes, in NFC, without invisible characters. */
             note?: string;
             /** @description The unsigned transaction; 1 byte to 1 MiB. */
             raw_tx: components["schemas"]["Hex"];
             wallet: string;
         };
-        /** @description What a request waits for. */
+        /** @description The conditions that a request is waiting for. */
         Needs: {
             /** Format: int64 */
             expires_ms?: number;
@@ -666,10 +667,10 @@ export interface components {
         };
         /** @description A signer node. */
         Node: {
-            /** @description What it does not know yet, and last the next step. */
+            /** @description The updates or features that it lacks. The last item is the next step. */
             behind: string[];
             connected: boolean;
-            /** @description An operator has taken it out of the choice of signers. */
+            /** @description Whether an operator has excluded it from signing. */
             drained: boolean;
             /** Format: int32 */
             index: number;
@@ -681,31 +682,31 @@ export interface components {
             /** @description Left out on the last page. */
             next_cursor?: string;
         };
-        /** @description What a node made of a policy. */
+        /** @description A node's answer to a policy. */
         NodePolicy: {
             failure?: components["schemas"]["Failure"];
             /** Format: int32 */
             index: number;
             state?: components["schemas"]["PolicyState"];
         };
-        /** @description What one node has said. */
+        /** @description One node's transaction summary. */
         NodeReading: {
             /** Format: int32 */
             node: number;
             /** @description Verify it under the node's identity in your own cluster file. */
             signature?: components["schemas"]["Hex"];
-            /** @description What the node has signed. */
+            /** @description The text that the node has signed. */
             text?: string;
             /** @description `agrees`, `behind`, `differs`, `set_aside` or `silent`. */
             verdict: string;
         };
-        /** @description What is known of a connected node. */
+        /** @description The status of a connected node. */
         NodeStatus: {
-            /** @description It came back from a backup and waits for its peers. */
+            /** @description Whether it was restored from a backup and is waiting for its peers. */
             catching_up: boolean;
             /**
              * Format: int64
-             * @description Until its certificate expires.
+             * @description Days until its certificate expires.
              */
             certificate_days: number;
             clock_fault?: string;
@@ -713,19 +714,22 @@ export interface components {
             clock_offset_ms: number;
             /**
              * Format: int64
-             * @description On the disk of its store.
+             * @description Free space on the disk of its store.
              */
             free_bytes: number;
             frozen: boolean;
             policy?: components["schemas"]["PolicyState"];
             /**
              * Format: int64
-             * @description A round trip, in microseconds.
+             * @description The round-trip time, in microseconds.
              */
             rtt_us: number;
             software: string;
         };
-        /** @description An order about keys. The sealed shares of an export are not here: `quorate key export` fetches them. */
+        /**
+         * @description A key operation. The sealed shares of an export are not included; `quorate key export` fetches
+         *     them.
+         */
         Order: {
             /** Format: int64 */
             created_ms: number;
@@ -736,9 +740,9 @@ export interface components {
             keys: components["schemas"]["OrderKey"][];
             /** @description Such as `reshare`, `refresh`, `retire`, `export` or `scheduled`. */
             kind: string;
-            /** @description What is ordered, in words. */
+            /** @description A human-readable description of the operation. */
             lines: string[];
-            /** @description Who has yet to sign. */
+            /** @description The signatures that are still missing. */
             missing: string[];
             /** @description `waiting` for signatures, `running`, `done`, `failed`, `cancelled` or `expired`. */
             state: string;
@@ -746,7 +750,7 @@ export interface components {
             /** Format: int64 */
             updated_ms: number;
         };
-        /** @description How far an order has come with one key. */
+        /** @description The progress of an operation on one key. */
         OrderKey: {
             /** Format: int32 */
             attempt: number;
@@ -763,9 +767,15 @@ export interface components {
             /** @description Left out on the last page. */
             next_cursor?: string;
         };
-        /** @description A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more. */
+        /**
+         * @description A payment with its versions. The other members describe its primary version: the oldest signed
+         *     one, unless a later one pays more.
+         */
         Payment: {
-            /** @description People who approved the payment, including approvals of signed versions with the same transfers. */
+            /**
+             * @description People who approved the payment, including approvals of signed versions with the same
+             *     transfers.
+             */
             approvers?: string[];
             chain?: string;
             /** @description Other requests that use the same nonce or input, such as a payment to another recipient. */
@@ -806,14 +816,17 @@ export interface components {
             id: components["schemas"]["Hex"];
             idempotency_key: string;
             state: components["schemas"]["RequestState"];
-            /** @description In the notation of the chain. On Solana only for the initiator and operators, because it is the signature. */
+            /**
+             * @description In the notation of the chain. On Solana only for the initiator and operators, because it is
+             *     the signature.
+             */
             transaction_hash?: string;
             transfers: components["schemas"]["Transfer"][];
         };
         /** @description One version of the policy. */
         Policy: {
             active: boolean;
-            /** @description Of one that is handed in: `tighten` or `loosen`. */
+            /** @description For a submitted policy: `tighten` or `loosen`. */
             change?: string;
             /** @description The TOML text, exactly as it was signed. */
             document: string;
@@ -821,15 +834,15 @@ export interface components {
             effective_ms: number;
             /** @description The tagged hash of the document. */
             hash: components["schemas"]["Hex"];
-            /** @description Of one that is installed: what each connected node has answered. */
+            /** @description For an installed policy: each connected node's answer. */
             nodes: components["schemas"]["NodePolicy"][];
             signatures: components["schemas"]["Hex"][];
             /** Format: int64 */
             version: number;
-            /** @description Of one that is handed in: why it is not in force at once. */
+            /** @description For a submitted policy: the reasons why it is not in force at once. */
             waits: string[];
         };
-        /** @description Which policy somebody follows. */
+        /** @description The policy that a node or the coordinator follows. */
         PolicyState: {
             active: boolean;
             /** Format: int64 */
@@ -837,27 +850,27 @@ export interface components {
             hash: components["schemas"]["Hex"];
             /**
              * Format: int64
-             * @description The version that waits for its time.
+             * @description The version that is accepted but not yet in force.
              */
             pending_version?: number;
             /** Format: int64 */
             version: number;
         };
-        /** @description Why a call was refused (RFC 9457). */
+        /** @description The reason why a call was refused (RFC 9457). */
         Problem: {
             action: components["schemas"]["Action"];
-            /** @description A stable word for programs, such as `malformed`, `not_authorised` or `conflict`. */
+            /** @description A stable, machine-readable code, such as `malformed`, `not_authorised` or `conflict`. */
             code: string;
             /** @description Numbers of the nodes at fault. */
             culprits: number[];
-            /** @description What is wrong, for people. */
+            /** @description A human-readable description of the error. */
             detail: string;
             /** @description The member of the body (`intent.note`), parameter or header at fault. */
             field?: string;
-            /** @description What to do next, for people. */
+            /** @description A human-readable next step. */
             hint?: string;
             reasons: string[];
-            /** @description The request that has the idempotency key already. */
+            /** @description The request that already has the idempotency key. */
             request?: components["schemas"]["Hex"];
             /**
              * Format: int32
@@ -869,12 +882,15 @@ export interface components {
             /** @description `urn:quorate:problem:` and the code. */
             type: string;
         };
-        /** @description The nodes' readings. Only their signed texts prove anything; the rest is the coordinator's comparison. */
+        /**
+         * @description The nodes' transaction summaries. Only their signed texts prove anything; the rest is the
+         *     coordinator's comparison.
+         */
         Readings: {
             /** @description False where a node differs and is not outvoted. */
             allow_approval: boolean;
             details: string[];
-            /** @description In the names of the policy. The first sums up the whole request. */
+            /** @description Summary lines that use the policy's names. The first covers the whole request. */
             headlines: string[];
             nodes: components["schemas"]["NodeReading"][];
             policy_hash: components["schemas"]["Hex"];
@@ -885,7 +901,7 @@ export interface components {
         };
         /** @description One reason of a verdict. */
         Reason: {
-            /** @description A stable word for programs. */
+            /** @description A stable, machine-readable code. */
             code: string;
             message: string;
             remedy?: string;
@@ -895,7 +911,7 @@ export interface components {
         /** @description An entry of the allow-list. */
         Recipient: {
             address: string;
-            /** @description What may be sent there. */
+            /** @description The assets that may be sent there. */
             assets: string[];
             chain: string;
             label: string;
@@ -904,7 +920,7 @@ export interface components {
         };
         RecipientPage: {
             items: components["schemas"]["Recipient"][];
-            /** @description Left out on the last page. It holds as long as the policy does. */
+            /** @description Left out on the last page. Valid until the policy changes. */
             next_cursor?: string;
         };
         /** @description A request as the coordinator sees it. Verify its signatures before you use them. */
@@ -912,7 +928,7 @@ export interface components {
             approvals: components["schemas"]["Approval"][];
             /**
              * Format: int64
-             * @description Until when it counts in some limit over time.
+             * @description The time until which it counts against a limit.
              */
             booked_until_ms?: number;
             /** Format: int64 */
@@ -921,27 +937,30 @@ export interface components {
             /** @description The digest of the intent. */
             id: components["schemas"]["Hex"];
             idempotency_key: string;
-            /** @description What the coordinator reads in the transaction. */
+            /** @description The coordinator's summary of the transaction. */
             lines: string[];
             needs?: components["schemas"]["Needs"];
-            /** @description Of the policy that judged it. */
+            /** @description The hash of the policy under which it was evaluated. */
             policy_hash: components["schemas"]["Hex"];
-            /** @description Why it was denied, or what it waits for. */
+            /** @description The reasons why it was denied or is waiting. */
             reasons: components["schemas"]["Reason"][];
             /** @description The request that it replaces, or would have replaced had it been signed. */
             replaces?: components["schemas"]["Hex"];
-            /** @description Changes with the state, the approvals, and what it waits for. */
+            /** @description Changes whenever the state, the approvals or the outstanding conditions change. */
             revision: string;
-            /** @description One for each that the transaction takes, in its order. Only for the initiator and operators. */
+            /**
+             * @description The signatures that the transaction needs, in its order. Only for the initiator and
+             *     operators.
+             */
             signatures: components["schemas"]["Hex"][];
             /** @description The encoded intent and its signature, as submitted. */
             signed_intent: components["schemas"]["Hex"];
-            /** @description Ready for its chain. Only for the initiator and operators. */
+            /** @description The signed transaction, ready to broadcast. Only for the initiator and operators. */
             signed_tx?: components["schemas"]["Hex"];
             /** @description Numbers of the nodes that signed. */
             signers: number[];
             state: components["schemas"]["RequestState"];
-            /** @description How long each part took, in microseconds. */
+            /** @description The duration of each phase, in microseconds. */
             timings_us: {
                 [key: string]: number;
             };
@@ -955,30 +974,30 @@ export interface components {
             next_cursor?: string;
         };
         /**
-         * @description `announced` waits for people or time. `released` has its signature. It and those after it are final.
+         * @description `announced` waits for approvals or a delay. `released` is signed. It and the states after it are final.
          * @enum {string}
          */
         RequestState: "announced" | "approved" | "reserved" | "signing" | "released" | "denied" | "expired" | "cancelled" | "failed";
         /** @description A restriction that is in force. */
         Restricted: {
-            /** @description What each connected node has answered. */
+            /** @description Each connected node's answer. */
             nodes: components["schemas"]["NodePolicy"][];
             /** @description The tagged hash of the document, which a policy names under `lift`. */
             record: components["schemas"]["Hex"];
         };
-        /** @description A document and its governors' consents. */
+        /** @description A policy document with the signatures that authorise it. */
         SignedPolicy: {
             /** @description The TOML text, exactly as it was signed; at most 1 MiB. */
             document: string;
             /** @description Each an encoded statement with its signature. */
             signatures: components["schemas"]["Hex"][];
         };
-        /** @description What one person or machine has signed. */
+        /** @description A statement signed by one person or machine. */
         SignedStatement: {
             /** @description The encoded statement with its signature. */
             statement: components["schemas"]["Hex"];
         };
-        /** @description What people have signed. */
+        /** @description Statements signed by approvers. */
         SignedStatements: {
             /** @description Each an encoded statement with its signature. */
             statements: components["schemas"]["Hex"][];
@@ -1002,22 +1021,25 @@ export interface components {
         Suspensions: {
             suspended: components["schemas"]["Suspension"][];
         };
-        /** @description One movement of a transaction. */
+        /** @description One transfer in a transaction. */
         Transfer: {
-            /** @description Base units. A string, because no JSON number of JavaScript holds 18 decimals. */
+            /** @description Base units. A string, because JavaScript numbers cannot hold 18 decimals exactly. */
             amount: string;
             asset: string;
             kind: string;
             to: string;
         };
-        /** @description A wallet. Its key and address are the coordinator's word: compare them with your own records before anybody pays there. */
+        /**
+         * @description A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
+         *     own records before anybody pays there.
+         */
         Wallet: {
             address?: string;
             chain: string;
             id: string;
             key?: components["schemas"]["WalletKey"];
             key_id: components["schemas"]["Hex"];
-            /** @description From the key that the nodes hold shares of to the wallet's own. */
+            /** @description The derivation path from the root key to the wallet's key. */
             path: number[];
             /** @description Whether enough nodes are connected to sign. */
             ready: boolean;
@@ -1028,7 +1050,7 @@ export interface components {
             chain_code: components["schemas"]["Hex"];
             /** @description At the wallet's path: 32 bytes for Ed25519, 33 for secp256k1. */
             public_key: components["schemas"]["Hex"];
-            /** @description Everything public about the key, encoded. */
+            /** @description The encoded public key package. */
             public_package: components["schemas"]["Hex"];
             root_chain_code: components["schemas"]["Hex"];
             root_public_key: components["schemas"]["Hex"];
@@ -1062,9 +1084,9 @@ export interface operations {
     listAllowlist: {
         parameters: {
             query?: {
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1088,11 +1110,11 @@ export interface operations {
     exportAudit: {
         parameters: {
             query?: {
-                /** @description Only rows after this one: the last of an earlier export. */
+                /** @description Only rows after this one, such as the last row of an earlier export. */
                 after_seq?: number;
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1204,9 +1226,9 @@ export interface operations {
     listNodes: {
         parameters: {
             query?: {
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1279,9 +1301,9 @@ export interface operations {
     listOrders: {
         parameters: {
             query?: {
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1355,7 +1377,7 @@ export interface operations {
     getOrder: {
         parameters: {
             query?: {
-                /** @description Waits at most so long for its end, and then answers with how it stands. */
+                /** @description Waits at most this long for a final state, then returns the current state. */
                 wait_ms?: number;
             };
             header?: never;
@@ -1410,7 +1432,7 @@ export interface operations {
     searchPayments: {
         parameters: {
             query?: {
-                /** @description Whole words of note, idempotency key or initiator; or 8 or more first digits of an id; or a recipient. */
+                /** @description Whole words of the note, idempotency key or initiator; or the first 8 or more digits of an id; or a recipient. */
                 text?: string;
                 /** @description Only those in this state. */
                 state?: components["schemas"]["RequestState"];
@@ -1418,21 +1440,21 @@ export interface operations {
                 wallet?: string;
                 /** @description Only those on this chain, such as `ethereum:1`. */
                 chain?: string;
-                /** @description An address. Recipient, asset and amounts hold for one and the same transfer. */
+                /** @description An address. Recipient, asset and amounts must all match the same transfer. */
                 recipient?: string;
-                /** @description As a policy writes it: `native`, `erc20:<contract>`, `spl:<mint>`. */
+                /** @description In the policy's notation: `native`, `erc20:<contract>`, `spl:<mint>`. */
                 asset?: string;
-                /** @description At least so many base units. */
+                /** @description The minimum amount, in base units. */
                 min_amount?: string;
-                /** @description At most so many base units. */
+                /** @description The maximum amount, in base units. */
                 max_amount?: string;
                 /** @description Only those submitted then or later. */
                 from_ms?: number;
                 /** @description Only those submitted before then. */
                 until_ms?: number;
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1529,7 +1551,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description Versions count from 1. The cluster names the one that waits. */
+                /** @description Versions start at 1. The cluster state names the pending one. */
                 version: number;
             };
             cookie?: never;
@@ -1559,9 +1581,9 @@ export interface operations {
                 from_ms?: number;
                 /** @description Only those submitted before then. */
                 until_ms?: number;
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1635,9 +1657,9 @@ export interface operations {
     getRequest: {
         parameters: {
             query?: {
-                /** @description Waits at most so long for its end, and then answers with how it stands. */
+                /** @description Waits at most this long for a final state, then returns the current state. */
                 wait_ms?: number;
-                /** @description With `wait_ms`: answers as soon as the request's revision is another than this. */
+                /** @description With `wait_ms`: returns as soon as the request's revision differs from this one. */
                 revision?: string;
             };
             header?: never;
@@ -1819,9 +1841,9 @@ export interface operations {
     listWallets: {
         parameters: {
             query?: {
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;
@@ -1873,9 +1895,9 @@ export interface operations {
                 branch?: number;
                 /** @description With `branch`: the index to begin at. */
                 from_index?: number;
-                /** @description Items on the page at most; 100 if it is left out. A shorter page need not be the last. */
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;
-                /** @description `next_cursor` of the page before, with the same filters. */
+                /** @description The `next_cursor` of the previous page, with the same filters. */
                 cursor?: string;
             };
             header?: never;

@@ -12,7 +12,7 @@ Action = TypeAliasType(
     Annotated[
         Literal["ask", "fix", "retry", "stop"],
         Field(
-            description="What the caller does next: `ask` people or wait, `fix` the call, `retry` the same bytes later, or `stop` and investigate."
+            description="The caller's next step: `ask` approvers or wait, `fix` the call, `retry` the same bytes later,\nor `stop` and investigate."
         ),
     ],
 )
@@ -23,7 +23,7 @@ PathItem = TypeAliasType("PathItem", Annotated[int, Field(ge=0)])
 
 class Approval(BaseModel):
     """
-    A decision that was handed in.
+    A submitted decision.
     """
 
     model_config = ConfigDict(
@@ -43,7 +43,7 @@ StoppedItem = TypeAliasType("StoppedItem", Annotated[int, Field(ge=0)])
 
 class Drain(BaseModel):
     """
-    Whether a node is to be out of the choice of signers.
+    The new drain state of a node. A drained node is not selected for signing.
     """
 
     model_config = ConfigDict(
@@ -67,13 +67,13 @@ Culprit = TypeAliasType("Culprit", Annotated[int, Field(ge=0)])
 
 class Failure(BaseModel):
     """
-    Why something that was taken in did not succeed.
+    The failure of a request or operation that had been accepted.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
-    code: Annotated[str, Field(description="As in a problem.")]
+    code: Annotated[str, Field(description="The same codes as in a problem document.")]
     culprits: Annotated[list[Culprit], Field(description="Numbers of the nodes at fault.")]
     hint: str | None = None
     message: str
@@ -82,7 +82,7 @@ class Failure(BaseModel):
 
 class GroupNeed(BaseModel):
     """
-    How many of a group must approve, how many have, and who could.
+    The approvals required from a group, the number given, and the possible approvers.
     """
 
     model_config = ConfigDict(
@@ -108,20 +108,22 @@ Hex = TypeAliasType(
 
 class Intent(BaseModel):
     """
-    What is asked for: one transaction or message of one wallet.
+    One transaction or message to be signed by one wallet.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
-    chain: Annotated[str, Field(description="The wallet's, such as `ethereum:1`.", pattern="^[a-z0-9._:-]{1,64}$")]
+    chain: Annotated[
+        str, Field(description="The wallet's chain, such as `ethereum:1`.", pattern="^[a-z0-9._:-]{1,64}$")
+    ]
     cluster_id: Annotated[str, Field(pattern="^[a-z0-9._:-]{1,64}$")]
     created_ms: Annotated[int, Field(ge=0)]
     expires_ms: Annotated[int, Field(description="After `created_ms`, by 30 days at most.", ge=0)]
     idempotency_key: Annotated[
         str,
         Field(
-            description="The initiator's own name for the payment. It never stands for two requests.",
+            description="The initiator's own identifier for the payment. It never stands for two requests.",
             max_length=128,
             min_length=1,
             pattern="^[!-~]([ -~]*[!-~])?$",
@@ -130,11 +132,11 @@ class Intent(BaseModel):
     initiator: Annotated[
         str, Field(description="The machine or person of the policy that signs this.", pattern="^[a-z0-9._:-]{1,64}$")
     ]
-    key_id: Annotated[str, Field(description="The wallet's.", pattern="^[0-9a-fA-F]{64}$")]
+    key_id: Annotated[str, Field(description="The id of the wallet's key.", pattern="^[0-9a-fA-F]{64}$")]
     note: Annotated[
         str | None,
         Field(
-            description="Why, for people: one line of at most 256 bytes, in NFC, without invisible characters.",
+            description="A note for approvers: one line of at most 256 bytes, in NFC, without invisible characters.",
             max_length=256,
         ),
     ] = None
@@ -144,7 +146,7 @@ class Intent(BaseModel):
 
 class Needs(BaseModel):
     """
-    What a request waits for.
+    The conditions that a request is waiting for.
     """
 
     model_config = ConfigDict(
@@ -157,7 +159,7 @@ class Needs(BaseModel):
 
 class NodeReading(BaseModel):
     """
-    What one node has said.
+    One node's transaction summary.
     """
 
     model_config = ConfigDict(
@@ -167,13 +169,13 @@ class NodeReading(BaseModel):
     signature: Annotated[
         Hex | None, Field(description="Verify it under the node's identity in your own cluster file.")
     ] = None
-    text: Annotated[str | None, Field(description="What the node has signed.")] = None
+    text: Annotated[str | None, Field(description="The text that the node has signed.")] = None
     verdict: Annotated[str, Field(description="`agrees`, `behind`, `differs`, `set_aside` or `silent`.")]
 
 
 class OrderKey(BaseModel):
     """
-    How far an order has come with one key.
+    The progress of an operation on one key.
     """
 
     model_config = ConfigDict(
@@ -189,7 +191,7 @@ class OrderKey(BaseModel):
 
 class PolicyState(BaseModel):
     """
-    Which policy somebody follows.
+    The policy that a node or the coordinator follows.
     """
 
     model_config = ConfigDict(
@@ -198,13 +200,15 @@ class PolicyState(BaseModel):
     active: bool
     effective_ms: Annotated[int, Field(ge=0)]
     hash: Hex
-    pending_version: Annotated[int | None, Field(description="The version that waits for its time.", ge=0)] = None
+    pending_version: Annotated[
+        int | None, Field(description="The version that is accepted but not yet in force.", ge=0)
+    ] = None
     version: Annotated[int, Field(ge=0)]
 
 
 class Problem(BaseModel):
     """
-    Why a call was refused (RFC 9457).
+    The reason why a call was refused (RFC 9457).
     """
 
     model_config = ConfigDict(
@@ -212,16 +216,16 @@ class Problem(BaseModel):
     )
     action: Action
     code: Annotated[
-        str, Field(description="A stable word for programs, such as `malformed`, `not_authorised` or `conflict`.")
+        str, Field(description="A stable, machine-readable code, such as `malformed`, `not_authorised` or `conflict`.")
     ]
     culprits: Annotated[list[Culprit], Field(description="Numbers of the nodes at fault.")]
-    detail: Annotated[str, Field(description="What is wrong, for people.")]
+    detail: Annotated[str, Field(description="A human-readable description of the error.")]
     field: Annotated[
         str | None, Field(description="The member of the body (`intent.note`), parameter or header at fault.")
     ] = None
-    hint: Annotated[str | None, Field(description="What to do next, for people.")] = None
+    hint: Annotated[str | None, Field(description="A human-readable next step.")] = None
     reasons: list[str]
-    request: Annotated[Hex | None, Field(description="The request that has the idempotency key already.")] = None
+    request: Annotated[Hex | None, Field(description="The request that already has the idempotency key.")] = None
     status: Annotated[int, Field(description="The HTTP status.", ge=0)]
     title: Annotated[str, Field(description="The code in words.")]
     type: Annotated[str, Field(description="`urn:quorate:problem:` and the code.")]
@@ -229,7 +233,8 @@ class Problem(BaseModel):
 
 class Readings(BaseModel):
     """
-    The nodes' readings. Only their signed texts prove anything; the rest is the coordinator's comparison.
+    The nodes' transaction summaries. Only their signed texts prove anything; the rest is the
+    coordinator's comparison.
     """
 
     model_config = ConfigDict(
@@ -238,7 +243,7 @@ class Readings(BaseModel):
     allow_approval: Annotated[bool, Field(description="False where a node differs and is not outvoted.")]
     details: list[str]
     headlines: Annotated[
-        list[str], Field(description="In the names of the policy. The first sums up the whole request.")
+        list[str], Field(description="Summary lines that use the policy's names. The first covers the whole request.")
     ]
     nodes: list[NodeReading]
     policy_hash: Hex
@@ -254,7 +259,7 @@ class Reason(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
-    code: Annotated[str, Field(description="A stable word for programs.")]
+    code: Annotated[str, Field(description="A stable, machine-readable code.")]
     message: str
     remedy: str | None = None
     rule: Annotated[str | None, Field(description="The rule of the policy that it comes from.")] = None
@@ -269,7 +274,7 @@ class Recipient(BaseModel):
         extra="ignore",
     )
     address: str
-    assets: Annotated[list[str], Field(description="What may be sent there.")]
+    assets: Annotated[list[str], Field(description="The assets that may be sent there.")]
     chain: str
     label: str
     usable_after_ms: Annotated[int, Field(ge=0)]
@@ -281,7 +286,7 @@ class RecipientPage(BaseModel):
     )
     items: list[Recipient]
     next_cursor: Annotated[
-        str | None, Field(description="Left out on the last page. It holds as long as the policy does.")
+        str | None, Field(description="Left out on the last page. Valid until the policy changes.")
     ] = None
 
 
@@ -296,7 +301,7 @@ RequestState = TypeAliasType(
     Annotated[
         Literal["announced", "approved", "reserved", "signing", "released", "denied", "expired", "cancelled", "failed"],
         Field(
-            description="`announced` waits for people or time. `released` has its signature. It and those after it are final."
+            description="`announced` waits for approvals or a delay. `released` is signed. It and the states after it are final."
         ),
     ],
 )
@@ -304,7 +309,7 @@ RequestState = TypeAliasType(
 
 class SignedPolicy(BaseModel):
     """
-    A document and its governors' consents.
+    A policy document with the signatures that authorise it.
     """
 
     model_config = ConfigDict(
@@ -316,7 +321,7 @@ class SignedPolicy(BaseModel):
 
 class SignedStatement(BaseModel):
     """
-    What one person or machine has signed.
+    A statement signed by one person or machine.
     """
 
     model_config = ConfigDict(
@@ -327,7 +332,7 @@ class SignedStatement(BaseModel):
 
 class SignedStatements(BaseModel):
     """
-    What people have signed.
+    Statements signed by approvers.
     """
 
     model_config = ConfigDict(
@@ -380,7 +385,7 @@ class Suspensions(BaseModel):
 
 class Transfer(BaseModel):
     """
-    One movement of a transaction.
+    One transfer in a transaction.
     """
 
     model_config = ConfigDict(
@@ -389,7 +394,7 @@ class Transfer(BaseModel):
     amount: Annotated[
         str,
         Field(
-            description="Base units. A string, because no JSON number of JavaScript holds 18 decimals.",
+            description="Base units. A string, because JavaScript numbers cannot hold 18 decimals exactly.",
             pattern="^[0-9]+$",
         ),
     ]
@@ -408,7 +413,7 @@ class WalletKey(BaseModel):
     )
     chain_code: Annotated[Hex, Field(description="At the wallet's path.")]
     public_key: Annotated[Hex, Field(description="At the wallet's path: 32 bytes for Ed25519, 33 for secp256k1.")]
-    public_package: Annotated[Hex, Field(description="Everything public about the key, encoded.")]
+    public_package: Annotated[Hex, Field(description="The encoded public key package.")]
     root_chain_code: Hex
     root_public_key: Hex
     scheme: Annotated[str, Field(description="`ecdsa`, `bip340` or `ed25519`.")]
@@ -423,7 +428,7 @@ class Address(BaseModel):
         extra="ignore",
     )
     address: str
-    path: Annotated[list[PathItem], Field(description="From the key that the nodes hold shares of.")]
+    path: Annotated[list[PathItem], Field(description="The derivation path from the root key.")]
     public_key: Hex
 
 
@@ -439,15 +444,15 @@ class AddressPage(BaseModel):
 
 class AuditEvent(BaseModel):
     """
-    A row of the audit trail.
+    A row of the coordinator's event table.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
     at_ms: Annotated[int, Field(ge=0)]
-    detail: Annotated[str, Field(description="JSON, as the text that the hash is over.")]
-    hash: Annotated[Hex, Field(description="Over this row and the hash of the one before.")]
+    detail: Annotated[str, Field(description="JSON, as the exact text that the hash covers.")]
+    hash: Annotated[Hex, Field(description="The hash over this row and the previous row's hash.")]
     kind: str
     request_id: Hex | None = None
     seq: Annotated[
@@ -468,7 +473,7 @@ class AuditPage(BaseModel):
 
 class Freeze(BaseModel):
     """
-    One person's order to stop.
+    A freeze signed by one person.
     """
 
     model_config = ConfigDict(
@@ -481,23 +486,21 @@ class Freeze(BaseModel):
 
 class FreezeState(BaseModel):
     """
-    Whether signing is stopped.
+    The freeze state of the cluster.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
     frozen: bool
-    lifts_ms: Annotated[int | None, Field(description="When an unfreeze that has been signed takes effect.", ge=0)] = (
-        None
-    )
+    lifts_ms: Annotated[int | None, Field(description="The time at which a signed unfreeze takes effect.", ge=0)] = None
     since_ms: Annotated[int | None, Field(ge=0)] = None
     standing: Annotated[list[Freeze], Field(description="The freezes that an unfreeze has to name.")]
 
 
 class NodePolicy(BaseModel):
     """
-    What a node made of a policy.
+    A node's answer to a policy.
     """
 
     model_config = ConfigDict(
@@ -510,26 +513,29 @@ class NodePolicy(BaseModel):
 
 class NodeStatus(BaseModel):
     """
-    What is known of a connected node.
+    The status of a connected node.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
-    catching_up: Annotated[bool, Field(description="It came back from a backup and waits for its peers.")]
-    certificate_days: Annotated[int, Field(description="Until its certificate expires.")]
+    catching_up: Annotated[
+        bool, Field(description="Whether it was restored from a backup and is waiting for its peers.")
+    ]
+    certificate_days: Annotated[int, Field(description="Days until its certificate expires.")]
     clock_fault: str | None = None
     clock_offset_ms: int
-    free_bytes: Annotated[int, Field(description="On the disk of its store.", ge=0)]
+    free_bytes: Annotated[int, Field(description="Free space on the disk of its store.", ge=0)]
     frozen: bool
     policy: PolicyState | None = None
-    rtt_us: Annotated[int, Field(description="A round trip, in microseconds.", ge=0)]
+    rtt_us: Annotated[int, Field(description="The round-trip time, in microseconds.", ge=0)]
     software: str
 
 
 class Order(BaseModel):
     """
-    An order about keys. The sealed shares of an export are not here: `quorate key export` fetches them.
+    A key operation. The sealed shares of an export are not included; `quorate key export` fetches
+    them.
     """
 
     model_config = ConfigDict(
@@ -541,8 +547,8 @@ class Order(BaseModel):
     id: Hex
     keys: list[OrderKey]
     kind: Annotated[str, Field(description="Such as `reshare`, `refresh`, `retire`, `export` or `scheduled`.")]
-    lines: Annotated[list[str], Field(description="What is ordered, in words.")]
-    missing: Annotated[list[str], Field(description="Who has yet to sign.")]
+    lines: Annotated[list[str], Field(description="A human-readable description of the operation.")]
+    missing: Annotated[list[str], Field(description="The signatures that are still missing.")]
     state: Annotated[
         str, Field(description="`waiting` for signatures, `running`, `done`, `failed`, `cancelled` or `expired`.")
     ]
@@ -579,7 +585,7 @@ class PaymentVersion(BaseModel):
     transaction_hash: Annotated[
         str | None,
         Field(
-            description="In the notation of the chain. On Solana only for the initiator and operators, because it is the signature."
+            description="In the notation of the chain. On Solana only for the initiator and operators, because it is\nthe signature."
         ),
     ] = None
     transfers: list[Transfer]
@@ -594,16 +600,16 @@ class Policy(BaseModel):
         extra="ignore",
     )
     active: bool
-    change: Annotated[str | None, Field(description="Of one that is handed in: `tighten` or `loosen`.")] = None
+    change: Annotated[str | None, Field(description="For a submitted policy: `tighten` or `loosen`.")] = None
     document: Annotated[str, Field(description="The TOML text, exactly as it was signed.")]
     effective_ms: Annotated[int, Field(ge=0)]
     hash: Annotated[Hex, Field(description="The tagged hash of the document.")]
-    nodes: Annotated[
-        list[NodePolicy], Field(description="Of one that is installed: what each connected node has answered.")
-    ]
+    nodes: Annotated[list[NodePolicy], Field(description="For an installed policy: each connected node's answer.")]
     signatures: list[Hex]
     version: Annotated[int, Field(ge=0)]
-    waits: Annotated[list[str], Field(description="Of one that is handed in: why it is not in force at once.")]
+    waits: Annotated[
+        list[str], Field(description="For a submitted policy: the reasons why it is not in force at once.")
+    ]
 
 
 class Request(BaseModel):
@@ -615,35 +621,38 @@ class Request(BaseModel):
         extra="ignore",
     )
     approvals: list[Approval]
-    booked_until_ms: Annotated[int | None, Field(description="Until when it counts in some limit over time.", ge=0)] = (
-        None
-    )
+    booked_until_ms: Annotated[
+        int | None, Field(description="The time until which it counts against a limit.", ge=0)
+    ] = None
     created_ms: Annotated[int, Field(ge=0)]
     failure: Failure | None = None
     id: Annotated[Hex, Field(description="The digest of the intent.")]
     idempotency_key: str
-    lines: Annotated[list[str], Field(description="What the coordinator reads in the transaction.")]
+    lines: Annotated[list[str], Field(description="The coordinator's summary of the transaction.")]
     needs: Needs | None = None
-    policy_hash: Annotated[Hex, Field(description="Of the policy that judged it.")]
-    reasons: Annotated[list[Reason], Field(description="Why it was denied, or what it waits for.")]
+    policy_hash: Annotated[Hex, Field(description="The hash of the policy under which it was evaluated.")]
+    reasons: Annotated[list[Reason], Field(description="The reasons why it was denied or is waiting.")]
     replaces: Annotated[
         Hex | None, Field(description="The request that it replaces, or would have replaced had it been signed.")
     ] = None
-    revision: Annotated[str, Field(description="Changes with the state, the approvals, and what it waits for.")]
+    revision: Annotated[
+        str, Field(description="Changes whenever the state, the approvals or the outstanding conditions change.")
+    ]
     signatures: Annotated[
         list[Hex],
         Field(
-            description="One for each that the transaction takes, in its order. Only for the initiator and operators."
+            description="The signatures that the transaction needs, in its order. Only for the initiator and\noperators."
         ),
     ]
     signed_intent: Annotated[Hex, Field(description="The encoded intent and its signature, as submitted.")]
     signed_tx: Annotated[
-        Hex | None, Field(description="Ready for its chain. Only for the initiator and operators.")
+        Hex | None,
+        Field(description="The signed transaction, ready to broadcast. Only for the initiator and operators."),
     ] = None
     signers: Annotated[list[Signer], Field(description="Numbers of the nodes that signed.")]
     state: RequestState
     timings_us: Annotated[
-        dict[str, TimingsUsAdditionalProperty], Field(description="How long each part took, in microseconds.")
+        dict[str, TimingsUsAdditionalProperty], Field(description="The duration of each phase, in microseconds.")
     ]
     updated_ms: Annotated[int, Field(ge=0)]
     wallet: str
@@ -665,13 +674,14 @@ class Restricted(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
-    nodes: Annotated[list[NodePolicy], Field(description="What each connected node has answered.")]
+    nodes: Annotated[list[NodePolicy], Field(description="Each connected node's answer.")]
     record: Annotated[Hex, Field(description="The tagged hash of the document, which a policy names under `lift`.")]
 
 
 class Wallet(BaseModel):
     """
-    A wallet. Its key and address are the coordinator's word: compare them with your own records before anybody pays there.
+    A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
+    own records before anybody pays there.
     """
 
     model_config = ConfigDict(
@@ -682,9 +692,7 @@ class Wallet(BaseModel):
     id: str
     key: WalletKey | None = None
     key_id: Hex
-    path: Annotated[
-        list[PathItem], Field(description="From the key that the nodes hold shares of to the wallet's own.")
-    ]
+    path: Annotated[list[PathItem], Field(description="The derivation path from the root key to the wallet's key.")]
     ready: Annotated[bool, Field(description="Whether enough nodes are connected to sign.")]
 
 
@@ -704,16 +712,20 @@ class Cluster(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
-    clock_fault: Annotated[str | None, Field(description="What is wrong with the coordinator's clock.")] = None
+    clock_fault: Annotated[str | None, Field(description="A description of any fault of the coordinator's clock.")] = (
+        None
+    )
     clock_ms: Annotated[int, Field(ge=0)]
     cluster_id: str
-    convicted: Annotated[list[ConvictedItem], Field(description="Numbers of the nodes that evidence stands against.")]
+    convicted: Annotated[
+        list[ConvictedItem], Field(description="Numbers of the nodes against which there is evidence.")
+    ]
     freeze: FreezeState
     policy: PolicyState | None = None
     software: str
     stopped: Annotated[
         list[list[StoppedItem]],
-        Field(description="Sets of nodes whose signatures did not verify; they are not asked together."),
+        Field(description="Signer sets whose signatures did not verify; they are no longer used."),
     ]
     suspended: list[Suspension]
     threshold: Annotated[int, Field(ge=0)]
@@ -727,9 +739,11 @@ class Node(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
-    behind: Annotated[list[str], Field(description="What it does not know yet, and last the next step.")]
+    behind: Annotated[
+        list[str], Field(description="The updates or features that it lacks. The last item is the next step.")
+    ]
     connected: bool
-    drained: Annotated[bool, Field(description="An operator has taken it out of the choice of signers.")]
+    drained: Annotated[bool, Field(description="Whether an operator has excluded it from signing.")]
     index: Annotated[int, Field(ge=0)]
     node_id: Hex
     status: NodeStatus | None = None
@@ -745,7 +759,8 @@ class NodePage(BaseModel):
 
 class Payment(BaseModel):
     """
-    A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more.
+    A payment with its versions. The other members describe its primary version: the oldest signed
+    one, unless a later one pays more.
     """
 
     model_config = ConfigDict(
@@ -754,7 +769,7 @@ class Payment(BaseModel):
     approvers: Annotated[
         list[str] | None,
         Field(
-            description="People who approved the payment, including approvals of signed versions with the same transfers."
+            description="People who approved the payment, including approvals of signed versions with the same\ntransfers."
         ),
     ] = None
     chain: str | None = None
