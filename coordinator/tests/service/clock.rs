@@ -18,8 +18,7 @@ const HOUR: u64 = 3_600_000;
 #[test]
 fn a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected() {
     const ROLE: &str = "QUORATE_TEST_CLOCK_CHILD";
-    const NAME: &str =
-        "clock::a_clock_behind_the_time_that_has_come_stops_the_coordinator_until_it_is_right";
+    const NAME: &str = "clock::a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected";
     if std::env::var(ROLE).is_ok() {
         let runtime = tokio::runtime::Runtime::new().expect("runtime");
         runtime.block_on(stopped_and_going_on());

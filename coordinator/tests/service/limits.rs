@@ -110,7 +110,7 @@ async fn with_one_node_away_two_thirds_pass_and_the_refusal_says_so() {
     assert_eq!(
         reason.message,
         format!(
-            "1d limit of wallet hot for native has 20000000 left; node 3 is away, so at most 13333333 would pass now; this asks {}",
+            "1d limit of wallet hot for native has 20000000 left; node 3 is offline, so at most 13333333 would pass now; this asks {}",
             most + FEE
         )
     );

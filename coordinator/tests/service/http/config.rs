@@ -62,5 +62,5 @@ fn a_certificate_with_the_wrong_key_host_or_validity_is_refused_before_startup()
     assert!(check_certificate(&files, "localhost", now()).is_err());
     cluster.files(Role::Client);
     let error = Config::load(&cluster.folder().join("coordinator.toml")).expect_err("no pair");
-    assert!(error.to_string().contains("http: own key does not belong"), "{error}");
+    assert!(error.to_string().contains("http: own key does not match"), "{error}");
 }
