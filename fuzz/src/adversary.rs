@@ -260,7 +260,7 @@ impl Participants<'_> {
     }
 
     fn accuses_the_liar(&self, abort: &Abort) {
-        // Only the two ends of a pair see its messages, so a failed setup need not have a culprit.
+        // Only the two nodes of a pair see its messages, so a failed setup need not have a culprit.
         let of_a_pair = matches!(
             abort.fault,
             Fault::PairSetupFailed { .. }

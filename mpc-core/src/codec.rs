@@ -2,7 +2,7 @@
 //!
 //! Integers are big-endian and of fixed width. A length that follows from the session's parameters
 //! is never taken from the sender; any other length has a maximum. Every decoder ends with
-//! [`Reader::finish`], which rejects trailing bytes. (Specification, 2.)
+//! [`Reader::finish`], which rejects trailing bytes. See the specification, section 2.
 
 use core::fmt;
 use core::ops::Range;
@@ -63,7 +63,7 @@ impl DecodeError {
     }
 }
 
-/// Reads fixed fields from the front of a byte string. Total: it never panics, whatever the input.
+/// Reads fixed fields from the front of a byte string. Never panics.
 #[derive(Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],

@@ -150,7 +150,7 @@ impl Committee {
         frost::aggregate(&package, &responses)
     }
 
-    /// Runs the rounds of an ECDSA signature that need no message.
+    /// Runs the ECDSA rounds that do not depend on the message to be signed.
     ///
     /// # Errors
     /// [`Misuse`] unless the key is for ECDSA and there are exactly as many signers as its

@@ -47,7 +47,7 @@ impl Reply {
     }
 }
 
-/// Converts the outcome of a subcommand that `quorate-node` shares to the released types.
+/// Converts the outcome of a subcommand that `quorate-node` shares to this crate's public types.
 pub(crate) fn from_shared(outcome: Outcome) -> Result<Reply, Fail> {
     outcome.map(|shared| Reply { shared }).map_err(Fail::from_shared)
 }

@@ -86,7 +86,7 @@ pub struct Client {
     cluster: Arc<ClusterFile>,
     timeout: Duration,
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
-    /// Present in an offline client.
+    /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
 }
 

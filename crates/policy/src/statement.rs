@@ -159,7 +159,7 @@ pub enum StatementError {
     TooLong {
         /// Its size.
         len: usize,
-        /// The bound.
+        /// The maximum size, in bytes.
         max: usize,
     },
     /// Lines follow the last key of the kind.
@@ -213,7 +213,7 @@ pub enum TimingError {
 /// The fields common to all statements: cluster, signer and validity period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Common {
-    /// The cluster it is for.
+    /// The cluster's id.
     pub cluster: String,
     /// The signing person or machine.
     pub person: String,
@@ -282,7 +282,7 @@ pub enum Statement {
     Freeze(Freeze),
     /// The blockhash that a message left unset.
     LateBlockhash(LateBlockhash),
-    /// Freezes that are lifted.
+    /// Resume signing by lifting the named freezes.
     Lift(Lift),
     /// Consent to a policy document.
     Policy(PolicyConsent),

@@ -67,7 +67,7 @@ impl From<SealError> for OpenError {
     }
 }
 
-/// The contents of a node's store, ready to be wired into components.
+/// The node's components, as restored from its store and audit log.
 pub(crate) struct Loaded {
     pub(crate) local: Arc<NodeIdentity>,
     pub(crate) tunnel: TunnelIdentity,

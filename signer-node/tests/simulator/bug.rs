@@ -105,7 +105,7 @@ impl Bug {
                 schedule.operations = vec![Operation::Sign(RequestKind::Approved); 4];
             }
             Self::JoinsAgain => {
-                schedule.operations = vec![Operation::Refresh, Operation::Restore, pay]
+                schedule.operations = vec![Operation::Refresh, Operation::Restore, pay];
             }
             _ => {}
         }

@@ -69,13 +69,13 @@ struct Entry {
     /// `None` for a scheduled refresh.
     matter: Option<Matter>,
     stop: CancellationToken,
-    /// Whether a task of this coordinator runs it.
+    /// Whether this coordinator is running the operation.
     here: bool,
     /// Coalesces the status writes of its keys, which run concurrently.
     writes: Arc<SharedWrites>,
 }
 
-/// The receiving end of a running attempt.
+/// The channel that receives nodes' progress reports for a running attempt.
 #[derive(Debug)]
 struct Listener {
     place: (Epoch, Attempt),
@@ -162,7 +162,7 @@ impl Operations {
                 continue;
             };
             let status = new.status.borrow().clone();
-            // The in-memory status of an operation that runs here is newer than the stored one.
+            // Keep the newer status: for an operation that runs here, that is the one in memory.
             known.status.send_if_modified(|shown| {
                 let is_newer = status.updated_ms > shown.updated_ms;
                 if is_newer {
@@ -258,7 +258,7 @@ impl Operations {
         keys.collect()
     }
 
-    /// Returns the lowest attempt of the epoch that no operation has started.
+    /// Returns the attempt number after the highest one started in this epoch.
     pub(super) fn next_attempt(&self, key: &KeyIdBytes, epoch: u32) -> u32 {
         let mut next = 1;
         for entry in self.table().values() {
@@ -671,7 +671,7 @@ impl KeyLifecycle {
         Ok(entry.status.subscribe())
     }
 
-    /// Lists operations, newest first.
+    /// Lists operations, newest first; includes finished ones only if `ended` is set.
     pub(crate) fn list_operations(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
         let limit = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
         let mut all: Vec<v1::OrderStatus> = self

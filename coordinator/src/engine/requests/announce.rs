@@ -43,10 +43,10 @@ impl Requests {
         let call = link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT);
         match call.await {
             Ok(node_frame::Body::Receipt(receipt)) => {
-                self.store_acknowledgement(link, id, receipt).await
+                self.store_acknowledgement(link, id, receipt).await;
             }
             Ok(_) => {
-                tracing::warn!(node = link.index(), "unexpected response type to an announcement")
+                tracing::warn!(node = link.index(), "unexpected response type to an announcement");
             }
             Err(CallError::Gone) => {}
             Err(error) => {

@@ -184,7 +184,7 @@ impl Requests {
             }
             match self.divide(&record, &intake, &avoid).await {
                 Ok(signing_plan) => {
-                    (job.approved, job.plan) = (signing_plan.approved, signing_plan.plan)
+                    (job.approved, job.plan) = (signing_plan.approved, signing_plan.plan);
                 }
                 Err(outcome) => return outcome,
             }

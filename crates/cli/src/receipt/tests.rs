@@ -122,7 +122,11 @@ fn genuine_parts_of_other_receipts_are_rejected() {
     refused("/key", vector("solana")["key"].clone(), "names a different key");
     refused("/statements", json!([votes[0]]), "missing from the receipt");
     refused("/statements", json!([votes[0], votes[1], votes[0]]), "twice");
-    refused("/statements", vector("ethereum-replacement")["statements"].clone(), "a different request");
+    refused(
+        "/statements",
+        vector("ethereum-replacement")["statements"].clone(),
+        "a different request",
+    );
     refused("/signatures", other["signatures"].clone(), "does not verify");
     refused("/signatures", json!([]), "signatures");
     refused("/lines", other["lines"].clone(), "do not match the intent");

@@ -127,7 +127,7 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
             bundle.add_checkpoints(&client).await?;
         }
         Err(fail) => {
-            bundle.miss("status, policies, requests, receipts and cosigned checkpoints", fail)
+            bundle.miss("status, policies, requests, receipts and cosigned checkpoints", fail);
         }
     }
     let (path, about, hash) = bundle.finish(key.as_ref())?;

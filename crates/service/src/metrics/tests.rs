@@ -169,7 +169,7 @@ async fn a_scrape_that_hangs_holds_one_thread_however_many_ask() {
     assert!(ask(address, GET).await.contains("quorate_build_info"));
 }
 
-/// The shapes are those of `examples/metrics.json` in the protocol's repository.
+/// The expected JSON follows `examples/metrics.json` in the opentelemetry-proto repository.
 #[test]
 fn a_push_has_the_shapes_of_the_specification() {
     let mut scrape = Scrape::default();

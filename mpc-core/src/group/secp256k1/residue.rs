@@ -69,7 +69,7 @@ impl Residue {
         bytes
     }
 
-    /// The scalar.
+    /// Converts to a reduced scalar.
     #[must_use]
     pub fn scalar(&self) -> Scalar<Secp256k1> {
         Scalar::from_be_reduced(&self.encode())
@@ -153,7 +153,7 @@ impl LazySum {
         add_words(&mut self.words, &product);
     }
 
-    /// The sum of at most eight terms, reduced.
+    /// Reduces the sum, which must have at most eight terms.
     #[inline(always)]
     #[must_use]
     pub fn reduce_few(&self) -> Residue {

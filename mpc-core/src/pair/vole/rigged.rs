@@ -186,7 +186,7 @@ fn a22_no_two_pads_of_a_multiplication_are_equal() {
         }
     }
     assert_eq!(seen.len(), 4608);
-    // One row in all places, in this multiplication and another: all pads differ.
+    // Identical rows still give distinct pads, at every position and in another context.
     for context in [context, Context([9; 32])] {
         for pad in Rows::pads(&context, &[7; ROWS]).0.as_flattened() {
             assert!(seen.insert(pad.encode()));

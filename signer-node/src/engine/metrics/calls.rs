@@ -65,7 +65,7 @@ impl TimedCall {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum CallResult {
     Given,
-    /// On the wire it is `NotYet`, which is otherwise harmless.
+    /// Refused for missing approvals. Counted apart from other `NotYet` refusals, which are normal.
     Unapproved,
     Refused(FailureCode),
 }

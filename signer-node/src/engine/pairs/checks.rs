@@ -14,7 +14,7 @@ use crate::engine::identity::NodeIdentity;
 use crate::seal::{Kind, Label, Vault};
 use crate::store::{Change, Contents, StoreError};
 
-/// Both messages of a peer's round 1, as they arrived.
+/// A stored consistency check: a peer's two round 1 messages, as received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PendingCheck {
     pub(crate) session: [u8; 32],

@@ -214,7 +214,7 @@ impl Node {
                 records.retain(|record| self.book.with(record.clone(), now.into()).is_ok());
             }
             Some(Rule::OneAttestationStops) => {
-                records.retain(|it| times(&it.id()).len() >= threshold)
+                records.retain(|it| times(&it.id()).len() >= threshold);
             }
             _ => {}
         }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl KeyLifecycle {
-    /// Describes every key and generation, with the nodes that report it as active.
+    /// Describes every key and key generation, with the nodes that report it as active.
     pub(crate) fn key_infos(&self) -> Vec<v1::KeyInfo> {
         let mut rows: Vec<KeyRow> = self.ceremonies.rows().values().cloned().collect();
         rows.sort_by(|left, right| {
@@ -69,7 +69,7 @@ impl KeyLifecycle {
         info.holders = self.holders_of(key);
         let states = info.holders.iter().filter_map(|one| one.state.as_ref());
         let said: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
-        // The worst state reported by any node is shown, since it leads to nothing but an alert.
+        // Show the worst state that any node reports: a false report can only cause an alert.
         if self.operations.exported_keys().contains(&name) || said.contains("exported") {
             "exported".clone_into(&mut info.state);
         } else if said.contains("conflict") {
@@ -110,7 +110,7 @@ impl KeyLifecycle {
         self.links.roster().by_index().filter_map(holder).collect()
     }
 
-    /// Returns the connected members that report a share of the active sharing.
+    /// Returns the connected nodes that report a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
         let (name, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
         let has = |state: &v1::KeyState| {

@@ -7,7 +7,7 @@ use crate::store::{
     steps::pages::bound,
 };
 
-/// A half-open range of positions.
+/// A half-open range of list positions, ordered by creation time and row number.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub(super) from: Place,
@@ -24,7 +24,7 @@ impl Span {
     }
 }
 
-/// A piece of a statement with its values.
+/// An SQL fragment with its bound parameters.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Sql {
     text: String,
@@ -46,7 +46,7 @@ impl Sql {
         self.then(&other.text, other.values.iter().cloned())
     }
 
-    /// Joins two tests with `AND`.
+    /// Joins two predicates with `AND`.
     pub(super) fn and(self, other: &Self) -> Self {
         self.then(" AND ", []).with(other)
     }
@@ -57,11 +57,11 @@ impl Sql {
     }
 }
 
-/// Rows of a table, each of which stands for a payment.
+/// The rows of a table that match a predicate. Each row refers to a payment.
 #[derive(Clone, PartialEq)]
 pub(super) struct Rows {
     pub(super) table: &'static str,
-    /// Absent for the primary key.
+    /// The index to use; `None` for the primary key.
     pub(super) index: Option<&'static str>,
     pub(super) test: Sql,
 }

@@ -87,7 +87,7 @@ pub(in crate::verbs) async fn run(
             None => show_version(context, args, flags).await?,
         };
     context.output.must_see(&format!("hash       {hash}"));
-    // Last, so that a long document does not scroll them away.
+    // Print warnings last, so that a long document does not scroll them away.
     for warning in &warnings {
         context.output.must_see(&format!("warning    {warning}"));
     }

@@ -141,7 +141,7 @@ impl ContractCalls for Evm {
         matches!(contract, Address::Ethereum(at) if decoder::is_understood(*at, selector.0))
     }
 
-    /// Without the decoder any function could be a known one, so no rule may call it unknown.
+    /// Without the decoder, treats every call as decoded, so no `contract_call` rule can name it.
     #[cfg(not(feature = "ethereum"))]
     fn is_decoded(&self, _: &Address, _: Selector) -> bool {
         true

@@ -11,7 +11,7 @@ use crate::transaction::Transfer;
 pub(in crate::evaluate) enum Recipient<'r> {
     /// The destination itself.
     Destination(Address),
-    /// An address in the message of typed data, which its contract may pay.
+    /// An address field of an EIP-712 message; the verifying contract may pay it.
     Field { path: &'r str, address: Address },
     /// The owner of the destination, if that is an associated token account of this mint. The owner
     /// cannot be computed from the account: the accounts of the candidates are derived instead.
@@ -33,7 +33,7 @@ pub(in crate::evaluate) fn recipients<'r>(
         let owner = |mint| Recipient::Owner { mint };
         match token_address(transfer.asset) {
             Some(mint) => all.push(owner(mint)),
-            // Coins in an account of the wrapped coin belong to its owner.
+            // SOL sent to a wrapped SOL token account belongs to that account's owner.
             None => all.extend(hook.native_mints().iter().copied().map(owner)),
         }
     }
@@ -47,7 +47,7 @@ fn fields<'r>(request: &'r Request<'_>) -> impl Iterator<Item = Recipient<'r>> {
     let typed = request.remarks.typed.iter();
     let fields = typed.flat_map(|typed| &typed.fields);
     fields.filter(|field| field.is_bytes).filter_map(|field| {
-        // Twenty plain bytes may be read as an address too.
+        // A contract may also interpret a 20-byte `bytes` value as an address.
         let (Ok(address) | Err(Misspelt::Case(address))) = Address::read(&field.text) else {
             return None;
         };

@@ -104,7 +104,7 @@ fn batch(data: &[u8]) -> Option<Vec<Call<'_>>> {
     (rest.len() == padding && rest.iter().all(|byte| *byte == 0)).then_some(())?;
     let mut calls = Vec::new();
     while !packed.is_empty() {
-        // Version 1.5.0 reads the zero address as the Safe itself and earlier versions do not, so
+        // The zero address means the Safe itself in version 1.5.0 but not in earlier ones, so
         // it is refused.
         let operation = take(&mut packed, 1)?;
         let to = <[u8; 20]>::try_from(take(&mut packed, 20)?).ok()?;
