@@ -22,7 +22,8 @@ def shrink(doc):
     """Leaves out prose, the paths of this machine, and what foreign crates implement for every type."""
     index = {key: item for key, item in doc["index"].items() if not is_blanket(item)}
     for item in index.values():
-        item.update(docs=None, links={})
+        # Traces of `cfg` attributes contain source paths.
+        item.update(docs=None, links={}, attrs=[attr for attr in item["attrs"] if "span: /" not in str(attr)])
         if item["span"] and Path(item["span"]["filename"]).is_absolute():
             item["span"] = None
         for kind, field in ("struct", "impls"), ("enum", "impls"), ("trait", "implementations"):

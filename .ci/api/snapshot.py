@@ -111,7 +111,9 @@ class Crate:
             if use := item["inner"].get("use"):
                 name, item = use["name"], self.index.get(use["id"])
                 if item is None or item["crate_id"] != 0:
-                    self.foreign[(*path, name)] = [f"use {name} = {use['source']}"]
+                    # Releases import the workspace's crates under shorter names.
+                    source = use["source"].replace("quorate_core::", "mpc_core::").removeprefix("quorate_")
+                    self.foreign[(*path, name)] = [f"use {name} = {source}"]
                     continue
                 if use["is_glob"]:
                     self.walk(item, path)
