@@ -244,7 +244,14 @@ impl Participants<'_> {
             match run.results.get(&member).expect("every session has ended") {
                 Ok(output) => outputs.push((member, output)),
                 Err(Error::Aborted(abort)) => {
-                    assert!(damage.lied, "{abort:?} without misbehaviour");
+                    // A pair setup that is incomplete at the deadline is named, without blame.
+                    let is_overdue_setup = damage.lost
+                        && abort.culprits.is_empty()
+                        && matches!(
+                            abort.fault,
+                            Fault::PairSetupFailed { .. } | Fault::PairFailureReported { .. }
+                        );
+                    assert!(damage.lied || is_overdue_setup, "{abort:?} without misbehaviour");
                     self.accuses_the_liar(abort);
                 }
                 Err(Error::TimedOut { missing }) => {
