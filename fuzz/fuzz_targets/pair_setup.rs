@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_core::id::Purpose;
-use quorate_core::testing::{Committee, Simulator};
+use quorate_core::testing::{Committee, Simulator, TIMEOUT_MS};
 use quorate_fuzz::adversary::{InjectedFaults, Participants};
 use quorate_fuzz::script::Script;
 
@@ -27,6 +27,10 @@ fuzz_target!(|bytes: &[u8]| {
         cast.step(&mut run, &mut script, decision, &mut damage);
     }
     run.run();
+    // Loss alone ends a session only at its deadline. An earlier abort is a failed check.
+    if !damage.lied && run.now_ms < TIMEOUT_MS {
+        assert!(run.results.values().all(Result::is_ok), "a check failed without misbehaviour");
+    }
     run.expire();
     run.run();
     for (_, output) in cast.check_outcome(&run, damage) {
