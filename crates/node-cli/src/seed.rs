@@ -24,7 +24,8 @@ pub fn generate_key() -> Result<SigningKey, Fail> {
 /// The file exists or cannot be written.
 pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
     let seed = Zeroizing::new(key.to_bytes());
-    let mut text = Zeroizing::new(hex::encode(&seed[..]));
-    text.push('\n');
-    write_secret(path, text.as_bytes())
+    let digits = Zeroizing::new(hex::encode(&seed[..]));
+    // Appending in place could reallocate and leave an unwiped copy.
+    let line = Zeroizing::new([digits.as_bytes(), b"\n"].concat());
+    write_secret(path, &line)
 }
