@@ -1,6 +1,6 @@
 //! Trusted time for a service.
 //!
-//! Whoever controls the host can set the wall clock, but not the boot clock. A [`Clock`] checks
+//! The host's administrator can set the wall clock, but not the boot clock. A [`Clock`] checks
 //! both against the last stored checkpoint ([`Mark`]) and derives three times:
 //!
 //! | time | behaviour | used for |
