@@ -27,6 +27,8 @@ pub mod init;
 pub mod link;
 mod release;
 pub mod seal;
+#[cfg(test)]
+mod simulator;
 pub mod store;
 
 use core::future::Future;

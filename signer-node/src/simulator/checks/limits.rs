@@ -1,0 +1,134 @@
+//! Limit invariants: compares the reservations on the nodes' disks with what was signed.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::amount::Amount;
+use quorate_policy::ledger::window_start;
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
+
+use super::{Checks, Violation};
+use crate::simulator::disk::DiskImage;
+use crate::simulator::node::booked;
+use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, meter};
+use crate::simulator::wire::short;
+
+/// Denominator of the minimum fraction of a payment that honest nodes reserve. Every threshold
+/// divides it.
+const PARTS: u64 = 6;
+
+/// Observed reservations and signatures.
+#[derive(Default)]
+pub(super) struct Limits {
+    /// Reservations behind a released share or proof, by honest node and request: time and amount.
+    booked: BTreeMap<usize, BTreeMap<[u8; 32], (u64, Part)>>,
+    /// Requests that may have a signature: time, amount, and the minimum fraction that honest nodes
+    /// have reserved.
+    signable: BTreeMap<[u8; 32], (u64, u64, u64)>,
+    /// The time of each node's last disk replacement.
+    lost: BTreeMap<usize, u64>,
+}
+
+impl Limits {
+    pub(super) fn on_lost(&mut self, node: usize, now_ms: u64) {
+        self.lost.insert(node, now_ms);
+    }
+}
+
+/// Returns whether a time falls in every window that ends now. A request's reservations are all
+/// made within its lifetime, so sums use a window shortened by that lifetime.
+fn is_recent(at_ms: u64, now_ms: u64) -> bool {
+    at_ms > window_start(now_ms, Period::from_ms(WINDOW - LIFETIME))
+}
+
+impl Checks {
+    /// Checks a reservation proof against the sender's disk.
+    pub(super) fn on_voucher(
+        &mut self,
+        from: usize,
+        digest: &[u8; 32],
+        voucher: &[u8],
+        (disk, now_ms): (&DiskImage, u64),
+    ) -> Result<(), Violation> {
+        self.counters.vouchers += 1;
+        let voucher = Voucher::decode(voucher).expect("an honest node's proof decodes");
+        if voucher.part(&meter().digest()) > booked(disk, digest, &meter()) {
+            return Err(format!("node {from} proved a larger reservation than its disk holds"));
+        }
+        self.on_booked(from, digest, disk, now_ms)
+    }
+
+    /// Checks the reservation behind a released share or proof. The node's total must stay within
+    /// its quota share, and it may reserve nothing for one window after losing its disk.
+    pub(super) fn on_booked(
+        &mut self,
+        from: usize,
+        digest: &[u8; 32],
+        disk: &DiskImage,
+        now_ms: u64,
+    ) -> Result<(), Violation> {
+        self.counters.checks += 1;
+        let part = booked(disk, digest, &meter());
+        let lost = self.limits.lost.get(&from);
+        if !part.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
+            return Err(format!(
+                "node {from} reserved for {} while its quota counts as exhausted",
+                short(digest)
+            ));
+        }
+        let all = self.limits.booked.entry(from).or_default();
+        all.insert(*digest, (now_ms, part));
+        let recent = all.values().filter(|(at_ms, _)| is_recent(*at_ms, now_ms));
+        let sum = recent.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
+        let nodes = self.cluster.nodes.len() as u16;
+        if sum.times(nodes) > Part::of(Amount::from_u64(LIMIT), 1) {
+            return Err(format!(
+                "node {from} reserved {sum} within the window, more than its quota share"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks a request whose honest signers have all released their shares: its amount is
+    /// reserved, and the total signed is within the limit.
+    pub(super) fn on_signable(
+        &mut self,
+        digest: &[u8; 32],
+        (amount, threshold): (u64, u64),
+        now_ms: u64,
+    ) -> Result<(), Violation> {
+        let least = self.least(threshold);
+        let booked = self.limits.booked.values();
+        let parts = booked.filter_map(|all| all.get(digest));
+        let sum = parts.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
+        if sum.times(PARTS as u16) < Part::of(Amount::from_u64(amount), 1).times(least as u16) {
+            return Err(format!(
+                "{sum} is reserved of {amount} for {}, which may be signed",
+                short(digest)
+            ));
+        }
+        let signable = &mut self.limits.signable;
+        signable.entry(*digest).or_insert((now_ms, amount, least));
+        let recent = signable.values().filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
+        let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
+        let nodes = self.cluster.nodes.len() as u64;
+        if sum * nodes > PARTS * LIMIT * (nodes - self.malicious.len() as u64) {
+            return Err(format!(
+                "{sum} sixths were signed within the window, with a limit of {LIMIT}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the minimum fraction of a payment that honest nodes have reserved, out of [`PARTS`].
+    /// A signer that relies on proofs credits each malicious node with `1 / h` of it, where `h` is
+    /// the higher threshold. Without proofs, each honest signer has reserved its own part.
+    fn least(&self, threshold: u64) -> u64 {
+        let liars = self.malicious.len() as u64;
+        let highest = threshold.max(self.threshold);
+        let shown = PARTS / highest * (highest - liars);
+        let own = PARTS / threshold * (threshold - liars.min(threshold - 1));
+        shown.min(own)
+    }
+}
