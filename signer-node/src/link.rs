@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
+use quorate_policy::internal::OptionalFamilies;
 use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
@@ -444,7 +445,7 @@ fn hello(engine: &Engine) -> node_frame::Body {
         node_id: engine.node().as_bytes().to_vec().into(),
         index: engine.index().get().into(),
         boot_id: engine.boot().to_vec().into(),
-        software: SOFTWARE.to_owned(),
+        software: OptionalFamilies::of_build().append_to(SOFTWARE),
         lowest_version: Versions::OURS.lowest(),
         highest_version: Versions::OURS.highest(),
     })

@@ -19,6 +19,7 @@ use crate::{
     store::Store,
 };
 
+mod chain_support;
 mod freeze;
 mod passkeys;
 mod policies;

@@ -25,7 +25,7 @@ pub(super) struct Authenticated {
 }
 
 /// Maximum length of the software name that is kept, in bytes.
-const SOFTWARE_BYTES: usize = 64;
+const SOFTWARE_BYTES: usize = 256;
 
 fn refuse(code: FailureCode, message: &str, hint: &str) -> Status {
     Failure::new(code, message).hint(hint).into()

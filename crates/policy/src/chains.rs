@@ -9,6 +9,7 @@ pub mod evm;
 pub(crate) mod extension;
 pub(crate) mod family;
 pub(crate) mod hooks;
+pub(crate) mod optional;
 pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]
 mod secp256k1;

@@ -5,6 +5,7 @@
 pub use crate::chains::extension::{ExtensionAddress, ExtensionChain, ExtensionId};
 pub use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 pub use crate::chains::hooks::{Bound, ContractCalls, LateBinding, MessageFormat, TokenAccounts};
+pub use crate::chains::optional::OptionalFamilies;
 pub use crate::chains::types::Coin;
 pub use crate::chains::{
     families, family_of_address, implementation, token_accounts, token_address,

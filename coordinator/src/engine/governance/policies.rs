@@ -17,6 +17,7 @@ use quorate_policy::{
         Change, FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument,
         check_keepers, classify,
     },
+    internal::OptionalFamilies,
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
@@ -498,6 +499,9 @@ impl Governance {
             let what = "a policy with `passkeys` in a [[group]]";
             self.check_links(versions::PASSKEY_OPTION, what)?;
         }
+        let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
+        let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);
+        self.check_chain_support(&OptionalFamilies::of_policy(after), before, &quota_holders)?;
         let is_first_gate = after.gate().is_some() && before.and_then(Document::gate).is_none();
         if is_first_gate && self.config.gate.is_none() {
             let message =

@@ -6,7 +6,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     document::restriction::{self, Restriction},
-    governance::SignedDocument,
+    governance::{Installed, SignedDocument},
+    internal::OptionalFamilies,
     records::{Moment, RecordId, RestrictionError, Room},
 };
 use quorate_proto::{
@@ -92,6 +93,13 @@ impl Governance {
         }
         if !self.uses_restrictions(now_ms) {
             self.check_links(versions::DEFENCE, "restrictions")?;
+        }
+        let now = Moment::of_wall(now_ms);
+        if let Some(added) = after.restrictions(&now).find(|it| it.restriction.record == *id) {
+            // A restriction is urgent, so it does not wait for offline nodes.
+            let needed = OptionalFamilies::of_restriction(&added.restriction);
+            let in_force = after.in_force(&now).map(Installed::document);
+            self.check_chain_support(&needed, in_force, &BTreeSet::new())?;
         }
         self.record_sign_counts(&signed.signatures).await?;
         self.store_records(after, &[*id]).await?;

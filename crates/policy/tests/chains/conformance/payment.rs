@@ -5,10 +5,12 @@ use quorate_policy::amount::Amount;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
+use quorate_policy::document::restriction::Restriction;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::governance::{Installed, SignedDocument, install};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::{OptionalFamilies, implementation};
 use quorate_policy::ledger::Ledger;
 use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
 use quorate_policy::transaction_hash::transaction_hash;
@@ -178,4 +180,31 @@ fn a_policy_that_names_an_absent_family_is_refused_with_its_feature() {
     let text = policy(&samples()[0], "testchain:local", "any", Amount::MAX);
     let error = quorate_policy::document::Document::parse(text.as_bytes()).unwrap_err().to_string();
     assert!(error.contains("the cargo feature `quorate-policy/testchain`"), "{error}");
+}
+
+#[test]
+fn documents_need_only_optional_families_and_the_build_reports_them() {
+    let reported = OptionalFamilies::of_build().append_to("quorate/0.1.0+frames.6");
+    for sample in samples() {
+        let prefix = implementation(sample.chain.family()).info().prefix;
+        let is_optional = !["bitcoin", "ethereum", "solana"].contains(&prefix);
+        assert_eq!(OptionalFamilies::of_software(&reported).contains(prefix), is_optional);
+
+        let text = policy(&sample, &sample.chain.to_string(), "allowlist", Amount::MAX);
+        let needed = OptionalFamilies::of_policy(installed(text).document());
+        assert_eq!(needed.contains(prefix), is_optional);
+
+        let deny = format!(
+            r#"restriction = 1
+policy_id = "treasury"
+cluster_id = "c-01"
+issued = "2026-12-01T00:00:00Z"
+deny = {{ to = ["{}"] }}
+"#,
+            sample.to
+        );
+        let needed =
+            OptionalFamilies::of_restriction(&Restriction::parse(deny.as_bytes()).unwrap());
+        assert_eq!(needed.contains(prefix), is_optional);
+    }
 }

@@ -1,0 +1,82 @@
+//! Optional chain families: those that a build has, and those that a document needs.
+//!
+//! A node reports its optional families as build metadata in the software name of its greeting, for
+//! example `quorate/0.1.0+frames.6.chain-acme`. The greeting is a released, exhaustive struct and
+//! cannot gain a field.
+
+use std::collections::BTreeSet;
+
+use super::types::{Address, Family};
+use super::{OPTIONAL_FAMILIES, families, implementation};
+use crate::document::restriction::{Measure, Restriction};
+use crate::document::{Destinations, Document, Rule};
+
+const MARKER: &str = "chain-";
+
+/// A set of optional families, by chain prefix.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OptionalFamilies(BTreeSet<String>);
+
+impl OptionalFamilies {
+    /// Returns the optional families of this build.
+    #[must_use]
+    pub fn of_build() -> Self {
+        Self::among(families().map(|family| family.info().family))
+    }
+
+    /// Returns the optional families that a software name reports.
+    #[must_use]
+    pub fn of_software(software: &str) -> Self {
+        let reported = software.split('.').filter_map(|part| part.strip_prefix(MARKER));
+        Self(reported.map(str::to_owned).collect())
+    }
+
+    /// Returns the optional families that a build needs in order to read a policy.
+    #[must_use]
+    pub fn of_policy(document: &Document) -> Self {
+        let wallets = document.wallets().values().map(|wallet| wallet.chain);
+        let addresses = document.addresses().iter().map(|entry| entry.chain);
+        let assets = document.assets().iter().map(|entry| entry.chain);
+        let chains = wallets.chain(addresses).chain(assets).map(|chain| chain.family());
+        Self::among(chains.chain(document.rules().iter().flat_map(families_in_rule)))
+    }
+
+    /// Returns the optional families that a build needs in order to read a restriction.
+    #[must_use]
+    pub fn of_restriction(restriction: &Restriction) -> Self {
+        match &restriction.measure {
+            Measure::BlockList(list) => Self::among(list.addresses.iter().map(Address::family)),
+            Measure::Deny(rule) | Measure::Bound(rule) => Self::among(families_in_rule(rule)),
+        }
+    }
+
+    fn among(families: impl Iterator<Item = Family>) -> Self {
+        let prefixes = families.map(|family| implementation(family).info().prefix);
+        Self(prefixes.filter(|it| OPTIONAL_FAMILIES.contains(it)).map(str::to_owned).collect())
+    }
+
+    /// Returns a software name that reports these families.
+    #[must_use]
+    pub fn append_to(&self, software: &str) -> String {
+        self.0.iter().fold(software.to_owned(), |name, prefix| format!("{name}.{MARKER}{prefix}"))
+    }
+
+    /// Returns the prefixes that `other` lacks.
+    pub fn missing_from<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
+        self.0.difference(&other.0).map(String::as_str)
+    }
+
+    /// Returns whether the set has the family with this chain prefix.
+    #[must_use]
+    pub fn contains(&self, prefix: &str) -> bool {
+        self.0.contains(prefix)
+    }
+}
+
+fn families_in_rule(rule: &Rule) -> impl Iterator<Item = Family> {
+    let destinations = match &rule.matches.to {
+        Destinations::Addresses(addresses) => Some(addresses),
+        Destinations::Allowlist | Destinations::Any => None,
+    };
+    destinations.into_iter().chain(&rule.matches.contracts).flatten().map(Address::family)
+}
