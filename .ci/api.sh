@@ -2,21 +2,20 @@
 # Holds the public API against its snapshots and against the releases; docs/internals/ci.md says what to do when it fails.
 #
 #   .ci/api.sh                   both checks
-#   .ci/api.sh write             writes the snapshots anew
-#   .ci/api.sh tool              only builds cargo-semver-checks
+#   .ci/api.sh write             checks against the releases, and rewrites the snapshots
 #   .ci/api.sh release COMMIT    records the API of a release; it is checked in, because a clone may have no history
 #
 # Honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools
+export LC_ALL=C CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools semver_checks=cargo-semver-checks@0.51.0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # Unoptimised: optimising it takes far longer than running it.
 tool() {
-  cargo install --quiet --locked cargo-semver-checks@0.51.0 --root "$tools" --target-dir "$work/tool" \
+  cargo install --quiet --locked "$semver_checks" --root "$tools" --target-dir "$work/tool" \
     --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
 }
 
@@ -54,13 +53,32 @@ breaks() {
 
 against_releases() {
   for release in "$api"/releases/*; do
-    breaks "$release" | LC_ALL=C sort >"$work/breaks"
+    breaks "$release" | sort >"$work/breaks"
     if ! diff -N -U0 "$release/known.txt" "$work/breaks"; then
       echo "+ breaks programs written against $(basename "$release"); - is fixed, remove it from known.txt" >&2
       exit 1
     fi
     echo "$(basename "$release"): $(wc -l <"$work/breaks") known findings and no other"
   done
+}
+
+# Hashes everything that the comparison with the releases depends on.
+fingerprint() {
+  {
+    echo "$semver_checks"
+    for crate in "$work"/now/*; do python3 "$api/snapshot.py" --complete <"$crate"; done
+    cat "$api"/releases/*/*
+  } | sha256sum | cut -d' ' -f1
+}
+
+# Building and running cargo-semver-checks takes many minutes, so it runs only for an API that has not passed it yet.
+against_releases_if_changed() {
+  if [ "$(fingerprint)" = "$(cat "$api/passed.sha256")" ]; then
+    echo "the API is unchanged since it passed cargo-semver-checks"
+  else
+    tool
+    against_releases
+  fi
 }
 
 # Prints the API lines that the crates with a frozen API have gained since the release in the folder $1.
@@ -71,7 +89,7 @@ additions() {
     case $name in mpc-core | client | proto) continue ;; esac
     : >"$work/released"
     if [ -e "$1/$name.json.gz" ]; then gzip -dc "$1/$name.json.gz" | python3 "$api/snapshot.py" >"$work/released"; fi
-    python3 "$api/snapshot.py" <"$crate" | LC_ALL=C sort | LC_ALL=C comm -13 <(LC_ALL=C sort "$work/released") - | sed -n "s/./$name &/p"
+    python3 "$api/snapshot.py" <"$crate" | sort | comm -13 <(sort "$work/released") - | sed -n "s/./$name &/p"
   done
 }
 
@@ -94,15 +112,15 @@ case ${1:-check} in
       echo "the public API has changed; if that is meant, run: .ci/api.sh write" >&2
       exit 1
     fi
-    tool
-    against_releases
+    against_releases_if_changed
     ;;
   write)
     describe
     refuse_growth
     snapshots "$api/snapshots"
+    against_releases_if_changed
+    fingerprint >"$api/passed.sha256"
     ;;
-  tool) tool ;;
   release)
     mkdir "$work/tree"
     git archive "${2:?name a commit}" | tar -xm -C "$work/tree"
@@ -112,5 +130,5 @@ case ${1:-check} in
     mkdir -p "$api/releases/$2"
     cp "$work"/now/* "$api/releases/$2/"
     ;;
-  *) echo "usage: .ci/api.sh [write | tool | release COMMIT]" >&2 && exit 2 ;;
+  *) echo "usage: .ci/api.sh [write | release COMMIT]" >&2 && exit 2 ;;
 esac

@@ -6,38 +6,46 @@ cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+mapfile -t aliases < <(printf '%s\n' crates/aliases/*/Cargo.toml | cut -d/ -f3)
 
-# Checks a program with the first complete example of the core's README, where the core is called $1, and with the dependencies on standard input.
-# Using our versions and profiles avoids recompiling the C code of the release build.
-check() {
-  mkdir -p "$work/program/src"
+# Writes a program in the folder $1 with the dependencies on standard input. It has the first complete example of the core's README under
+# both names of the core. With our versions and profiles, it reuses many dependencies that the lints have checked.
+program() {
+  local core
+  mkdir -p "$1/src/bin"
   {
     printf '[package]\nname = "program"\nedition = "2024"\n[dependencies]\ned25519-dalek = { version = "3", default-features = false }\n'
     cat
-    sed -n '/^\[profile.release\]/,$p' Cargo.toml
-  } >"$work/program/Cargo.toml"
-  awk '/^```rust$/ { inside = 1; next } inside && /^```/ { exit } inside' mpc-core/README.md | sed "s/quorate_core/$1/" >"$work/program/src/main.rs"
-  cp Cargo.lock "$work/program/"
-  cargo check --quiet --release --manifest-path "$work/program/Cargo.toml"
+    sed -n '/^\[profile.dev\]/,$p' Cargo.toml
+  } >"$1/Cargo.toml"
+  for core in quorate_core mpc_core; do
+    awk '/^```rust$/ { inside = 1; next } inside && /^```/ { exit } inside' mpc-core/README.md | sed "s/quorate_core/$core/" >"$1/src/bin/$core.rs"
+  done
+  cp Cargo.lock "$1/"
 }
 
 cargo package --quiet --workspace --exclude benches --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
 for package in "$work"/package/*.crate; do tar -xzf "$package" -C "$work"; done
+# The aliases wrap the packages here, so that the workspace is compiled once for both checks.
+cp -r crates/aliases "$work/"
+sed -i -E '/^renamed = /s/path = "[^"]*"/version = "0.1"/' "$work"/aliases/*/Cargo.toml
 {
-  printf 'quorate = "0.1"\nquorate-core = "0.1"\n[patch.crates-io]\n'
+  printf 'quorate-core = "0.1"\n'
+  for alias in "${aliases[@]}"; do printf '%s = { path = "%s" }\n' "$alias" "$work/aliases/$alias"; done
+  printf '[patch.crates-io]\n'
   for folder in "$work"/quorate-*; do
     test -s "$folder/README.md" -a -s "$folder/LICENSE-MIT" -a -s "$folder/LICENSE-APACHE"
     printf '%s = { path = "%s" }\n' "$(basename "${folder%-*}")" "$folder"
   done
-} | check quorate_core
-echo "a program compiles against the packages"
+} | program "$work/from-packages"
+cargo check --quiet --manifest-path "$work/from-packages/Cargo.toml"
+echo "a program compiles against the packages and their original names"
 
 # Use a separate repository, because this one may be a shallow clone.
 git init --quiet "$work/repository"
 git archive HEAD | tar -x -C "$work/repository"
 git -C "$work/repository" add --all
-git -C "$work/repository" -c user.name=gate -c user.email=gate@localhost -c commit.gpgsign=false commit --quiet --message "The tree"
-for manifest in crates/aliases/*/Cargo.toml; do
-  printf '%s = { git = "file://%s" }\n' "$(basename "$(dirname "$manifest")")" "$work/repository"
-done | check mpc_core
-echo "a program compiles against the original crate names, from git"
+git -C "$work/repository" -c user.name=ci -c user.email=ci@localhost -c commit.gpgsign=false commit --quiet --message "The tree"
+for alias in "${aliases[@]}"; do printf '%s = { git = "file://%s" }\n' "$alias" "$work/repository"; done | program "$work/from-git"
+cargo metadata --quiet --format-version 1 --manifest-path "$work/from-git/Cargo.toml" >/dev/null
+echo "the original crate names resolve from git"

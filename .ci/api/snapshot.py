@@ -1,13 +1,16 @@
 """Prints the public API in a file of rustdoc's JSON: every item under its public path, with its types.
 
 Types are named without their modules, and arguments not at all, so that moving or renaming what no program can name changes nothing.
+With --complete it adds the details that matter to cargo-semver-checks but would clutter a snapshot.
 """
 
 import json
 import sys
+from typing import Any
 
 # What the compiler implements and no program on a stable compiler can ask for, or what cargo-semver-checks is enough for.
 UNSHOWN = {"Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
+COMPLETE = "--complete" in sys.argv
 # Modules of this name hold what the workspace's crates need from each other. They are not public API.
 INTERNAL = "internal"
 
@@ -93,6 +96,16 @@ def generics(it):
     return listed(own + [show(one) for one in it["generics"]["where_predicates"]], "<", ">")
 
 
+def details(item: dict[str, Any]) -> str:
+    """Returns an item's attributes, deprecation, discriminant, calling convention and the like."""
+    kind, it = variant(item["inner"])
+    keys = ("discriminant", "header", "is_dyn_compatible", "is_mutable", "is_unsafe")
+    flags = {key: it[key] for key in keys if key in it} if isinstance(it, dict) else {}
+    # Other unparsed attributes may contain source positions.
+    attributes = [one for one in item["attrs"] if variant(one)[0] != "other" or "hidden" in one["other"]]
+    return json.dumps([kind, flags, attributes, item["deprecation"]], sort_keys=True)
+
+
 class Crate:
     def __init__(self, doc):
         self.index = {item["id"]: item for item in doc["index"].values()}
@@ -150,7 +163,7 @@ class Crate:
             # rustdoc also lists what private types implement with this one as an argument.
             subject = self.index.get(it["for"].get("resolved_path", {}).get("id"))
             is_private = is_private or (subject and subject["id"] not in self.paths)
-            if not (is_private or is_usual or it["blanket_impl"] or named(it["trait"]) in UNSHOWN):
+            if not (is_private or is_usual or it["blanket_impl"] or (named(it["trait"]) in UNSHOWN and not COMPLETE)):
                 types = self.members(item["id"] for item in self.items(it["items"]) if "assoc_type" in item["inner"])
                 traits.add("!" * it["is_negative"] + named(it["trait"]) + listed(types, " { ", " }"))
         return [listed(sorted(traits), "impl ")] * bool(traits) + sorted(members)
@@ -176,6 +189,8 @@ class Crate:
                 head, below = f"trait {name}{generics(it)}{bounds(it['bounds'], ': ')}", sorted(self.members(it["items"]))
             case _:
                 head = f"{kind} {name}"
+        if COMPLETE:
+            head += " " + details(item)
         return [head + " #[non_exhaustive]" * ("non_exhaustive" in item["attrs"]), *("  " + line for line in below)]
 
     def text(self):
