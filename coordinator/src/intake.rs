@@ -46,6 +46,10 @@ pub(crate) struct Intake {
     pub(crate) conflict_keys: Vec<[u8; 32]>,
 }
 
+/// The hint for bytes that are not a signed intent.
+const MALFORMED_HINT: &str =
+    "check how the client encodes the intent; the same bytes will fail again";
+
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
     Failure::new(code, message).hint(hint)
 }
@@ -65,11 +69,10 @@ pub(crate) fn read(
     if bytes.len() > MAX_SIGNED {
         let message =
             format!("a signed intent has at most {MAX_SIGNED} bytes, this has {}", bytes.len());
-        return Err(refuse(FailureCode::Malformed, message, "do not send it again"));
+        return Err(refuse(FailureCode::Malformed, message, MALFORMED_HINT));
     }
-    let signed = SignedIntent::decode(&bytes).map_err(|error| {
-        refuse(FailureCode::Malformed, error.to_string(), "do not send it again")
-    })?;
+    let signed = SignedIntent::decode(&bytes)
+        .map_err(|error| refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT))?;
     let intent = signed.intent();
     if intent.cluster_id != cluster_id {
         return Err(refuse(
@@ -81,7 +84,7 @@ pub(crate) fn read(
     let document = policy.document();
     let known = document.initiator_keys(&intent.initiator);
     if !known.iter().any(|key| signed.verify(key).is_ok()) {
-        let message = "the intent is not signed by a key that the policy has for its initiator";
+        let message = "the intent is not signed by a key enrolled in the policy for its initiator";
         return Err(refuse(
             FailureCode::NotAuthorised,
             message,
@@ -207,12 +210,12 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
     };
     let then = match (stage, alone) {
         (Stage::New, true) => {
-            "; then send this request again, its idempotency key has not been used up"
+            "; then send this request again; its idempotency key has not been used up"
         }
         (Stage::New, false) => "",
-        (Stage::Waiting, _) => "; then this request goes on by itself",
+        (Stage::Waiting, _) => "; then this request continues automatically",
     };
-    format!("signing goes on {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
+    format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
 }
 
 /// The reason given when each limit has enough quota at some nodes, but not all at the same ones.

@@ -178,32 +178,32 @@ pub enum Command {
     NonceAccount(NonceAccountCommand),
     /// Decode a request locally, show it and approve it
     #[command(
-        after_help = "Examples:\n  quorate approve 5f0c… --person alice --credential alice-key --key people/alice.key\n  quorate approve 5f0c… --person bob --credential bob-ssh --ssh-body body.txt\n  ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 body.txt\n  quorate approve 5f0c… --person bob --credential bob-ssh --ssh-body body.txt --ssh-signature body.txt.sig"
+        after_help = "Examples:\n  quorate approve 5f0c… --person alice --credential key --key people/alice.key\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt\n  ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 body.txt\n  quorate approve 5f0c… --person bob --credential ssh --ssh-body body.txt --ssh-signature body.txt.sig"
     )]
     Approve(DecideArgs),
     /// Reject a request; one eligible approver is enough
     #[command(
-        after_help = "Examples:\n  quorate reject 5f0c… --person alice --credential alice-key --key people/alice.key"
+        after_help = "Examples:\n  quorate reject 5f0c… --person alice --credential key --key people/alice.key"
     )]
     Reject(DecideArgs),
     /// Stop all signing; one approver is enough
     #[command(
-        after_help = "Examples:\n  quorate freeze --person alice --credential alice-key --key people/alice.key\n  quorate freeze --person alice --credential alice-key --key people/alice.key --out alice.freeze\n  quorate freeze --statement alice.freeze\n  quorate node order --config node-1/node.toml --statement alice.freeze\nIf the coordinator is down, deliver the file to each node with `node order`. A key stops signing once the number of unfrozen nodes is below its threshold."
+        after_help = "Examples:\n  quorate freeze --person alice --credential key --key people/alice.key\n  quorate freeze --person alice --credential key --key people/alice.key --out alice.freeze\n  quorate freeze --statement alice.freeze\n  quorate node order --config node-1/node.toml --statement alice.freeze\nIf the coordinator is down, deliver the file to each node with `node order`. A key stops signing once the number of unfrozen nodes is below its threshold."
     )]
     Freeze(FreezeArgs),
     /// Resume signing; requires the quorum that the policy defines
     #[command(
-        after_help = "Examples:\n  quorate unfreeze --person alice --credential alice-key --key people/alice.key --out alice.unfreeze\n  quorate unfreeze --person bob --credential bob-key --key people/bob.key --freeze alice.freeze --out bob.unfreeze\n  quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze"
+        after_help = "Examples:\n  quorate unfreeze --person alice --credential key --key people/alice.key --out alice.unfreeze\n  quorate unfreeze --person bob --credential key --key people/bob.key --freeze alice.freeze --out bob.unfreeze\n  quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze"
     )]
     Unfreeze(UnfreezeArgs),
     /// Suspend a lost or stolen credential and void its pending approvals
     #[command(
-        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nOne approver who may freeze is enough.\nA pending loosening or unfreeze that the credential signed still takes effect. The command lists these, shows how to veto them, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Remove the key from the policy or replace it."
+        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential key --key people/alice.key\n  quorate suspend bob laptop --person alice --credential key --key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nOne approver who may freeze is enough.\nA pending loosening or unfreeze that the credential signed still takes effect. The command lists these, shows how to veto them, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Remove the key from the policy or replace it."
     )]
     Suspend(SuspendArgs),
     /// Benchmark a cluster
     #[command(
-        after_help = "Examples:\n  quorate bench --local --requests 500 --concurrency 8\n  quorate bench --local --scheme ecdsa\n  quorate bench --http --requests 500\n  quorate bench --cluster cluster.toml --wallet hot --initiator svc-payout --initiator-key client/initiator.key --to 9xQe… --requests 100"
+        after_help = "Examples:\n  quorate bench --local --requests 500 --concurrency 8\n  quorate bench --local --scheme ecdsa\n  quorate bench --http --requests 500\n  quorate bench --cluster cluster.toml --wallet hot --initiator backend --initiator-key client/initiator.key --to 9xQe… --requests 100"
     )]
     Bench(BenchArgs),
     /// Rehearse disaster recovery on a test cluster and report timings

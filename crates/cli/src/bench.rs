@@ -34,6 +34,21 @@ use crate::{
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timing phase that is present only if other nodes had to reserve quota before signing.
 const VOUCHERS: &str = "vouchers";
+/// The timing phases in display order, each with its description.
+const PHASES: [(&str, &str); 10] = [
+    ("reserve", "from arrival until the coordinator has stored the debit"),
+    (VOUCHERS, "collecting reservation proofs from quota holders"),
+    ("commitments", "FROST round 1: nonce commitments"),
+    ("shares", "FROST round 2: signature shares"),
+    ("aggregate", "combining the signature shares"),
+    ("entry", "obtaining a preprocessed ECDSA nonce"),
+    ("open", "ECDSA round 1: openings"),
+    ("respond", "ECDSA round 2: responses"),
+    ("total", "from arrival at the coordinator until the signature is complete"),
+    (OVERHEAD, "latency at the client in addition to the total"),
+];
+/// Timing phase that the client computes: its own latency minus the coordinator's total.
+const OVERHEAD: &str = "transport and queues";
 /// Interval between metrics scrapes of a local cluster; shorter than any realistic setting.
 const SCRAPE_PAUSE: Duration = Duration::from_secs(1);
 /// Destination of transfers in a local cluster.
@@ -289,7 +304,7 @@ impl Load {
         let mut parts = end.status().timings_us.clone();
         let whole = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         let served = parts.get("total").copied().unwrap_or_default();
-        parts.insert("transport and queues".to_owned(), whole.saturating_sub(served));
+        parts.insert(OVERHEAD.to_owned(), whole.saturating_sub(served));
         Ok(parts)
     }
 }
@@ -336,11 +351,18 @@ fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: 
         args.concurrency,
         elapsed.as_secs_f64(),
     );
+    let sent = u64::try_from(signed).unwrap_or(u64::MAX).saturating_add(failed);
+    if sent < u64::from(args.requests) {
+        human.push_str(&format!(
+            "stopped      at the time limit of {} s; raise it with --seconds\n",
+            args.seconds
+        ));
+    }
     let vouched = all.parts_us.get(VOUCHERS).map_or(0, |(_, count)| *count);
     let vouched = share(vouched, signed);
     if signed > 0 {
         human.push_str(&format!(
-            "limits       {:.1} % of payments needed an extra round trip to reserve quota\n",
+            "limits       {:.1} % of payments needed an extra round trip for reservation proofs\n",
             vouched * 100.0
         ));
     }
@@ -348,9 +370,13 @@ fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: 
         human.push_str("mean time per phase, over the requests that had it:\n");
     }
     let mut parts = serde_json::Map::new();
-    for (part, (sum, count)) in &all.parts_us {
+    let mut phases: Vec<_> = all.parts_us.iter().collect();
+    phases.sort_by_key(|(part, _)| PHASES.iter().position(|(name, _)| *name == part.as_str()));
+    for (part, (sum, count)) in phases {
+        let known = PHASES.iter().find(|(name, _)| *name == part.as_str());
+        let description = known.map_or("", |(_, description)| *description);
         let mean = milliseconds(Duration::from_micros(sum.checked_div(*count).unwrap_or_default()));
-        human.push_str(&format!("  {part:<22} {mean:>9.2} ms\n"));
+        human.push_str(&format!("  {part:<22} {mean:>9.2} ms  {description}\n"));
         parts.insert(part.clone(), json!(mean));
     }
     for (error, count) in &all.errors {

@@ -122,7 +122,7 @@ impl Sample {
     }
 
     fn write(&self, to: &mut String) -> std::fmt::Result {
-        writeln!(to, "# Who may move what. Everything that no rule allows is refused.")?;
+        writeln!(to, "# Signing policy. Requests that no rule allows are denied.")?;
         writeln!(to, "schema = 1\npolicy_id = \"{GROUP}\"\nversion = 1")?;
         writeln!(to, "cluster_id = \"{}\"", self.cluster)?;
         writeln!(to, "not_before = \"{}\"\n", time::format_utc(self.not_before_ms))?;
@@ -142,7 +142,7 @@ impl Sample {
         )?;
         writeln!(
             to,
-            "\n# The nodes that keep the limits over a window. Who replaces a node changes its number here, too."
+            "\n# Nodes that track rolling spending limits. Update this list when you replace a node."
         )?;
         writeln!(to, "[ledger]\nnodes = {:?}", self.keepers)?;
         for person in &self.people {
@@ -235,14 +235,14 @@ impl SampleWallet {
 
 /// Commented-out wallet, address and rules for a new cluster's policy, to be filled in.
 const TEMPLATE: &str = r#"
-# After `quorate key create hot`, name the key in a wallet, list where it may pay to, and allow it:
+# After `quorate key create hot`, define a wallet for the key, its allowed recipients and its rules:
 #
 # [[wallet]]
 # id = "hot"
 # key_id = "..."                      # 64 hexadecimal digits, printed by `quorate key create`
-# # path = "m/0/0"                    # a child of that key, see `quorate key address`; without it the key itself
+# # path = "m/0/0"                    # optional child key, see `quorate key address`; default: the key itself
 # chain = "solana:devnet"             # or "ethereum:1", "bitcoin:mainnet"
-# kinds = ["transfer"]
+# kinds = ["transfer"]                # includes stake and own_account
 # max_fee = "1000000"                 # lamports
 #
 # [[address]]

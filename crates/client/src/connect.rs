@@ -225,8 +225,18 @@ impl Client {
                 Error::unreachable(&self.address, kind)
             }
             Some(DialError::Refused { why, .. }) => {
-                Fix::NotAuthorised { message: format!("tls with {} failed: {why:?}", self.address) }
-                    .into()
+                let cause = match why {
+                    Refusal::Certificate(text) | Refusal::Tls(text) => text.clone(),
+                    Refusal::Identity(error) => error.to_string(),
+                    Refusal::Deadline => "timed out".to_owned(),
+                    Refusal::NoHttp2 => "the peer does not support HTTP/2".to_owned(),
+                    Refusal::Io(kind) => kind.to_string(),
+                    Refusal::Evicted | Refusal::TooManyOfIdentity(_) | Refusal::TooManyInTotal => {
+                        "too many connections".to_owned()
+                    }
+                };
+                let message = format!("TLS handshake with {} failed: {cause}", self.address);
+                Fix::NotAuthorised { message }.into()
             }
             Some(error @ DialError::Transport(_)) => Error::unreachable(&self.address, error),
             _ => Error::from_status(&self.address, status),

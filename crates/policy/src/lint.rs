@@ -204,7 +204,8 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
         lint: Lint::WaitsOnSolana,
         rule: None,
         message: format!(
-            "payments on Solana wait under {}, and an ordinary blockhash lives about a minute",
+            "{} {} can delay Solana payments, but an ordinary blockhash expires after about a minute",
+            if rules.len() == 1 { "rule" } else { "rules" },
             rules.join(", ")
         ),
         details: vec![

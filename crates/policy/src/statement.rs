@@ -180,7 +180,7 @@ pub enum SignatureError {
     #[error("the ed25519 signature does not verify under the enrolled key")]
     Ed25519,
     /// The SSH signature or passkey assertion does not verify; the inner error says why.
-    #[error("the signature is refused: {0}")]
+    #[error("invalid signature: {0}")]
     Ssh(#[from] SshSigError),
     /// The signature is of another kind than the enrolled key.
     #[error("the signature is not of the kind of the enrolled key")]
@@ -191,7 +191,11 @@ pub enum SignatureError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
     /// The statement has expired.
-    #[error("the statement expired at {expires_ms} ms; the current time is {now_ms} ms")]
+    #[error(
+        "the statement expired at {}; the current time is {}",
+        format_utc(*expires_ms),
+        format_utc(*now_ms)
+    )]
     Expired {
         /// The statement's expiry, in Unix milliseconds.
         expires_ms: u64,
@@ -200,7 +204,9 @@ pub enum TimingError {
     },
     /// The issue time is further in the future than the allowed clock skew.
     #[error(
-        "the statement was issued at {issued_ms} ms, in the future; the current time is {now_ms} ms"
+        "the statement was issued at {}, in the future; the current time is {}",
+        format_utc(*issued_ms),
+        format_utc(*now_ms)
     )]
     FromTheFuture {
         /// The statement's issue time, in Unix milliseconds.

@@ -38,7 +38,7 @@ pub fn request_id(field: &'static str, bytes: &[u8]) -> Result<RequestId, FieldE
 pub fn purpose(field: &'static str, name: &str) -> Result<Purpose, Failure> {
     Purpose::parse(name).ok_or_else(|| {
         let message = format!("{field} of {} bytes is not a known scheme", name.len());
-        Failure::new(FailureCode::Malformed, message).hint("use ed25519 or bip340")
+        Failure::new(FailureCode::Malformed, message).hint("use ed25519, ecdsa or bip340")
     })
 }
 

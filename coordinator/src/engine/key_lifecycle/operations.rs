@@ -54,6 +54,8 @@ const KEYS_AT_ONCE: usize = 32;
 const MAX_WAITING: usize = 256;
 /// The kind of an operation started by the policy's refresh interval, not by approvers.
 pub(super) const SCHEDULED: &str = "scheduled";
+/// The hint for statements that do not form a valid key operation.
+const MALFORMED_HINT: &str = "correct the list of statements and submit it again";
 
 /// The id of a key operation.
 type OperationId = [u8; 32];
@@ -302,7 +304,7 @@ struct Submission {
 }
 
 fn read(statements: &[Bytes]) -> Result<Submission, Failure> {
-    let malformed = |message: &str| refuse(FailureCode::Malformed, message, "do not send it again");
+    let malformed = |message: &str| refuse(FailureCode::Malformed, message, MALFORMED_HINT);
     let signed =
         statements.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
     let matters: Vec<Option<Matter>> =
@@ -354,7 +356,7 @@ impl KeyLifecycle {
             return Err(refuse(
                 FailureCode::NotAuthorised,
                 message,
-                "sign it with a credential that the policy has",
+                "sign it with a credential enrolled in the policy",
             ));
         }
         let mut statements = known.map(|known| known.statements).unwrap_or_default();
@@ -382,11 +384,7 @@ impl KeyLifecycle {
                 ));
             }
             Err(error) => {
-                return Err(refuse(
-                    FailureCode::Malformed,
-                    error.to_string(),
-                    "do not send it again",
-                ));
+                return Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT));
             }
         };
         let status = self.new_status(&signed, missing, now_ms);
@@ -698,11 +696,13 @@ impl KeyLifecycle {
         let stoppable = status.state == "waiting"
             || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
         if is_over(&status) || !stoppable {
-            return Err(refuse(
-                FailureCode::Conflict,
-                format!("the key operation is {}", status.state),
-                "it can no longer be cancelled",
-            ));
+            let hint = if is_over(&status) {
+                "it has already ended"
+            } else {
+                "a retirement cannot be cancelled once it is running"
+            };
+            let message = format!("cannot cancel the key operation: its state is {}", status.state);
+            return Err(refuse(FailureCode::Conflict, message, hint));
         }
         if let Some(entry) = self.operations.table().get(&id) {
             entry.stop.cancel();

@@ -70,7 +70,7 @@ pub(crate) struct OrderArgs {
     )]
     pub(crate) guardian: Option<PrincipalId>,
     /// The approver's credential to sign with
-    #[arg(long, value_name = "ID", default_value = MACHINE_CREDENTIAL)]
+    #[arg(long, value_name = "CREDENTIAL", default_value = MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The signer's Ed25519 seed file
     #[arg(long, value_name = "FILE", requires = "guardian")]

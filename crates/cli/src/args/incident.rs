@@ -111,10 +111,10 @@ pub(crate) struct IncidentBundleArgs {
     /// The incident directory; the bundle is created in it as bundle-N
     pub(crate) dir: PathBuf,
     /// The signer's id in the policy
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "PERSON")]
     pub(crate) person: PersonId,
     /// The approver's credential to sign with
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "CREDENTIAL")]
     pub(crate) credential: CredentialId,
     /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", group = "signer")]

@@ -11,7 +11,7 @@ use super::{InitiatorArgs, LateArgs, SubmitArgs};
 pub enum NonceAccountCommand {
     /// Create and fund a nonce account whose address is derived from the wallet
     #[command(
-        after_help = "Examples:\n  quorate nonce-account create --wallet hot --blockhash 4uhc… --idempotency-key nonce-1 --initiator svc-payout --initiator-key client/initiator.key --wait 60\n  quorate nonce-account create --wallet hot --out create.bin"
+        after_help = "Examples:\n  quorate nonce-account create --wallet hot --blockhash 4uhc… --idempotency-key nonce-1 --initiator backend --initiator-key client/initiator.key --wait 60\n  quorate nonce-account create --wallet hot --out create.bin"
     )]
     Create(NonceAccountCreateArgs),
     /// Show the account's address and, with --data, its current nonce and whether the wallet
@@ -22,12 +22,12 @@ pub enum NonceAccountCommand {
     Show(NonceAccountShowArgs),
     /// Advance the nonce, which permanently invalidates anything signed with the current one
     #[command(
-        after_help = "Examples:\n  quorate nonce-account advance --wallet hot --blockhash 4uhc… --idempotency-key void-7 --initiator svc-payout --initiator-key client/initiator.key --wait 60"
+        after_help = "Examples:\n  quorate nonce-account advance --wallet hot --blockhash 4uhc… --idempotency-key void-7 --initiator backend --initiator-key client/initiator.key --wait 60"
     )]
     Advance(NonceAccountAdvanceArgs),
     /// Close the account and return its balance to the wallet
     #[command(
-        after_help = "Examples:\n  quorate nonce-account close --wallet hot --blockhash 4uhc… --idempotency-key close-1 --initiator svc-payout --initiator-key client/initiator.key --wait 60"
+        after_help = "Examples:\n  quorate nonce-account close --wallet hot --blockhash 4uhc… --idempotency-key close-1 --initiator backend --initiator-key client/initiator.key --wait 60"
     )]
     Close(NonceAccountCloseArgs),
 }

@@ -322,7 +322,7 @@ pub enum PolicyCommand {
     Propose(PolicyInstallArgs),
     /// Show what a policy document changes, then confirm and sign it
     #[command(
-        after_help = "Examples:\n  quorate policy sign policy.toml --person alice --credential alice-key --key people/alice.key --out alice.statement"
+        after_help = "Examples:\n  quorate policy sign policy.toml --person alice --credential key --key people/alice.key --out alice.statement"
     )]
     Sign(PolicySignArgs),
     /// Activate a sufficiently signed policy document on the coordinator and every node

@@ -10,10 +10,15 @@ use super::{PersonArgs, Place, ServiceRunArgs};
 #[derive(Clone, Debug, Args)]
 pub struct OrderArgs {
     /// The approver's id in the policy
-    #[arg(long, value_name = "ID", requires = "credential", required_unless_present = "dry_run")]
+    #[arg(
+        long,
+        value_name = "PERSON",
+        requires = "credential",
+        required_unless_present = "dry_run"
+    )]
     pub person: Option<String>,
     /// The approver's credential to sign with
-    #[arg(long, value_name = "ID", requires = "person")]
+    #[arg(long, value_name = "CREDENTIAL", requires = "person")]
     pub credential: Option<String>,
     /// The approver's Ed25519 seed file
     #[arg(long = "signing-key", value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
@@ -204,7 +209,7 @@ pub enum OrderCommand {
         after_help = "Examples:\n  quorate order watch 41d9…\n  quorate order watch 41d9… --json"
     )]
     Watch(OrderIdArgs),
-    /// Stop further attempts of an order; sharings that are already certified stay active
+    /// Cancel an order; keys that already have their new shares keep them
     #[command(after_help = "Examples:\n  quorate order cancel 41d9…")]
     Cancel(OrderIdArgs),
 }

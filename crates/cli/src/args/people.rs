@@ -37,7 +37,7 @@ pub(crate) struct PersonKeygenArgs {
     #[arg(value_name = "NAME")]
     pub(crate) name: PrincipalId,
     /// The name of the key among the approver's credentials
-    #[arg(long, value_name = "ID", default_value = quorate_policy::statement::MACHINE_CREDENTIAL)]
+    #[arg(long, value_name = "CREDENTIAL", default_value = quorate_policy::statement::MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The holder is a backend or another service
     #[arg(long, conflicts_with = "credential")]

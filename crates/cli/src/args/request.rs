@@ -9,28 +9,28 @@ use super::MessageArgs;
 /// `quorate request`.
 #[derive(Debug, Subcommand)]
 pub enum RequestCommand {
-    /// Sign an intent with the initiator's key and submit it
+    /// Submit a payment request, signed with the initiator's key (an intent)
     #[command(
-        after_help = "Examples:\n  quorate request submit --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator svc-payout --initiator-key client/initiator.key --wait 60\n  quorate request submit --wallet hot --to 9xQe… --lamports 5000000000 --nonce-account 7dHb… --nonce 74XT… --idempotency-key payout-8 --initiator svc-payout --initiator-key client/initiator.key\n  quorate request submit --intent payout-7.intent\n  quorate request submit --wallet eth --message-file challenge.txt --idempotency-key proof-1 --initiator svc-payout --initiator-key client/initiator.key"
+        after_help = "Examples:\n  quorate request submit --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator backend --initiator-key client/initiator.key --wait 60\n  quorate request submit --wallet hot --to 9xQe… --lamports 5000000000 --nonce-account 7dHb… --nonce 74XT… --idempotency-key payout-8 --initiator backend --initiator-key client/initiator.key\n  quorate request submit --intent payout-7.intent\n  quorate request submit --wallet eth --message-file challenge.txt --idempotency-key proof-1 --initiator backend --initiator-key client/initiator.key"
     )]
     Submit(SubmitArgs),
     /// Show a request, or wait until it finishes
     #[command(after_help = "Examples:\n  quorate request status 5f0c… --wait 60")]
     Status(RequestStatusArgs),
-    /// Show what would happen to an intent now, without submitting it
+    /// Show what would happen to a payment request now, without submitting it
     #[command(
-        after_help = "Examples:\n  quorate request explain --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator svc-payout --initiator-key client/initiator.key"
+        after_help = "Examples:\n  quorate request explain --wallet hot --tx transfer.bin --idempotency-key payout-7 --initiator backend --initiator-key client/initiator.key"
     )]
     Explain(SubmitArgs),
     /// Cancel a request that no node has signed for yet
     #[command(
-        after_help = "Examples:\n  quorate request cancel 5f0c… --person svc-payout --credential key --key client/initiator.key"
+        after_help = "Examples:\n  quorate request cancel 5f0c… --person backend --credential key --key client/initiator.key"
     )]
     Cancel(DecideArgs),
     /// Supply a recent blockhash for a Solana payment that left it open, once the payment is
     /// otherwise ready
     #[command(
-        after_help = "Examples:\n  quorate request blockhash 5f0c… 9sHcv6xwn9YkB8nxTUGKDwPwNnmqVp5oAXxU8Fdkm4J6 --initiator svc-payout --initiator-key client/initiator.key"
+        after_help = "Examples:\n  quorate request blockhash 5f0c… 9sHcv6xwn9YkB8nxTUGKDwPwNnmqVp5oAXxU8Fdkm4J6 --initiator backend --initiator-key client/initiator.key"
     )]
     Blockhash(BlockhashArgs),
     /// List requests, newest first
@@ -205,10 +205,10 @@ pub struct RequestListArgs {
 #[derive(Clone, Debug, Args)]
 pub struct PersonArgs {
     /// The approver's id in the policy
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "PERSON")]
     pub person: String,
     /// The approver's credential to sign with
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "CREDENTIAL")]
     pub credential: String,
     /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
@@ -271,7 +271,7 @@ pub struct UnfreezeArgs {
     )]
     pub person: Option<String>,
     /// The approver's credential to sign with
-    #[arg(long, value_name = "ID", requires = "person")]
+    #[arg(long, value_name = "CREDENTIAL", requires = "person")]
     pub credential: Option<String>,
     /// The approver's Ed25519 seed file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]

@@ -118,7 +118,7 @@ pub(crate) enum Command {
     Freeze(SignOrSend<WithOut<FreezeArgs>>),
     Unfreeze(WithState<FullUnfreezeArgs>),
     Suspend(SignOrSend<WithOut<SuspendArgs>>),
-    /// Add a limit, delay or deny rule immediately; only a loosening lifts it
+    /// Add a limit, delay or deny rule immediately; removing it needs the loosening quorum
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate tighten delay 2h --guardian svc:siem --key siem.key\n  quorate tighten list"

@@ -3,7 +3,7 @@
 
 mod readings;
 
-use quorate_client::{Client, RequestId, Review};
+use quorate_client::{Client, RequestId, Review, State};
 use quorate_policy::{
     approval::Decision,
     reading::Readings,
@@ -106,12 +106,16 @@ pub(super) async fn send(
     decision: Decision,
 ) -> Result<Reply, Fail> {
     let status = client.decide(id, signed).await?;
+    let state = if matches!(status.state, State::Announced) {
+        "still pending".to_owned()
+    } else {
+        format!("now {}", status.state)
+    };
     let human = format!(
-        "{} {} by {}; the request is now {}\n{}",
+        "{} {} by {}; the request is {state}\n{}",
         if decision == Decision::Approve { "approved" } else { "rejected" },
         id,
         signed.person(),
-        status.state,
         status.why(),
     );
     Ok(Reply::new(human, request::object(&status)))

@@ -9,7 +9,7 @@ use quorate_policy::{
     time::format_utc,
 };
 use quorate_proto::v1::{FreezeState, NodeInfo};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     args::{FreezeArgs, PersonArgs, UnfreezeArgs},
@@ -134,7 +134,8 @@ pub(super) async fn lift(
     }
     let client = context.connect("client").await?;
     match client.unfreeze(&statements).await {
-        Ok(state) => Ok(state_reply(&state)),
+        Ok(state) if state.frozen => Ok(state_reply(&state)),
+        Ok(state) => Ok(Reply::new("freeze lifted; signing resumed", state_object(&state))),
         Err(error) => Err(refused(&client, error).await),
     }
 }
@@ -252,10 +253,13 @@ pub(super) fn written(person: &PersonArgs) -> Reply {
 }
 
 fn state_reply(state: &FreezeState) -> Reply {
-    let json = json!({
+    Reply::new(words(state), state_object(state))
+}
+
+fn state_object(state: &FreezeState) -> Value {
+    json!({
         "frozen": state.frozen, "by": state.by, "since_ms": state.since_ms, "lifts_ms": state.lifts_ms,
-    });
-    Reply::new(words(state), json)
+    })
 }
 
 /// Describes whether signing is frozen, by whom, and how the freeze ends.
@@ -268,6 +272,6 @@ pub fn words(state: &FreezeState) -> String {
             format_utc(state.since_ms)
         ),
         (true, lifts) => format!("frozen by {}, lifts at {}", state.by, format_utc(lifts)),
-        (false, _) => "not frozen".to_owned(),
+        (false, _) => "signing is not frozen".to_owned(),
     }
 }

@@ -1,6 +1,6 @@
 //! `quorate node`: status and administration. [`services`] runs the node.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use quorate_client::{
     Client,
@@ -132,15 +132,20 @@ pub fn line(node: &NodeInfo) -> String {
     if !status.catching_up.is_empty() {
         words.push("catching up");
     }
+    let policy = match status.policy.as_ref().map_or(0, |policy| policy.version) {
+        0 if node.status.is_none() => "policy unknown".to_owned(),
+        0 => "policy none".to_owned(),
+        version => format!("policy {version}"),
+    };
     let mut text = format!(
-        "node {:<4} {:<12} policy {}{}, rtt {} us, clock {:+} ms, {} keys\n",
+        "node {:<4} {:<12} {policy}{}, rtt {:.1} ms, clock {:+} ms, {} {}\n",
         node.index,
         words.join(", "),
-        status.policy.as_ref().map_or(0, |policy| policy.version),
-        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) { " frozen" } else { "" },
-        node.rtt_us,
+        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) { ", frozen" } else { "" },
+        Duration::from_micros(node.rtt_us).as_secs_f64() * 1000.0,
         node.clock_offset_ms,
         status.keys.len(),
+        if status.keys.len() == 1 { "key" } else { "keys" },
     );
     for warning in warnings(node) {
         text.push_str(&format!("  WARNING {warning}\n"));

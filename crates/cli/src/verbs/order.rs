@@ -80,7 +80,7 @@ fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
 
 /// Shows the summary of an order.
 pub fn read_out(context: &Context, matter: &Matter) {
-    context.output.must_see(&format!("This is the order to {}:", matter.word()));
+    context.output.must_see(&format!("Summary of this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(matter.lines()) {
         context.output.must_see(&format!("{number:>4}  {line}"));
     }
@@ -187,7 +187,7 @@ async fn show_and_sign(
 /// numbered so that two people can compare them by phone.
 fn show(context: &Context, matter: &Matter, text: &[String]) {
     let output = context.output;
-    output.must_see(&format!("This is the order to {}, in full, as it is signed:", matter.word()));
+    output.must_see(&format!("Full text to sign for this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(text) {
         output.must_see(&format!("{number:>4}  {line}"));
     }
@@ -290,8 +290,8 @@ async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result
     Ok(status_reply(&end))
 }
 
-/// One line of live status: `hot: attempt 1, round2 (node 1 round2, node 2 asked, node 3 away), 3
-/// of 10 keys done`.
+/// Formats one line of live status: `hot: attempt 1, round2 (last reports: node 1 round2, node 2
+/// starting, node 3 away), 3 of 10 keys done`.
 fn stage(key: &OrderKey, order: &OrderStatus) -> String {
     let nodes: Vec<String> = key
         .nodes
@@ -299,31 +299,35 @@ fn stage(key: &OrderKey, order: &OrderStatus) -> String {
         .map(|node| {
             let stage = match (node.connected, node.stage.as_str()) {
                 (false, _) => "away",
-                (true, "") => "asked",
+                (true, "") => "starting",
                 (true, stage) => stage,
             };
             format!("node {} {stage}", node.node)
         })
         .collect();
     format!(
-        "{}: attempt {}, {} ({}), {} of {} keys done",
+        "{}: attempt {}, {} (last reports: {}), {} done",
         key.name,
         key.attempt,
         key.stage,
         nodes.join(", "),
-        order.finished,
-        order.total
+        finished_keys(order)
     )
+}
+
+/// Formats the number of finished keys: `3 of 10 keys`.
+fn finished_keys(order: &OrderStatus) -> String {
+    let noun = if order.total == 1 { "key" } else { "keys" };
+    format!("{} of {} {noun}", order.finished, order.total)
 }
 
 fn line(order: &OrderStatus) -> String {
     let mut line = format!(
-        "{:.16} {:<10} {:<9} {} of {} keys",
+        "{:.16} {:<10} {:<9} {}",
         hex::encode(&order.request_id),
         order.kind,
         order.state,
-        order.finished,
-        order.total
+        finished_keys(order)
     );
     if !order.missing.is_empty() {
         line.push_str(&format!(", missing: {}", order.missing.join(", ")));

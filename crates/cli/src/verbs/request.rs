@@ -330,7 +330,7 @@ pub fn released(end: &Released) -> Reply {
         None => format!("signed tx  {}", hex::encode(end.signed_tx())),
     };
     let human = format!(
-        "request    {}\nstate      released, verified here\nwallet     {}\nsigners    {:?}\nsignature  {}\n{result}\n",
+        "request    {}\nstate      released; signature verified locally\nwallet     {}\nsigners    {:?}\nsignature  {}\n{result}\n",
         status.id,
         status.wallet,
         status.signers,

@@ -176,7 +176,7 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
     fs::write(dir.join("body.sig"), "not looked at").expect("written");
     let (code, reply, said) = bodied(&["--ssh-signature", "body.sig"]);
     assert_eq!(code, 3, "{reply}");
-    assert!(!said.contains("This is the order"), "another order is not shown as this one: {said}");
+    assert!(!said.contains("Full text to sign"), "another order is not shown as this one: {said}");
 
     // With the second signature the operation completes, and the keys have a new epoch.
     let (code, reply, said) = run(&dir, &with(&sign, &bob));

@@ -184,7 +184,7 @@ fn signing_shows_and_asks(dir: &Path) {
         // The terminal echoes the answer whenever it arrives, which can split a line.
         .filter(|line| !["", "no"].contains(&line.trim()))
         .last();
-    assert!(above.is_some_and(|line| line.contains("cannot be compared")), "{screen}");
+    assert!(above.is_some_and(|line| line.contains("cannot compare with version")), "{screen}");
     assert!(!statement.exists());
     assert_output(&run_on_terminal(dir, SIGN, "sign\n"), 0, "must sign  2 of");
     assert_output(&run_on_terminal(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
@@ -204,7 +204,7 @@ fn signing_shows_and_asks(dir: &Path) {
     )
     .expect("written");
     done(dir, "policy edit fork.toml --previous other.toml --no-editor");
-    assert_output(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot be compared");
+    assert_output(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot compare with version");
 
     done(dir, &SIGN.replace("alice", "bob"));
     let activate = "policy activate policy-2.toml --statement policy-2.alice.statement --statement policy-2.bob.statement";

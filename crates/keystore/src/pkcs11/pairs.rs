@@ -75,7 +75,7 @@ impl Token {
         };
         public.ok_or_else(|| {
             Cause::WrongKey.error(format_args!(
-                "key {:?} of token {:?} is not one of {curve}; name its curve, or choose another label",
+                "key {:?} of token {:?} does not use curve {curve}; specify its curve, or choose another label",
                 self.key, self.label
             ))
         })

@@ -119,8 +119,12 @@ impl Taken {
                     continue;
                 }
                 last = None;
+                let choice = match count {
+                    1 => String::new(),
+                    _ => format!(" (the newest valid backup of {count})"),
+                };
                 self.notes.push(format!(
-                    "selected {}, out of {count} for key {} of node {}",
+                    "using {} for key {} of node {}{choice}",
                     path.display(),
                     file.key(),
                     file.node()

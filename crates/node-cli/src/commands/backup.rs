@@ -122,7 +122,7 @@ impl Listing {
     fn add(&mut self, path: &Path, file: &BackupFile, package: &PublicKeyPackage) {
         let recovery: Vec<&str> = file.recovery_keys().collect();
         self.human.push_str(&format!(
-            "{}\n  key {} ({}), epoch {} attempt {}, node {}, made {}\n  opens with {}\n",
+            "{}\n  key {} ({}), epoch {} attempt {}, node {}, created {}\n  encrypted to {}\n",
             path.display(),
             file.key(),
             package.key_id(),

@@ -120,7 +120,7 @@ pub enum OrderError {
     #[error("key export is disabled: the active policy has no governance.export")]
     Never,
     /// The quorum is incomplete.
-    #[error("a {word} needs {}{}", missing.join(" and "), listed(ignored))]
+    #[error("the {word} operation needs {}{}", missing.join(" and "), listed(ignored))]
     Quorum {
         /// `refresh`, `reshare`, `retire` or `export`.
         word: &'static str,

@@ -32,9 +32,9 @@ fn each_difference_is_reported_with_its_direction() {
             (", { group = \"risk\", min = 1 }", ""),
         ]),
         [
-            "neutral: ledger, nodes that keep the limits: now also 4",
-            "tightens: wallet cold-sol, highest fee: was 50,000 base units; now 40,000 base units",
-            "tightens: rule cold, wait before signing: was 12h; now 13h",
+            "neutral: ledger, quota holders: now also 4",
+            "tightens: wallet cold-sol, maximum fee: was 50,000 base units; now 40,000 base units",
+            "tightens: rule cold, signing delay: was 12h; now 13h",
             "loosens: rule hot-large, approvals: no longer 1 of risk",
             "loosens: rule hot-small, limits: was at most 5,000,000,000 base units of the native coin per transaction; \
              now at most 6,000,000,000 base units of the native coin per transaction",

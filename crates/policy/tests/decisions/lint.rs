@@ -230,7 +230,7 @@ fn delayed_solana_payments_get_a_blockhash_note() {
     };
     let expected = Some((
         Level::Note,
-        "payments on Solana wait under pay, and an ordinary blockhash lives about a minute: build them on a durable nonce; \
+        "rule pay can delay Solana payments, but an ordinary blockhash expires after about a minute: build them on a durable nonce; \
          or add the blockhash once all other conditions are met: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
             .to_owned(),
     ));

@@ -62,7 +62,7 @@ async fn show_version(
 fn show_restriction(context: &Context, text: &RestrictionDocument) -> ReviewedDocument {
     let it = &text.restriction;
     context.output.must_see(&format!(
-        "You are about to sign a restriction of policy {}. It takes effect at once, and only a loosening lifts it:",
+        "You are about to sign a restriction of policy {}. It takes effect immediately, and removing it needs the loosening quorum:",
         it.policy_id
     ));
     context.output.must_read(&[it.measure.to_string()]);
@@ -168,7 +168,7 @@ async fn previous(
     // Keep it on one line: the text may come from the coordinator.
     let why = crate::output::printable(&why);
     let warning = format!(
-        "it cannot be compared with version {version}, so changes are not highlighted; pass that document with --previous FILE ({why})"
+        "cannot compare with version {version}, so changes are not highlighted; pass that document with --previous FILE ({why})"
     );
     Ok((None, Some(warning)))
 }
