@@ -28,7 +28,7 @@ use self::{
     requests::Requests,
     resources::Resources,
 };
-pub(crate) use self::{key_lifecycle::is_over, supervisor::Supervisor};
+pub(crate) use self::{key_lifecycle::is_final, supervisor::Supervisor};
 use crate::{clock, config::Config, error::RunError, links::Links, signing::Signing, store::Store};
 
 mod audit;

@@ -1,6 +1,6 @@
 //! Batch seals and the certificates made of them (specification, 9.1.1). A seal is valid for its
 //! own message only, a certificate needs the vote of every participant, batched evidence blames
-//! only the liar, and key generation accepts no batched message.
+//! only the adversary, and key generation accepts no batched message.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,7 +11,7 @@ use quorate_core::evidence;
 use quorate_core::id::{Purpose, SessionId};
 use quorate_core::reshare::{Certificate, Prepared};
 use quorate_fuzz::batch::{self, BatchedReshare};
-use quorate_fuzz::committee::{ADVERSARY, Key, PURPOSES, cheat, committee};
+use quorate_fuzz::committee::{ADVERSARY, Key, PURPOSES, adversary, committee};
 use quorate_fuzz::forge;
 use quorate_fuzz::script::Script;
 use quorate_fuzz::sharings::nodes;
@@ -60,7 +60,7 @@ fn path(script: &mut Script<'_>) -> Vec<[u8; 32]> {
     (0..depth).map(|_| [script.byte(); 32]).collect()
 }
 
-/// A message of the liar, changed and signed again in either form.
+/// A message of the adversary, changed and signed again in either form.
 fn lie(genuine: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     let (mut header, mut body) = open(genuine);
     let changes = script.byte();
@@ -81,7 +81,7 @@ fn lie(genuine: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     }
 }
 
-/// A restarted node completes its prepared share with votes that the liar delivers.
+/// A restarted node completes its prepared share with votes that the adversary delivers.
 fn collect_votes(reshare: &BatchedReshare, script: &mut Script<'_>) {
     let genuine = reshare.round(Kind::ReshareRound3);
     let mut votes = Vec::new();
@@ -95,7 +95,7 @@ fn collect_votes(reshare: &BatchedReshare, script: &mut Script<'_>) {
                 votes.push(changed);
             }
             4 => votes.push(reshare.round(batch::KINDS[script.below(3)])[script.below(4)].clone()),
-            5.. if open(vote).0.from == cheat() => votes.push(lie(vote, script)),
+            5.. if open(vote).0.from == adversary() => votes.push(lie(vote, script)),
             _ => votes.push(vote.clone()),
         }
     }
@@ -112,7 +112,7 @@ fn collect_votes(reshare: &BatchedReshare, script: &mut Script<'_>) {
     assert_eq!(Certificate::decode(&encoded), Ok(output.certificate));
 }
 
-/// Evidence of genuine messages and lies blames the liar or nobody.
+/// Evidence of genuine messages and lies blames the adversary or nobody.
 fn accuse(reshare: &BatchedReshare, script: &mut Script<'_>) {
     let mut context = Writer::default();
     context.var(b"reshare");
@@ -125,7 +125,7 @@ fn accuse(reshare: &BatchedReshare, script: &mut Script<'_>) {
     let mut messages = Vec::new();
     for kind in &batch::KINDS[..script.below(3)] {
         for genuine in reshare.round(*kind) {
-            let lies = open(&genuine).0.from == cheat() && script.byte() % 2 == 1;
+            let lies = open(&genuine).0.from == adversary() && script.byte() % 2 == 1;
             messages.push(if lies { lie(&genuine, script) } else { genuine });
         }
     }
@@ -133,14 +133,14 @@ fn accuse(reshare: &BatchedReshare, script: &mut Script<'_>) {
         let kind = batch::KINDS[script.below(3)];
         let author = nodes().node(1 + u16::from(script.byte() % 4));
         let genuine = &reshare.messages[&(kind, author)];
-        messages.push(match author == cheat() {
+        messages.push(match author == adversary() {
             true => lie(genuine, script),
             false => genuine.clone(),
         });
     }
     let evidence = forge::evidence(claim, &context, &messages);
     if let Ok((culprit, _)) = evidence::verify(&nodes().roster, &evidence) {
-        assert_eq!(culprit, cheat());
+        assert_eq!(culprit, adversary());
     }
 }
 
@@ -161,14 +161,14 @@ fn key_generation(purpose: Purpose, script: &mut Script<'_>) {
         Envelope::seal(identity, &header, &body)
     };
     let mut parts = key.certificate().parts().clone();
-    parts.insert(cheat(), part);
+    parts.insert(adversary(), part);
     assert!(DkgCertificate::from_parts(&committee().roster, parts.values()).is_err());
 }
 
 /// A correctly signed seal opens exactly when the specification allows its kind and depth, and no
 /// change of it opens.
 fn seal_any_message(reshare: &BatchedReshare, script: &mut Script<'_>) {
-    let (mut header, _) = open(&reshare.messages[&(Kind::ReshareRound3, cheat())]);
+    let (mut header, _) = open(&reshare.messages[&(Kind::ReshareRound3, adversary())]);
     header.kind = Kind::ALL[script.below(Kind::ALL.len())];
     let (path, body) = (path(script), script.bytes());
     let sealed = batch::seal(nodes().identity(ADVERSARY), &header, body, &path);
@@ -183,7 +183,7 @@ fn seal_any_message(reshare: &BatchedReshare, script: &mut Script<'_>) {
 fn sign_tree(script: &mut Script<'_>) {
     // Up to two trees.
     let count = 1 + u16::from(script.byte()) + u16::from(script.byte() % 4);
-    let draft = |number| batch::filler(cheat(), number);
+    let draft = |number| batch::filler(adversary(), number);
     let mut sealed: Vec<_> = (0..count).map(draft).collect();
     sign_drafts(nodes().identity(ADVERSARY), &mut sealed);
     let [one, other] =

@@ -15,24 +15,24 @@ use quorate_fuzz::script::Script;
 const MAX_STEPS: usize = 96;
 
 fuzz_target!(|bytes: &[u8]| {
-    let cast = Participants { committee: committee(), honest: &HONEST, cheat: ADVERSARY };
+    let cast = Participants { committee: committee(), honest: &HONEST, adversary: ADVERSARY };
     let mut script = Script::new(bytes);
     let purpose = PURPOSES[script.below(PURPOSES.len())];
     let mut run = Simulator::start_with(committee().clone(), purpose, THRESHOLD, 5);
-    let mut damage = InjectedFaults::default();
+    let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
-        cast.step(&mut run, &mut script, decision, &mut damage);
+        cast.step(&mut run, &mut script, decision, &mut faults);
     }
     run.run();
     // Time out the sessions that are still waiting, and deliver their final messages.
     run.expire();
     run.run();
-    check_outcome(&cast, &run, damage);
+    check_outcome(&cast, &run, faults);
 });
 
-fn check_outcome(cast: &Participants<'_>, run: &Stage<dkg::Session>, damage: InjectedFaults) {
-    let outputs = cast.check_outcome(run, damage);
+fn check_outcome(cast: &Participants<'_>, run: &Stage<dkg::Session>, faults: InjectedFaults) {
+    let outputs = cast.check_outcome(run, faults);
     let Some((_, first)) = outputs.first() else {
         return;
     };

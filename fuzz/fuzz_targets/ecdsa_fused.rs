@@ -20,12 +20,13 @@ const MAX_STEPS: usize = 32;
 
 fuzz_target!(|bytes: &[u8]| {
     let trial = Trial::of(false);
-    let cast = Participants { committee: &trial.signers.committee, honest: &[2], cheat: ADVERSARY };
+    let cast =
+        Participants { committee: &trial.signers.committee, honest: &[2], adversary: ADVERSARY };
     let (mut script, mut run) = (Script::new(bytes), start(trial));
-    let mut damage = InjectedFaults::default();
+    let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
-        cast.step(&mut run, &mut script, decision, &mut damage);
+        cast.step(&mut run, &mut script, decision, &mut faults);
     }
     run.run();
     run.expire();
@@ -35,12 +36,12 @@ fuzz_target!(|bytes: &[u8]| {
             assert!(ecdsa_verify(key.as_ref(), digest, &signature.to_bytes()));
         }
         Some(Err(error)) => {
-            assert!(damage.lied || damage.lost, "{error:?} in an honest run");
+            assert!(faults.lied || faults.lost, "{error:?} in an honest run");
             trial.check_outcome(error);
         }
         // A signed message that is rejected ends the session, and the stage does not record
         // rejections.
-        None => assert!(damage.lied),
+        None => assert!(faults.lied),
     }
 });
 

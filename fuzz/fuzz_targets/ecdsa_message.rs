@@ -44,7 +44,7 @@ fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
     };
     let [commit, extend] = [Kind::EcdsaCommit, Kind::EcdsaExtend].map(pick);
     let victim = trial.victim();
-    let pair = trial.signers.pair(&victim, &trial.cheat());
+    let pair = trial.signers.pair(&victim, &trial.adversary());
     let roster = &trial.signers.committee.roster;
     if let Err(error) = recheck(roster, &victim, pair, &trial.set, &commit, &extend) {
         trial.check_outcome(&error);
@@ -54,7 +54,7 @@ fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
     let of_others = trial
         .set
         .iter()
-        .filter(|node| **node != trial.cheat())
+        .filter(|node| **node != trial.adversary())
         .map(|node| trial.said[&(Kind::EcdsaCommit, *node, None)].clone());
     let mut messages: Vec<Vec<u8>> = of_others.chain([commit]).collect();
     messages.push(trial.genuine(Kind::EcdsaOpen).to_vec());
@@ -69,7 +69,7 @@ fn multiplication(trial: &Trial, genuine: &[u8], forged: &[u8]) {
         vec![letter]
     });
     for (node, end) in ended {
-        if let (true, Some(Err(error))) = (node != trial.cheat(), end) {
+        if let (true, Some(Err(error))) = (node != trial.adversary(), end) {
             trial.check_outcome(&error);
         }
     }
@@ -96,7 +96,7 @@ fn online(trial: &Trial, kind: Kind, forged: &[u8]) {
             for abort in verdict.guilty {
                 trial.check_outcome(&abort.into());
             }
-            let honest = verdict.unexplained.iter().all(|node| *node == trial.cheat());
+            let honest = verdict.unexplained.iter().all(|node| *node == trial.adversary());
             // The explanations are about the genuine responses, and do not count for any other.
             let replaced = responses != trial.rounds[1];
             assert!(honest || replaced, "{:?}", verdict.unexplained);

@@ -21,27 +21,27 @@ struct InjectedFaults(bool);
 fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
     let trial = Trial::of(script.byte() % 2 == 1);
-    let mut damage = InjectedFaults::default();
+    let mut faults = InjectedFaults::default();
     let ended = trial
         .signers
-        .preprocess_with(&trial.set, 7, |letter| carry(trial, &mut script, &mut damage, letter));
+        .preprocess_with(&trial.set, 7, |letter| carry(trial, &mut script, &mut faults, letter));
     let mut entries = BTreeMap::new();
     for (node, end) in ended {
         match end {
             Some(Ok(entry)) => {
                 entries.insert(node, entry);
             }
-            Some(Err(error)) if node != trial.cheat() => {
+            Some(Err(error)) if node != trial.adversary() => {
                 trial.check_outcome(&error);
-                assert!(damage.0, "{error:?} although no fault was injected");
+                assert!(faults.0, "{error:?} although no fault was injected");
             }
             _ => {}
         }
     }
     if entries.len() == trial.set.len() {
-        sign(trial, &mut script, &mut damage, entries);
+        sign(trial, &mut script, &mut faults, entries);
     } else {
-        assert!(damage.0, "no entry although no fault was injected");
+        assert!(faults.0, "no entry although no fault was injected");
     }
 });
 
@@ -49,12 +49,12 @@ fuzz_target!(|bytes: &[u8]| {
 fn carry(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut InjectedFaults,
+    faults: &mut InjectedFaults,
     mut letter: Letter,
 ) -> Vec<Letter> {
     match script.byte() % 8 {
         1 => {
-            damage.0 = true;
+            faults.0 = true;
             Vec::new()
         }
         2 => vec![letter.clone(), letter],
@@ -64,8 +64,8 @@ fn carry(
             script.change(&mut letter.bytes);
             vec![letter, genuine]
         }
-        4 if letter.from == trial.cheat() => {
-            damage.0 = true;
+        4 if letter.from == trial.adversary() => {
+            faults.0 = true;
             letter.bytes = lie(trial, script, &letter.bytes);
             vec![letter]
         }
@@ -86,25 +86,25 @@ fn lie(trial: &Trial, script: &mut Script<'_>, genuine: &[u8]) -> Vec<u8> {
 fn shown(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut InjectedFaults,
+    faults: &mut InjectedFaults,
     genuine: &[Vec<u8>],
 ) -> Vec<Vec<u8>> {
     let mut list = Vec::new();
     for (node, bytes) in trial.set.iter().zip(genuine) {
         match script.byte() % 8 {
-            1 => damage.0 = true,
+            1 => faults.0 = true,
             2 => {
-                damage.0 = true;
+                faults.0 = true;
                 list.extend([bytes.clone(), bytes.clone()]);
             }
             3 => {
-                damage.0 = true;
+                faults.0 = true;
                 let mut changed = bytes.clone();
                 script.change(&mut changed);
                 list.push(changed);
             }
-            4 if *node == trial.cheat() => {
-                damage.0 = true;
+            4 if *node == trial.adversary() => {
+                faults.0 = true;
                 list.push(lie(trial, script, bytes));
             }
             _ => list.push(bytes.clone()),
@@ -116,7 +116,7 @@ fn shown(
 fn sign(
     trial: &Trial,
     script: &mut Script<'_>,
-    damage: &mut InjectedFaults,
+    faults: &mut InjectedFaults,
     entries: BTreeMap<NodeId, PoolEntry>,
 ) {
     let committee = &trial.signers.committee;
@@ -135,15 +135,15 @@ fn sign(
     let (mut responses, mut explaining) = (Vec::new(), Vec::new());
     for (node, state) in states {
         let identity = committee.identity_of(&node);
-        let given = shown(trial, script, damage, &openings);
+        let given = shown(trial, script, faults, &openings);
         match state.respond_accountably(&committee.roster, identity, &given) {
             Ok((bytes, state)) => {
                 responses.push(bytes);
                 explaining.push((node, state));
             }
-            Err(_) if node == trial.cheat() => {}
+            Err(_) if node == trial.adversary() => {}
             Err(error) => {
-                assert!(damage.0, "{error:?} although no fault was injected");
+                assert!(faults.0, "{error:?} although no fault was injected");
                 trial.check_outcome(&error);
             }
         }
@@ -152,18 +152,18 @@ fn sign(
         return;
     }
     let [openings, responses] =
-        [&openings, &responses].map(|genuine| shown(trial, script, damage, genuine));
+        [&openings, &responses].map(|genuine| shown(trial, script, faults, genuine));
     let (roster, request) = (&committee.roster, &trial.request);
     match combine(roster, request, &name, &openings, &responses) {
         Ok(_) => {}
         Err(Error::Aborted(abort)) if abort.fault == Fault::InvalidSignature => {
-            assert!(damage.0);
+            assert!(faults.0);
             let explain = |(node, state): (NodeId, quorate_core::ecdsa::Responded)| {
                 let identity = committee.identity_of(&node);
                 let rng = &mut rng(9);
                 let said = state.explain_unchecked(roster, identity, &openings, &responses, rng);
                 let said = said.expect("a spoilt signature");
-                if node == trial.cheat() { lie(trial, script, &said) } else { said }
+                if node == trial.adversary() { lie(trial, script, &said) } else { said }
             };
             let explanations: Vec<Vec<u8>> = explaining.into_iter().map(explain).collect();
             match blame(roster, request, &name, &openings, &responses, &explanations) {
@@ -171,14 +171,14 @@ fn sign(
                     let guilty = verdict.guilty.iter();
                     guilty.for_each(|abort| trial.check_outcome(&abort.clone().into()));
                     let silent = verdict.unexplained.iter();
-                    silent.for_each(|node| assert_eq!(*node, trial.cheat()));
+                    silent.for_each(|node| assert_eq!(*node, trial.adversary()));
                     assert!(!verdict.guilty.is_empty() || !verdict.unexplained.is_empty());
                 }
                 Err(error) => trial.check_outcome(&error),
             }
         }
         Err(error) => {
-            assert!(damage.0, "{error:?} although no fault was injected");
+            assert!(faults.0, "{error:?} although no fault was injected");
             trial.check_outcome(&error);
         }
     }

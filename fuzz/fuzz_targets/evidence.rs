@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use quorate_core::evidence::{self, Claim, Evidence};
-use quorate_fuzz::committee::{cheat, committee};
+use quorate_fuzz::committee::{adversary, committee};
 use quorate_fuzz::forge;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -24,6 +24,6 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn blames_nobody_else(bytes: &[u8]) {
     if let Ok((culprit, _)) = evidence::verify(&committee().roster, bytes) {
-        assert_eq!(culprit, cheat());
+        assert_eq!(culprit, adversary());
     }
 }

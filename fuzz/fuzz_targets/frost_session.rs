@@ -11,7 +11,8 @@ use quorate_core::frost::{self, Package, Pool, Signature, SignatureShare, Signin
 use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId};
 use quorate_core::{Error, Rejection, evidence, verify};
 use quorate_fuzz::committee::{
-    ADVERSARY, HONEST, Key, PARTIES, PURPOSES, THRESHOLD, cheat, committee, index, signing_request,
+    ADVERSARY, HONEST, Key, PARTIES, PURPOSES, THRESHOLD, adversary, committee, index,
+    signing_request,
 };
 use quorate_fuzz::script::Script;
 use rand_chacha::ChaCha20Rng;
@@ -189,7 +190,7 @@ impl Run {
             let evidence = abort.evidence.expect("a transferable fault has evidence").encode();
             assert_eq!(
                 evidence::verify(&committee().roster, &evidence),
-                Ok((cheat(), abort.fault))
+                Ok((adversary(), abort.fault))
             );
         }
         let result = self.coordinator.on_share(index, attempt, share);
@@ -248,7 +249,7 @@ impl Run {
                 let evidence = abort.evidence.expect("a transferable fault has evidence").encode();
                 assert_eq!(
                     evidence::verify(&committee().roster, &evidence),
-                    Ok((cheat(), abort.fault))
+                    Ok((adversary(), abort.fault))
                 );
             }
             Err(error) => panic!("{error:?}"),
@@ -273,7 +274,7 @@ impl Run {
                 }
                 Action::Exclude { index, node, .. } => {
                     assert!(self.lied, "a member is excluded without misbehaviour");
-                    assert_eq!((index, node), (crate::index(ADVERSARY), cheat()));
+                    assert_eq!((index, node), (crate::index(ADVERSARY), adversary()));
                 }
                 Action::Done(signature) => {
                     self.check(&signature);

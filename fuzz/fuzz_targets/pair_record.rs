@@ -20,9 +20,9 @@ fuzz_target!(|bytes: &[u8]| {
     assert_eq!(record.dangerous_to_bytes().as_slice(), bytes);
     assert!(record.generation() > 0);
     let trial = Trial::of(false);
-    let (victim, cheat) = (trial.victim(), trial.cheat());
+    let (victim, adversary) = (trial.victim(), trial.adversary());
     let roster = &trial.signers.committee.roster;
-    let genuine = trial.signers.pair(&victim, &cheat);
+    let genuine = trial.signers.pair(&victim, &adversary);
     let is_genuine = genuine.dangerous_to_bytes().as_slice() == bytes;
     let [commit, extend] =
         [Kind::EcdsaCommit, Kind::EcdsaExtend].map(|kind| trial.genuine(kind).to_vec());
@@ -42,7 +42,7 @@ fuzz_target!(|bytes: &[u8]| {
         me: victim,
         signers: trial.set.clone(),
         pool_id: PoolId::from_bytes([1; 32]),
-        pairs: [(cheat, Arc::new(record))].into(),
+        pairs: [(adversary, Arc::new(record))].into(),
     };
     let identity = Arc::clone(trial.signers.committee.identity_of(&victim));
     let started = Preprocessing::start(setup, identity, &mut rng(1), 0, 1000);
@@ -51,6 +51,6 @@ fuzz_target!(|bytes: &[u8]| {
     };
     for bytes in [commit, extend] {
         // The messages belong to another session.
-        assert!(session.handle(Inbound { from: cheat, bytes }, 1).is_err());
+        assert!(session.handle(Inbound { from: adversary, bytes }, 1).is_err());
     }
 });

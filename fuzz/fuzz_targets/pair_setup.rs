@@ -18,27 +18,27 @@ const MAX_STEPS: usize = 32;
 static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(2, 1));
 
 fuzz_target!(|bytes: &[u8]| {
-    let cast = Participants { committee: &COMMITTEE, honest: &[1], cheat: 2 };
+    let cast = Participants { committee: &COMMITTEE, honest: &[1], adversary: 2 };
     let mut script = Script::new(bytes);
     let mut run = Simulator::start_with(COMMITTEE.clone(), Purpose::Ecdsa, 2, 5);
-    let mut damage = InjectedFaults::default();
+    let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
-        cast.step(&mut run, &mut script, decision, &mut damage);
+        cast.step(&mut run, &mut script, decision, &mut faults);
     }
     run.run();
     // Loss alone ends a session only at its deadline. An earlier abort is a failed check.
-    if !damage.lied && run.now_ms < TIMEOUT_MS {
+    if !faults.lied && run.now_ms < TIMEOUT_MS {
         assert!(run.results.values().all(Result::is_ok), "a check failed without misbehaviour");
     }
     run.expire();
     run.run();
-    for (_, output) in cast.check_outcome(&run, damage) {
+    for (_, output) in cast.check_outcome(&run, faults) {
         assert_eq!(output.certificate.verify(&COMMITTEE.roster), Ok(()));
         let [pair] = output.pairs.as_slice() else {
             panic!("{} pair setups for one peer", output.pairs.len())
         };
-        if let Some(Ok(other)) = run.results.get(&cast.liar()) {
+        if let Some(Ok(other)) = run.results.get(&cast.adversary()) {
             assert_eq!(pair.name(), other.pairs[0].name());
         }
     }

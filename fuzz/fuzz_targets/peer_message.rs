@@ -7,7 +7,9 @@ use quorate_core::envelope::{Envelope, Kind};
 use quorate_core::evidence;
 use quorate_core::frost::{verify_share, wire};
 use quorate_core::{Abort, Error, Misuse, Strength};
-use quorate_fuzz::committee::{ADVERSARY, Key, PURPOSES, SIGNED, Signing, cheat, committee, index};
+use quorate_fuzz::committee::{
+    ADVERSARY, Key, PURPOSES, SIGNED, Signing, adversary, committee, index,
+};
 use quorate_fuzz::forge;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -31,18 +33,18 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 fn accuses_only_its_author(abort: &Abort) {
-    assert_eq!(abort.culprits, [(cheat(), Strength::Transferable)]);
+    assert_eq!(abort.culprits, [(adversary(), Strength::Transferable)]);
     let evidence = abort.evidence.as_ref().expect("a transferable fault has evidence").encode();
     assert_eq!(
         evidence::verify(&committee().roster, &evidence),
-        Ok((cheat(), abort.fault.clone()))
+        Ok((adversary(), abort.fault.clone()))
     );
 }
 
 fn commitment(key: &Key, signed: &[u8]) {
     match wire::open_commitment(&committee().roster, key.public(), signed) {
         Ok(published) => {
-            assert_eq!((published.node, published.index), (cheat(), index(ADVERSARY)));
+            assert_eq!((published.node, published.index), (adversary(), index(ADVERSARY)));
             let author = committee().identity(ADVERSARY);
             let again = wire::seal_commitment(
                 author,
@@ -103,7 +105,7 @@ fn generation(key: &Key, kind: Kind, signed: &[u8]) {
     for (claim, messages) in bundles {
         let evidence = forge::evidence(claim, &forge::context(key), &messages);
         if let Ok((culprit, _)) = evidence::verify(&committee().roster, &evidence) {
-            assert_eq!(culprit, cheat());
+            assert_eq!(culprit, adversary());
         }
     }
 }

@@ -12,39 +12,39 @@ use crate::batch;
 use crate::script::Script;
 
 /// A session whose IDs are known to its participants.
-pub trait Named: Session {
+pub trait IdentifiedSession: Session {
     /// The session seed, used until round 1 is complete.
-    fn first_name(&self) -> SessionId;
+    fn session_seed(&self) -> SessionId;
     /// The session ID, once round 1 is complete.
-    fn name(&self) -> Option<SessionId>;
+    fn session_id(&self) -> Option<SessionId>;
 }
 
-impl Named for dkg::Session {
-    fn first_name(&self) -> SessionId {
+impl IdentifiedSession for dkg::Session {
+    fn session_seed(&self) -> SessionId {
         Self::first_name(self)
     }
 
-    fn name(&self) -> Option<SessionId> {
+    fn session_id(&self) -> Option<SessionId> {
         Self::name(self)
     }
 }
 
-impl Named for reshare::Session {
-    fn first_name(&self) -> SessionId {
+impl IdentifiedSession for reshare::Session {
+    fn session_seed(&self) -> SessionId {
         Self::first_name(self)
     }
 
-    fn name(&self) -> Option<SessionId> {
+    fn session_id(&self) -> Option<SessionId> {
         Self::name(self)
     }
 }
 
-impl Named for Fused {
-    fn first_name(&self) -> SessionId {
+impl IdentifiedSession for Fused {
+    fn session_seed(&self) -> SessionId {
         Self::first_name(self)
     }
 
-    fn name(&self) -> Option<SessionId> {
+    fn session_id(&self) -> Option<SessionId> {
         None
     }
 }
@@ -66,7 +66,7 @@ pub struct Participants<'a> {
     /// Indices of the honest participants.
     pub honest: &'a [u16],
     /// Index of the adversary.
-    pub cheat: u16,
+    pub adversary: u16,
 }
 
 impl Participants<'_> {
@@ -77,13 +77,13 @@ impl Participants<'_> {
 
     /// The adversary's node.
     #[must_use]
-    pub fn liar(&self) -> NodeId {
-        self.committee.node(self.cheat)
+    pub fn adversary(&self) -> NodeId {
+        self.committee.node(self.adversary)
     }
 
     fn anybody(&self, script: &mut Script<'_>) -> NodeId {
         let at = script.below(self.honest.len().saturating_add(1));
-        let number = self.honest.get(at).copied().unwrap_or(self.cheat);
+        let number = self.honest.get(at).copied().unwrap_or(self.adversary);
         self.committee.node(number)
     }
 
@@ -91,12 +91,12 @@ impl Participants<'_> {
     ///
     /// # Panics
     /// If an unsigned message is accepted.
-    pub fn step<S: Named>(
+    pub fn step<S: IdentifiedSession>(
         &self,
         run: &mut Stage<S>,
         script: &mut Script<'_>,
         decision: u8,
-        damage: &mut InjectedFaults,
+        faults: &mut InjectedFaults,
     ) {
         let at = script.below(run.network.len());
         match decision % 10 {
@@ -116,7 +116,7 @@ impl Participants<'_> {
                     let _ = run.deliver(flight);
                 }
             }
-            4 => damage.lost |= run.network.remove(at).is_some(),
+            4 => faults.lost |= run.network.remove(at).is_some(),
             5 => {
                 // A message modified in transit must have no effect.
                 if let Some(mut flight) = run.network.get(at).cloned() {
@@ -133,22 +133,22 @@ impl Participants<'_> {
                 refused(run, Flight { from, to, bytes });
             }
             7 => {
-                damage.lost = true;
+                faults.lost = true;
                 let later = u64::from(script.byte()).saturating_mul(8);
                 run.now_ms = run.now_ms.saturating_add(later);
             }
-            8 => self.lie(run, script, at, damage),
-            _ => self.invent(run, script, damage),
+            8 => self.lie(run, script, at, faults),
+            _ => self.invent(run, script, faults),
         }
     }
 
     /// The adversary signs a modified message, for one receiver or for all.
-    fn lie<S: Named>(
+    fn lie<S: IdentifiedSession>(
         &self,
         run: &mut Stage<S>,
         script: &mut Script<'_>,
         at: usize,
-        damage: &mut InjectedFaults,
+        faults: &mut InjectedFaults,
     ) {
         let own = run
             .network
@@ -157,7 +157,7 @@ impl Participants<'_> {
             .cycle()
             .skip(at)
             .take(run.network.len())
-            .find(|(_, flight)| flight.from == self.liar());
+            .find(|(_, flight)| flight.from == self.adversary());
         let Some((at, genuine)) = own.map(|(at, flight)| (at, flight.bytes.clone())) else {
             return;
         };
@@ -165,7 +165,7 @@ impl Participants<'_> {
         let envelope = Envelope::open(&self.committee.roster, &genuine).expect("a signed message");
         let (mut header, mut body) = (*envelope.header(), envelope.body().to_vec());
         // The adversary also forwards others' messages, which it cannot re-sign.
-        if header.from != self.liar() {
+        if header.from != self.adversary() {
             return;
         }
         let variant = script.byte();
@@ -180,14 +180,14 @@ impl Participants<'_> {
             script.change(&mut body);
             body.reverse();
         }
-        let identity = self.committee.identity(self.cheat);
+        let identity = self.committee.identity(self.adversary);
         let switches_form = variant >= 0xC0 && batch::KINDS.contains(&header.kind);
         let bytes = if batch::is_batched(&genuine) == switches_form {
             Envelope::seal(identity, &header, &body)
         } else {
             batch::seal(identity, &header, &body, &[])
         };
-        damage.lied |= bytes != genuine;
+        faults.lied |= bytes != genuine;
         for (number, flight) in run.network.iter_mut().enumerate() {
             if number == at || to_all && flight.bytes == genuine {
                 flight.bytes.clone_from(&bytes);
@@ -196,32 +196,32 @@ impl Participants<'_> {
     }
 
     /// The adversary signs an arbitrary message, for an existing or unknown session.
-    fn invent<S: Named>(
+    fn invent<S: IdentifiedSession>(
         &self,
         run: &mut Stage<S>,
         script: &mut Script<'_>,
-        damage: &mut InjectedFaults,
+        faults: &mut InjectedFaults,
     ) {
         let at = script.below(self.honest.len());
-        let number = self.honest.get(at).copied().unwrap_or(self.cheat);
+        let number = self.honest.get(at).copied().unwrap_or(self.adversary);
         let to = self.committee.node(number);
         let kind = Kind::ALL[script.below(Kind::ALL.len())];
         let session = run.sessions.get(&to).and_then(|session| match script.byte() % 3 {
-            0 => Some(session.first_name()),
-            1 => session.name(),
+            0 => Some(session.session_seed()),
+            1 => session.session_id(),
             _ => None,
         });
         let header = Header {
             kind,
             session: session.unwrap_or(SessionId::from_bytes([script.byte(); 32])),
             round: script.byte() % 4,
-            from: self.liar(),
+            from: self.adversary(),
             to: if script.byte() % 8 == 0 { Recipient::One(to) } else { Recipient::Everyone },
         };
-        damage.lied = true;
-        let identity = self.committee.identity(self.cheat);
+        faults.lied = true;
+        let identity = self.committee.identity(self.adversary);
         let bytes = Envelope::seal(identity, &header, script.bytes());
-        let from = self.liar();
+        let from = self.adversary();
         let _ = run.deliver(Flight { from, to, bytes });
     }
 
@@ -231,10 +231,10 @@ impl Participants<'_> {
     /// # Panics
     /// If an honest participant is blamed, does not terminate, or aborts although no fault was
     /// injected.
-    pub fn check_outcome<'r, S: Named>(
+    pub fn check_outcome<'r, S: IdentifiedSession>(
         &self,
         run: &'r Stage<S>,
-        damage: InjectedFaults,
+        faults: InjectedFaults,
     ) -> Vec<(NodeId, &'r S::Output)> {
         let mut outputs = Vec::new();
         for member in self.honest() {
@@ -245,18 +245,18 @@ impl Participants<'_> {
                 Ok(output) => outputs.push((member, output)),
                 Err(Error::Aborted(abort)) => {
                     // A pair setup that is incomplete at the deadline is named, without blame.
-                    let is_overdue_setup = damage.lost
+                    let is_overdue_setup = faults.lost
                         && abort.culprits.is_empty()
                         && matches!(
                             abort.fault,
                             Fault::PairSetupFailed { .. } | Fault::PairFailureReported { .. }
                         );
-                    assert!(damage.lied || is_overdue_setup, "{abort:?} without misbehaviour");
-                    self.accuses_the_liar(abort);
+                    assert!(faults.lied || is_overdue_setup, "{abort:?} without misbehaviour");
+                    self.assert_blames_only_adversary(abort);
                 }
                 Err(Error::TimedOut { missing }) => {
                     assert!(
-                        damage.lied || damage.lost,
+                        faults.lied || faults.lost,
                         "timed out waiting for {missing:?} although nothing was lost"
                     );
                 }
@@ -266,7 +266,7 @@ impl Participants<'_> {
         outputs
     }
 
-    fn accuses_the_liar(&self, abort: &Abort) {
+    fn assert_blames_only_adversary(&self, abort: &Abort) {
         // Only the two nodes of a pair see its messages, so a failed setup need not have a culprit.
         let of_a_pair = matches!(
             abort.fault,
@@ -277,19 +277,19 @@ impl Participants<'_> {
         );
         assert!(of_a_pair || !abort.culprits.is_empty(), "{abort:?} accuses nobody");
         for (culprit, strength) in &abort.culprits {
-            assert_eq!(*culprit, self.liar(), "{abort:?}");
+            assert_eq!(*culprit, self.adversary(), "{abort:?}");
             if *strength == Strength::Transferable {
                 let evidence = abort.evidence.as_ref();
                 let evidence = evidence.expect("a transferable fault has evidence");
                 let verdict = evidence::verify(&self.committee.roster, &evidence.encode());
-                assert_eq!(verdict, Ok((self.liar(), abort.fault.clone())));
+                assert_eq!(verdict, Ok((self.adversary(), abort.fault.clone())));
             }
         }
     }
 }
 
 /// Delivers a message without a valid signature and checks that it is rejected.
-fn refused<S: Named>(run: &mut Stage<S>, flight: Flight) {
+fn refused<S: IdentifiedSession>(run: &mut Stage<S>, flight: Flight) {
     let ended = run.results.contains_key(&flight.to);
     match run.deliver(flight) {
         Err(Error::Rejected(_)) => {}

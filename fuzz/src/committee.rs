@@ -36,7 +36,7 @@ pub fn node(index: u16) -> NodeId {
 
 /// The adversary's node.
 #[must_use]
-pub fn cheat() -> NodeId {
+pub fn adversary() -> NodeId {
     node(ADVERSARY)
 }
 
@@ -123,7 +123,7 @@ impl Key {
     /// Returns the adversary's broadcast in one round.
     #[must_use]
     pub fn adversary_broadcast(&self, kind: Kind) -> Vec<u8> {
-        self.said.get(&(kind, cheat())).cloned().unwrap_or_default()
+        self.said.get(&(kind, adversary())).cloned().unwrap_or_default()
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_core::id::{NodeId, Purpose, SessionId};
 use quorate_core::transcript::{self, Tag};
 
 use crate::batch;
-use crate::committee::{ADVERSARY, Key, PARTIES, THRESHOLD, cheat, committee, node};
+use crate::committee::{ADVERSARY, Key, PARTIES, THRESHOLD, adversary, committee, node};
 
 /// Reads the header and the body of an envelope, and ignores its signature.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
@@ -31,7 +31,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError
 #[must_use]
 pub fn sign(bytes: &[u8], share_session: Option<SessionId>) -> Option<Vec<u8>> {
     let (mut header, body) = parse(bytes).ok().flatten()?;
-    if header.from != cheat() {
+    if header.from != adversary() {
         return None;
     }
     match header.kind {

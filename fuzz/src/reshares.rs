@@ -25,24 +25,24 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     let cut = &RESHARE_PARAMS[usize::from(choice >> 1) % RESHARE_PARAMS.len()];
     let mut honest = cut.participants();
     honest.retain(|number| *number != ADVERSARY);
-    let cast = Participants { committee: nodes(), honest: &honest, cheat: ADVERSARY };
+    let cast = Participants { committee: nodes(), honest: &honest, adversary: ADVERSARY };
     let old = Key::of(purpose).public();
     let request = request(old, cut, 0);
     let mut run = start(&request, &shares(purpose), batching, 5);
-    let mut damage = InjectedFaults::default();
+    let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
         batch::sign_pending(&mut run, fillers);
-        cast.step(&mut run, script, decision, &mut damage);
+        cast.step(&mut run, script, decision, &mut faults);
     }
     batch::deliver_all(&mut run, fillers);
     // Time out the sessions that are still waiting, and deliver their final messages.
     run.expire();
     batch::deliver_all(&mut run, fillers);
-    check_outcome(&cast, &run, &request, damage);
+    check_outcome(&cast, &run, &request, faults);
 
-    // Older builds cannot read version 2, so the liar must not be able to impose it on a node that
-    // does not batch.
+    // Older builds cannot read version 2, so the adversary must not be able to impose it on a node
+    // that does not batch.
     let all_batch = honest.iter().all(|number| batching.contains(number));
     for node in cast.honest() {
         if let Some(Ok(output)) = run.results.get(&node) {
@@ -57,9 +57,9 @@ fn check_outcome(
     cast: &Participants<'_>,
     run: &Stage<Session>,
     request: &Request,
-    damage: InjectedFaults,
+    faults: InjectedFaults,
 ) {
-    let outputs = cast.check_outcome(run, damage);
+    let outputs = cast.check_outcome(run, faults);
     let Some((_, first)) = outputs.first() else {
         return;
     };
@@ -68,8 +68,8 @@ fn check_outcome(
         certificate.verify(request.active()).expect("it continues the sharing that was replaced");
     same_key(request.active(), &new);
     for (node, output) in &outputs {
-        // The liar may seal one vote under two roots, so batched certificates can differ in their
-        // seals.
+        // The adversary may seal one vote under two roots, so batched certificates can differ in
+        // their seals.
         if certificate.encode()[0] == 1 {
             assert_eq!(output.certificate, *certificate);
         }

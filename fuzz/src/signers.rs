@@ -50,7 +50,7 @@ impl Trial {
     fn run(threshold: u16) -> Self {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, 3, 11);
         let set = signers.set(if threshold == 2 { &[2, 3] } else { &[1, 2, 3] });
-        let cheat = signers.committee.node(ADVERSARY);
+        let adversary = signers.committee.node(ADVERSARY);
         let path = DerivationPath::default();
         let request = signers.request(&set, &path, &Payload::DoubleSha256(b"a message"));
         let roster = &signers.committee.roster;
@@ -74,7 +74,7 @@ impl Trial {
             let identity = signers.committee.identity_of(&node);
             let answered = state.respond_accountably(roster, identity, &openings);
             let (mut response, state) = answered.expect("responds");
-            if node == cheat {
+            if node == adversary {
                 response = signers.committee.reseal(&response, |_, body| body[31] ^= 1);
             }
             explaining.push((node, state));
@@ -113,7 +113,7 @@ impl Trial {
 
     /// The adversary's node.
     #[must_use]
-    pub fn cheat(&self) -> NodeId {
+    pub fn adversary(&self) -> NodeId {
         self.signers.committee.node(ADVERSARY)
     }
 
@@ -130,8 +130,8 @@ impl Trial {
     /// If no such message exists.
     #[must_use]
     pub fn genuine(&self, kind: Kind) -> &[u8] {
-        let broadcast = self.said.get(&(kind, self.cheat(), None));
-        let private = self.said.get(&(kind, self.cheat(), Some(self.victim())));
+        let broadcast = self.said.get(&(kind, self.adversary(), None));
+        let private = self.said.get(&(kind, self.adversary(), Some(self.victim())));
         broadcast.or(private).expect("it was said")
     }
 
@@ -161,7 +161,10 @@ impl Trial {
     /// If the check fails.
     pub fn blames_nobody_else(&self, evidence: &[u8]) {
         let verdict = evidence::verify(&self.signers.committee.roster, evidence);
-        assert!(verdict.as_ref().map_or(true, |(node, _)| *node == self.cheat()), "{verdict:?}");
+        assert!(
+            verdict.as_ref().map_or(true, |(node, _)| *node == self.adversary()),
+            "{verdict:?}"
+        );
     }
 }
 
@@ -176,16 +179,16 @@ fn place(signers: &Signers, bytes: &[u8]) -> (Kind, NodeId, Option<NodeId>) {
 }
 
 fn accuses_only(signers: &Signers, abort: &Abort) {
-    let cheat = signers.committee.node(ADVERSARY);
+    let adversary = signers.committee.node(ADVERSARY);
     if let Some(peer) = abort.poisons() {
-        assert_eq!(peer, cheat, "{abort:?}");
+        assert_eq!(peer, adversary, "{abort:?}");
     }
     for (culprit, strength) in &abort.culprits {
-        assert_eq!(*culprit, cheat, "{abort:?}");
+        assert_eq!(*culprit, adversary, "{abort:?}");
         if *strength == Strength::Transferable {
             let proof = abort.evidence.as_ref().expect("evidence").encode();
             let verdict = evidence::verify(&signers.committee.roster, &proof);
-            assert_eq!(verdict, Ok((cheat, abort.fault.clone())));
+            assert_eq!(verdict, Ok((adversary, abort.fault.clone())));
         }
     }
 }

@@ -94,7 +94,7 @@ pub struct Reader<'t> {
     lines: Lines,
     fields: BTreeMap<(String, String), (DeValue<'t>, usize)>,
     tables: BTreeMap<String, usize>,
-    asked: BTreeSet<(String, String)>,
+    requested_fields: BTreeSet<(String, String)>,
     problems: Vec<Problem>,
 }
 
@@ -123,7 +123,7 @@ impl<'t> Reader<'t> {
             lines: Lines::new(text),
             fields: BTreeMap::new(),
             tables: BTreeMap::new(),
-            asked: BTreeSet::new(),
+            requested_fields: BTreeSet::new(),
             problems: Vec::new(),
         };
         for error in errors {
@@ -152,12 +152,12 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Returns the sorted names of the tables `[table.NAME]`, of which there may be up to `most`.
+    /// Returns the sorted names of the tables `[table.NAME]`, of which there may be up to `max`.
     /// Read their fields from the table `"table.NAME"`. Names are safe as file names and metric
     /// labels.
-    pub fn tables_below(&mut self, table: &str, most: usize) -> Vec<String> {
+    pub fn tables_below(&mut self, table: &str, max: usize) -> Vec<String> {
         const LONGEST: usize = 32;
-        self.asked.insert((table.to_owned(), String::new()));
+        self.requested_fields.insert((table.to_owned(), String::new()));
         let keys = self.fields.keys().filter(|(above, _)| above == table);
         let keys: Vec<String> = keys.map(|(_, key)| key.clone()).collect();
         let mut names = Vec::new();
@@ -166,15 +166,15 @@ impl<'t> Reader<'t> {
             let Some((DeValue::Table(below), line)) = self.fields.get(&field).cloned() else {
                 continue;
             };
-            self.asked.insert(field);
+            self.requested_fields.insert(field);
             let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
             if name.is_empty() || name.len() > LONGEST || !name.bytes().all(plain) {
                 let message = format!(
                     "the NAME in [{table}.NAME] must be 1 to {LONGEST} lowercase letters, digits, - or _"
                 );
                 self.complain(table, &name, message);
-            } else if names.len() == most {
-                let message = format!("at most {most} [{table}.NAME] tables are allowed");
+            } else if names.len() == max {
+                let message = format!("at most {max} [{table}.NAME] tables are allowed");
                 self.complain(table, &name, message);
             } else {
                 self.add_table(&full_name(table, &name), below, line);
@@ -192,9 +192,11 @@ impl<'t> Reader<'t> {
     /// Returns all problems, including keys and tables that were never read.
     #[must_use]
     pub fn finish(mut self) -> Vec<Problem> {
-        let known: BTreeSet<&str> = self.asked.iter().map(|(table, _)| table.as_str()).collect();
+        let known: BTreeSet<&str> =
+            self.requested_fields.iter().map(|(table, _)| table.as_str()).collect();
         for ((table, key), (_, line)) in &self.fields {
-            if known.contains(table.as_str()) && !self.asked.contains(&(table.clone(), key.clone()))
+            if known.contains(table.as_str())
+                && !self.requested_fields.contains(&(table.clone(), key.clone()))
             {
                 let message = format!("unknown key {}", full_name(table, key));
                 self.problems.push(Problem { line: *line, message });
@@ -224,7 +226,7 @@ impl<'t> Reader<'t> {
     fn field(&mut self, table: &str, key: &str, required: bool) -> Option<DeValue<'t>> {
         let name = (table.to_owned(), key.to_owned());
         let value = self.fields.get(&name).map(|(value, _)| value.clone());
-        self.asked.insert(name);
+        self.requested_fields.insert(name);
         if value.is_none() && required {
             self.complain(table, key, format!("{} is missing", full_name(table, key)));
         }

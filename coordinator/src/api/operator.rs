@@ -10,7 +10,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};
 
 use super::{Api, LIST_BYTES, OperatorCalls};
-use crate::engine::is_over;
+use crate::engine::is_final;
 
 /// Changes of a key operation within this interval are sent as one update.
 const COALESCE: Duration = Duration::from_millis(20);
@@ -63,11 +63,11 @@ impl Operator for Api {
                 if known.is_some() {
                     followed.changed().await.ok()?;
                     // A final state is sent at once, since nothing follows it.
-                    drop(tokio::time::timeout(COALESCE, followed.wait_for(is_over)).await);
+                    drop(tokio::time::timeout(COALESCE, followed.wait_for(is_final)).await);
                 }
                 let status = followed.borrow_and_update().clone();
                 let told = changes(known.as_ref(), &status);
-                let next = (!is_over(&status)).then_some((followed, Some(status), place));
+                let next = (!is_final(&status)).then_some((followed, Some(status), place));
                 Some((Ok(told), next))
             });
         Ok(Response::new(Box::pin(stream.take_until(stopping))))

@@ -36,13 +36,20 @@ const DAY_MS: u64 = 86_400_000;
 pub(super) struct Filter(BTreeMap<&'static str, String>);
 
 /// An invalid field, and the translation key of its error message.
-pub(super) struct Fault(&'static str, &'static str);
+pub(super) struct FieldError {
+    field: &'static str,
+    message_key: &'static str,
+}
 
-impl Fault {
+impl FieldError {
+    const fn new(field: &'static str, message_key: &'static str) -> Self {
+        Self { field, message_key }
+    }
+
     pub(super) fn problem(&self, t: Text) -> Problem {
         Problem::malformed(
-            self.0,
-            t.fill("value.named", &[&t.name("filter", self.0), &t.say(self.1)]),
+            self.field,
+            t.fill("value.named", &[&t.name("filter", self.field), &t.say(self.message_key)]),
         )
     }
 }
@@ -61,7 +68,7 @@ impl Filter {
     }
 
     /// Returns whether one of the collapsed fields is filled in.
-    pub(super) fn narrows(&self) -> bool {
+    pub(super) fn has_advanced_fields(&self) -> bool {
         self.0.keys().any(|name| !["text", "after"].contains(name))
     }
 
@@ -76,11 +83,14 @@ impl Filter {
         name: &'static str,
         why: &'static str,
         parse: impl Fn(&str) -> Option<T>,
-    ) -> Result<Option<T>, Fault> {
-        self.0.get(name).map(|text| parse(text).ok_or(Fault(name, why))).transpose()
+    ) -> Result<Option<T>, FieldError> {
+        self.0
+            .get(name)
+            .map(|text| parse(text).ok_or(FieldError { field: name, message_key: why }))
+            .transpose()
     }
 
-    pub(super) fn search(&self, document: &Document, limit: u32) -> Result<Search, Fault> {
+    pub(super) fn search(&self, document: &Document, limit: u32) -> Result<Search, FieldError> {
         let day = |name| {
             self.parsed(name, "fault.date", |text| parse_utc(&format!("{text}T00:00:00Z")).ok())
         };
@@ -123,10 +133,10 @@ impl Filter {
             group_versions: true,
         };
         search.check().map_err(|bad| match bad.field {
-            "until_ms" => Fault("until", "fault.order"),
-            "max_amount" => Fault("max_amount", "fault.order"),
-            "text" => Fault("text", "fault.text"),
-            field => Fault(field, "fault.choice"),
+            "until_ms" => FieldError::new("until", "fault.order"),
+            "max_amount" => FieldError::new("max_amount", "fault.order"),
+            "text" => FieldError::new("text", "fault.text"),
+            field => FieldError::new(field, "fault.choice"),
         })?;
         Ok(search)
     }

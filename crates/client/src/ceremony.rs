@@ -174,10 +174,14 @@ impl Client {
             nodes: nodes.to_vec(),
             import: None,
         };
-        let mut stream =
-            self.operator().create_key(request).await.map_err(|s| self.refused(&s))?.into_inner();
+        let mut stream = self
+            .operator()
+            .create_key(request)
+            .await
+            .map_err(|s| self.status_error(&s))?
+            .into_inner();
         let mut last = None;
-        while let Some(progress) = stream.message().await.map_err(|s| self.refused(&s))? {
+        while let Some(progress) = stream.message().await.map_err(|s| self.status_error(&s))? {
             on_update(&progress);
             if let Some(failure) = &progress.failure {
                 return Err(Error::from_failure(failure));
@@ -250,10 +254,10 @@ impl Client {
             .operator()
             .watch_order(query(request))
             .await
-            .map_err(|s| self.refused(&s))?
+            .map_err(|s| self.status_error(&s))?
             .into_inner();
         let mut last = None;
-        while let Some(status) = stream.message().await.map_err(|s| self.refused(&s))? {
+        while let Some(status) = stream.message().await.map_err(|s| self.status_error(&s))? {
             on_update(&status);
             last = Some(status);
         }

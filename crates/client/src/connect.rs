@@ -38,7 +38,7 @@ use crate::{
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum size of a response, in bytes.
-const MAX_ANSWER: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
 
 /// Connection options: the cluster and the client's identity.
 #[derive(Clone, Debug)]
@@ -143,11 +143,11 @@ impl Client {
     }
 
     pub(crate) fn api(&self) -> QuorateClient<Channel> {
-        QuorateClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
+        QuorateClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     pub(crate) fn operator(&self) -> OperatorClient<Channel> {
-        OperatorClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
+        OperatorClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     /// Calls the public service, with the timeout.
@@ -158,7 +158,7 @@ impl Client {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        self.in_time(call(self.api())).await
+        self.with_timeout(call(self.api())).await
     }
 
     /// Calls the operator service, with the timeout.
@@ -169,7 +169,7 @@ impl Client {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        self.in_time(call(self.operator())).await
+        self.with_timeout(call(self.operator())).await
     }
 
     /// Calls the restrictions service, with the timeout.
@@ -181,7 +181,7 @@ impl Client {
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         let service = RestrictionsClient::new(self.channel.clone());
-        self.in_time(call(service.max_decoding_message_size(MAX_ANSWER))).await
+        self.with_timeout(call(service.max_decoding_message_size(MAX_RESPONSE_BYTES))).await
     }
 
     /// Fetches the nodes' signed transaction summaries for a request, unverified. An older
@@ -194,7 +194,7 @@ impl Client {
             return saved.readings(&query);
         }
         let mut service = ReadingsClient::new(self.channel.clone());
-        self.in_time(async move {
+        self.with_timeout(async move {
             match service.get_readings(query).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     Ok(tonic::Response::new(v1::ReadingList::default()))
@@ -205,13 +205,13 @@ impl Client {
         .await
     }
 
-    async fn in_time<T>(
+    async fn with_timeout<T>(
         &self,
         answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     ) -> Result<T, Error> {
         match tokio::time::timeout(self.timeout, answer).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(self.refused(&status)),
+            Ok(Err(status)) => Err(self.status_error(&status)),
             Err(_late) => Err(Error::unreachable(
                 &self.address,
                 format_args!("no answer within {} ms", self.timeout.as_millis()),
@@ -219,7 +219,8 @@ impl Client {
         }
     }
 
-    pub(crate) fn refused(&self, status: &tonic::Status) -> Error {
+    /// Converts the status of a failed call to an error.
+    pub(crate) fn status_error(&self, status: &tonic::Status) -> Error {
         match DialError::find(status) {
             Some(DialError::Refused { why: Refusal::Io(kind), .. }) => {
                 Error::unreachable(&self.address, kind)

@@ -28,9 +28,9 @@ impl Client {
             .operator()
             .create_key(request)
             .await
-            .map_err(|status| self.refused(&status))?
+            .map_err(|status| self.status_error(&status))?
             .into_inner();
-        let first = stream.message().await.map_err(|status| self.refused(&status))?;
+        let first = stream.message().await.map_err(|status| self.status_error(&status))?;
         let first = first.ok_or_else(|| Error::wrong_answer("the import reported no progress"))?;
         if let Some(failure) = &first.failure {
             return Err(Error::from_failure(failure));
@@ -58,7 +58,7 @@ impl Import {
             return Ok(Some(first));
         }
         let progress = self.stream.message().await;
-        let progress = progress.map_err(|status| self.client.refused(&status))?;
+        let progress = progress.map_err(|status| self.client.status_error(&status))?;
         match progress.as_ref().and_then(|progress| progress.failure.as_ref()) {
             Some(failure) => Err(Error::from_failure(failure)),
             None => Ok(progress),
@@ -76,7 +76,7 @@ impl Import {
             envelope: envelope.into(),
         };
         let passed = self.client.operator().import_message(message).await;
-        passed.map_err(|status| self.client.refused(&status))?;
+        passed.map_err(|status| self.client.status_error(&status))?;
         Ok(())
     }
 }

@@ -202,9 +202,13 @@ impl Client {
         on_update: &mut impl FnMut(&Status),
         stop: &impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
-        let mut stream =
-            self.api().watch_request(query(id)).await.map_err(|s| self.refused(&s))?.into_inner();
-        while let Some(answer) = stream.message().await.map_err(|s| self.refused(&s))? {
+        let mut stream = self
+            .api()
+            .watch_request(query(id))
+            .await
+            .map_err(|s| self.status_error(&s))?
+            .into_inner();
+        while let Some(answer) = stream.message().await.map_err(|s| self.status_error(&s))? {
             let status = checked_status(id, answer)?;
             on_update(&status);
             if stop(&status) {

@@ -90,7 +90,7 @@ impl DeviceFile {
     /// The device failed, or P-256 was requested for a device that is not a token.
     pub fn generate(&self, curve: Curve) -> Result<String, DeviceError> {
         match (self.device.token(), curve) {
-            (Some(token), _) => self.finish(&token.pair(curve)?, ""),
+            (Some(token), _) => self.finish(&token.ensure_key_pair(curve)?, ""),
             (None, Curve::Ed25519) => self.import(&SigningKey::from_bytes(&*random()?)),
             (None, Curve::P256) => {
                 Err(Cause::File.error("p256 is for PKCS#11 tokens; other devices wrap ed25519"))

@@ -4,8 +4,8 @@
 //! AES-GCM, wrapping or import support it.
 
 mod module;
-mod pairs;
 mod pin;
+mod signing_keys;
 
 use std::{
     path::{Path, PathBuf},

@@ -1,13 +1,13 @@
 //! Seeds of the targets for batched reshares.
 
 use quorate_fuzz::batch::BatchedReshare;
-use quorate_fuzz::committee::{PURPOSES, cheat};
+use quorate_fuzz::committee::{PURPOSES, adversary};
 use quorate_fuzz::sharings::nodes;
 
 use crate::{Seeds, reshare_session, seeds};
 
 /// The scripts of `reshare_session` with all nodes batching, and some in which one node does not or
-/// the liar switches forms.
+/// the adversary switches forms.
 pub fn session() -> Seeds {
     let all_batch = |(name, script): (String, Vec<u8>)| (name, [vec![0x40], script].concat());
     let mut out: Seeds = reshare_session().into_iter().map(all_batch).collect();
@@ -28,9 +28,9 @@ pub fn session() -> Seeds {
 
 /// The scheme and the check in one byte, then a certificate or a script.
 pub fn certificate() -> Seeds {
-    let liar = nodes().roster.nodes().position(|node| node == cheat());
-    let liar = liar.expect("a participant");
-    let vote = |lie: &[u8]| [&[2], &vec![0; liar][..], &[5], lie].concat();
+    let position = nodes().roster.nodes().position(|node| node == adversary());
+    let position = position.expect("a participant");
+    let vote = |lie: &[u8]| [&[2], &vec![0; position][..], &[5], lie].concat();
     let mut out = seeds([
         ("changed-seal", vec![1, 0, 0xFF, 0xFF, 1]),
         ("votes", vec![2]),

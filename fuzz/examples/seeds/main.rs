@@ -30,7 +30,7 @@ use quorate_core::reshare::{Prepared, Request};
 use quorate_core::testing::{Flight, Simulator, rng};
 use quorate_fuzz::backups;
 use quorate_fuzz::committee::{
-    ADVERSARY, Key, PURPOSES, SIGNED, Signing, THRESHOLD, cheat, committee, node,
+    ADVERSARY, Key, PURPOSES, SIGNED, Signing, THRESHOLD, adversary, committee, node,
 };
 use quorate_fuzz::exports::gift;
 use quorate_fuzz::forge;
@@ -133,7 +133,7 @@ type Lie<'a> = &'a dyn Fn(&Flight, Kind) -> Option<Vec<u8>>;
 fn with_a_lie(purpose: Purpose, seed: u64, lie: Lie<'_>) -> Simulator {
     let mut run = Simulator::start_with(committee().clone(), purpose, THRESHOLD, seed);
     run.run_with(|committee, mut flight| {
-        if flight.from == cheat() {
+        if flight.from == adversary() {
             let kind = Envelope::open(&committee.roster, &flight.bytes)
                 .expect("a genuine message")
                 .header()
@@ -159,7 +159,10 @@ fn flipped(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
 fn evidence_of(run: &Simulator) -> Vec<u8> {
     let Error::Aborted(abort) = run.error(1) else { panic!("{:?}", run.error(1)) };
     let bytes = abort.evidence.as_ref().expect("evidence").encode();
-    assert_eq!(evidence::verify(&committee().roster, &bytes), Ok((cheat(), abort.fault.clone())));
+    assert_eq!(
+        evidence::verify(&committee().roster, &bytes),
+        Ok((adversary(), abort.fault.clone()))
+    );
     bytes
 }
 
@@ -262,7 +265,7 @@ fn peer_message() -> Seeds {
             committee().reseal(&key.adversary_broadcast(Kind::DkgRound1), |_, body| body.clear());
         let proof = forge::evidence(2, &forge::context(key), std::slice::from_ref(&empty));
         let (culprit, _) = evidence::verify(&committee().roster, &proof).expect("valid evidence");
-        assert_eq!(culprit, cheat());
+        assert_eq!(culprit, adversary());
         out.insert(format!("{scheme}-empty-round1"), empty);
         let third = Envelope::open(&committee().roster, &key.adversary_broadcast(Kind::DkgRound3))
             .expect("a genuine message");
@@ -344,8 +347,8 @@ fn key_package() -> Seeds {
     out
 }
 
-/// Scripts that start with `choice`, and in which the liar flips one bit of its message in one of
-/// the first `rounds` rounds.
+/// Scripts that start with `choice`, and in which the adversary flips one bit of its message in one
+/// of the first `rounds` rounds.
 fn lies(choice: &[u8], rounds: usize) -> Seeds {
     let next_round: &[u8] = &[2, 0];
     let flip =
@@ -475,7 +478,7 @@ fn pair_setup() -> Seeds {
 
 fn pair_record() -> Seeds {
     let trial = Trial::of(false);
-    let record = trial.signers.pair(&trial.victim(), &trial.cheat());
+    let record = trial.signers.pair(&trial.victim(), &trial.adversary());
     let genuine = record.dangerous_to_bytes().to_vec();
     // The name follows the version, the peer and the generation.
     seeds([

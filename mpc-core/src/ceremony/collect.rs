@@ -78,7 +78,7 @@ impl<M> RoundCollector<M> {
     }
 
     /// Replaces a stored message by a copy that differs only in its signature.
-    pub(super) fn exchange(&mut self, envelope: Envelope) {
+    pub(super) fn replace_signature(&mut self, envelope: Envelope) {
         let held = self.slots.get_mut(&envelope.header().from);
         if let Some(held) = held.filter(|held| held.envelope.digest() == envelope.digest()) {
             held.envelope = envelope;

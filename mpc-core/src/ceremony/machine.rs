@@ -263,7 +263,7 @@ impl<G: FinalizeKey> Machine<G> {
         if self.party.batched
             && let Some(sent) = self.plan.open(bytes).ok().filter(is_own)
         {
-            self.third.exchange(sent);
+            self.third.replace_signature(sent);
         }
     }
 

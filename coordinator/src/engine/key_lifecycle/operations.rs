@@ -72,7 +72,7 @@ struct Entry {
     matter: Option<Matter>,
     stop: CancellationToken,
     /// Whether this coordinator is running the operation.
-    here: bool,
+    runs_here: bool,
     /// Coalesces the status writes of its keys, which run concurrently.
     writes: Arc<SharedWrites>,
 }
@@ -80,6 +80,7 @@ struct Entry {
 /// The channel that receives nodes' progress reports for a running attempt.
 #[derive(Debug)]
 struct Listener {
+    /// The epoch and attempt of the sharing being created.
     place: (Epoch, Attempt),
     /// The participants' node numbers. Messages from other nodes are ignored.
     numbers: BTreeSet<u16>,
@@ -133,7 +134,7 @@ impl Operations {
                 status: watch::Sender::new(row.status),
                 matter,
                 stop: CancellationToken::new(),
-                here: false,
+                runs_here: false,
                 writes: Arc::default(),
             };
             (row.request_id, entry)
@@ -179,7 +180,7 @@ impl Operations {
     fn claim(&self, id: &OperationId) -> Option<(Option<Matter>, CancellationToken)> {
         let mut table = self.table();
         let entry = table.get_mut(id)?;
-        entry.here = true;
+        entry.runs_here = true;
         Some((entry.matter.clone(), entry.stop.clone()))
     }
 
@@ -190,7 +191,7 @@ impl Operations {
     }
 
     fn runs_here(&self, id: &OperationId) -> bool {
-        self.table().get(id).is_some_and(|entry| entry.here)
+        self.table().get(id).is_some_and(|entry| entry.runs_here)
     }
 
     fn table(&self) -> MutexGuard<'_, BTreeMap<OperationId, Entry>> {
@@ -207,9 +208,9 @@ impl Operations {
     }
 
     /// Returns the status of one key of an operation.
-    fn key(&self, id: &OperationId, name: &KeyIdBytes) -> Option<v1::OrderKey> {
+    fn key(&self, id: &OperationId, key_id: &KeyIdBytes) -> Option<v1::OrderKey> {
         self.inspect(id, |status| {
-            status.keys.iter().find(|one| one.key_id.as_ref() == name).cloned()
+            status.keys.iter().find(|one| one.key_id.as_ref() == key_id).cloned()
         })?
     }
 
@@ -227,8 +228,8 @@ impl Operations {
             let status = entry.status.borrow();
             if status.state == "running" {
                 let keys = status.keys.iter().filter(|key| !has_ended(key));
-                let names = keys.filter_map(|key| key.key_id.as_ref().try_into().ok());
-                busy.extend(names.map(|name: KeyIdBytes| (name, *id)));
+                let key_ids = keys.filter_map(|key| key.key_id.as_ref().try_into().ok());
+                busy.extend(key_ids.map(|key_id: KeyIdBytes| (key_id, *id)));
             }
         }
         busy
@@ -239,8 +240,8 @@ impl Operations {
         let mut ended = BTreeMap::new();
         for entry in self.table().values() {
             let status = entry.status.borrow();
-            let carried = matches!(status.state.as_str(), "running" | "done");
-            if let (true, Some(Matter::Retire(matter))) = (carried, &entry.matter) {
+            let is_authorised = matches!(status.state.as_str(), "running" | "done");
+            if let (true, Some(Matter::Retire(matter))) = (is_authorised, &entry.matter) {
                 ended.insert(matter.key.key, status.statements.clone());
             }
         }
@@ -251,9 +252,9 @@ impl Operations {
     pub(super) fn exported_keys(&self) -> BTreeSet<KeyIdBytes> {
         let table = self.table();
         let keys = table.values().filter_map(|entry| {
-            let given = !entry.status.borrow().exported.is_empty();
+            let has_shares = !entry.status.borrow().exported.is_empty();
             match &entry.matter {
-                Some(Matter::Export(matter)) if given => Some(matter.key.key),
+                Some(Matter::Export(matter)) if has_shares => Some(matter.key.key),
                 _ => None,
             }
         });
@@ -288,7 +289,7 @@ fn has_ended(key: &v1::OrderKey) -> bool {
 }
 
 /// Returns whether an operation has reached a final state.
-pub(crate) fn is_over(status: &v1::OrderStatus) -> bool {
+pub(crate) fn is_final(status: &v1::OrderStatus) -> bool {
     matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
 }
 
@@ -459,7 +460,7 @@ impl KeyLifecycle {
             status: watch::Sender::new(status),
             matter,
             stop: CancellationToken::new(),
-            here: false,
+            runs_here: false,
             writes: Arc::default(),
         };
         table.insert(id, entry);
@@ -644,7 +645,7 @@ impl KeyLifecycle {
     /// Ends an operation, unless it has already ended.
     async fn end_operation(&self, id: &OperationId, state: &str, failure: Option<Failure>) {
         self.update_status(id, |status| {
-            if !is_over(status) {
+            if !is_final(status) {
                 state.clone_into(&mut status.state);
                 status.failure = failure;
             }
@@ -677,7 +678,7 @@ impl KeyLifecycle {
             .statuses()
             .into_iter()
             .map(|(_, status)| status)
-            .filter(|status| ended || !is_over(status))
+            .filter(|status| ended || !is_final(status))
             .collect();
         all.sort_by_key(|status| core::cmp::Reverse(status.created_ms));
         all.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
@@ -695,8 +696,8 @@ impl KeyLifecycle {
         let status = self.operations.status(&id).ok_or_else(unknown)?;
         let stoppable = status.state == "waiting"
             || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
-        if is_over(&status) || !stoppable {
-            let hint = if is_over(&status) {
+        if is_final(&status) || !stoppable {
+            let hint = if is_final(&status) {
                 "it has already ended"
             } else {
                 "a retirement cannot be cancelled once it is running"

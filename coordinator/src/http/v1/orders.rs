@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::{
     CURSOR, Call, Failure, Hex, ID, LIMIT, Problem, Route, SignedStatements, WAIT, each, present,
 };
-use crate::api::{LIST_BYTES, is_over};
+use crate::api::{LIST_BYTES, is_final};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
@@ -161,7 +161,7 @@ async fn status(call: Call) -> Result<Order, Problem> {
     if let Some(wait_ms @ 1..) = wait_ms {
         let _place = calls.watcher()?;
         tokio::select! {
-            _ = changes.wait_for(is_over) => {}
+            _ = changes.wait_for(is_final) => {}
             () = call.poll_deadline(wait_ms) => {}
         }
     }

@@ -23,7 +23,7 @@ mod member;
 mod shown;
 mod ways;
 
-use condition::{Condition, Span};
+use condition::{Condition, CursorRange};
 use groups::Groups;
 use member::Member;
 
@@ -55,23 +55,23 @@ pub(super) fn search(
     let end = start_of(search.until_ms.unwrap_or(u64::MAX));
     let before = search.after.map_or(end, |after| after.min(end));
     let from = oldest.max(index::reaches_back_to(db)?).min(before);
-    let mut span = Span { from, before };
+    let mut range = CursorRange { from, before };
     let ways = ways::of(db, search, known)?;
     let conditions = ways.iter().map(Vec::len).sum();
-    let reach = WORK.checked_div(conditions).unwrap_or(WORK);
+    let max_rows = WORK.checked_div(conditions).unwrap_or(WORK);
     let limit = search.page_size();
     let mut places = BTreeSet::new();
     for way in &ways {
-        if let Some((from, leader)) = furthest(db, way, span, reach)? {
-            span.from = from;
-            places.extend(leader.places(db, way, span, limit.saturating_add(1))?);
+        if let Some((from, leader)) = furthest(db, way, range, max_rows)? {
+            range.from = from;
+            places.extend(leader.places(db, way, range, limit.saturating_add(1))?);
         }
     }
-    let places: Vec<Place> = places.range(span.from..).rev().copied().collect();
+    let places: Vec<Place> = places.range(range.from..).rev().copied().collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let (requests, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
     let next = if last == places.last().copied() {
-        (span.from > oldest).then_some(span.from)
+        (range.from > oldest).then_some(range.from)
     } else {
         last
     };
@@ -131,10 +131,10 @@ fn matches_at(
     place: Place,
 ) -> Result<bool, StoreError> {
     let before = Place { number: place.number.saturating_add(1), ..place };
-    let span = Span { from: place, before };
+    let range = CursorRange { from: place, before };
     for way in ways {
         if let Some(leader) = way.iter().find(|condition| condition.is_ordered)
-            && !leader.places(db, way, span, 1)?.is_empty()
+            && !leader.places(db, way, range, 1)?.is_empty()
         {
             return Ok(true);
         }
@@ -146,13 +146,13 @@ fn matches_at(
 fn furthest<'w>(
     db: &dyn Database,
     way: &'w [Condition],
-    span: Span,
-    reach: usize,
+    range: CursorRange,
+    max_rows: usize,
 ) -> Result<Option<(Place, &'w Condition)>, StoreError> {
     let mut best: Option<(Place, &Condition)> = None;
     for condition in way {
-        match condition.horizon(db, span, reach)? {
-            Some(from) if from == span.from => return Ok(Some((from, condition))),
+        match condition.scan_bound(db, range, max_rows)? {
+            Some(from) if from == range.from => return Ok(Some((from, condition))),
             Some(from) if best.is_none_or(|(known, _)| from < known) => {
                 best = Some((from, condition));
             }

@@ -4,7 +4,7 @@
 use quorate_proto::v1::{self, audit_client::AuditClient};
 use tonic::{Code, Status, transport::Channel};
 
-use super::{Client, MAX_ANSWER};
+use super::{Client, MAX_RESPONSE_BYTES};
 use crate::{error::Error, requests::query, status::RequestId};
 
 impl Client {
@@ -16,7 +16,7 @@ impl Client {
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
         let call =
             async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explain_unimplemented) };
-        self.in_time(call).await
+        self.with_timeout(call).await
     }
 
     /// Returns inclusion proofs for all entries about a request, and the statements signed about
@@ -27,11 +27,11 @@ impl Client {
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
         let call =
             async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
-        self.in_time(call).await
+        self.with_timeout(call).await
     }
 
     fn audit(&self) -> AuditClient<Channel> {
-        AuditClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
+        AuditClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 }
 

@@ -14,7 +14,7 @@ impl Client {
     /// [`Error::Retry`] if the coordinator is unreachable.
     pub async fn readiness(&self) -> Result<Option<v1::ReadinessReport>, Error> {
         let mut service = ReadinessClient::new(self.channel.clone());
-        self.in_time(async move {
+        self.with_timeout(async move {
             match service.get_readiness(v1::ReadinessQuery {}).await {
                 Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
                 answer => answer.map(|response| response.map(Some)),

@@ -23,9 +23,9 @@ impl Task {
         };
         let good = match self.scheme {
             #[cfg(feature = "bitcoin")]
-            Scheme::Bip340 => self.bip340(&key, signature),
+            Scheme::Bip340 => self.verify_bip340(&key, signature),
             #[cfg(feature = "bitcoin")]
-            Scheme::Ecdsa => self.ecdsa(&key, signature),
+            Scheme::Ecdsa => self.verify_ecdsa(&key, signature),
             #[cfg(not(feature = "bitcoin"))]
             Scheme::Bip340 | Scheme::Ecdsa => None,
             Scheme::Ed25519 => self.ed25519(&key, signature),

@@ -56,8 +56,8 @@ impl KeyLifecycle {
     }
 
     fn describe(&self, key: &Key, info: &mut v1::KeyInfo) {
-        let (name, now_ms) = (key.id(), clock::now_ms());
-        info.key_id = Bytes::copy_from_slice(&name);
+        let (key_id, now_ms) = (key.id(), clock::now_ms());
+        info.key_id = Bytes::copy_from_slice(&key_id);
         info.epoch = key.package.epoch().0;
         info.public_key = Bytes::copy_from_slice(&key.public_key);
         info.address = key.main_address();
@@ -68,11 +68,11 @@ impl KeyLifecycle {
         info.nodes = self.active_on(key);
         info.holders = self.holders_of(key);
         let states = info.holders.iter().filter_map(|one| one.state.as_ref());
-        let said: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
+        let reported: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
         // Show the worst state that any node reports: a false report can only cause an alert.
-        if self.operations.exported_keys().contains(&name) || said.contains("exported") {
+        if self.operations.exported_keys().contains(&key_id) || reported.contains("exported") {
             "exported".clone_into(&mut info.state);
-        } else if said.contains("conflict") {
+        } else if reported.contains("conflict") {
             "conflict".clone_into(&mut info.state);
         } else if key.ended {
             "retired".clone_into(&mut info.state);
@@ -82,15 +82,15 @@ impl KeyLifecycle {
             info.refresh_due_ms = due.due_ms;
             info.refresh_overdue = due.overdue;
         }
-        if let Some(order) = self.operations.busy().get(&name) {
+        if let Some(order) = self.operations.busy().get(&key_id) {
             info.order = Bytes::copy_from_slice(order);
         }
-        info.next_attempt = self.next_attempt(&name, info.epoch.saturating_add(1));
+        info.next_attempt = self.next_attempt(&key_id, info.epoch.saturating_add(1));
     }
 
     /// Returns the members of a key, and any other node that reports a state for it.
     fn holders_of(&self, key: &Key) -> Vec<v1::KeyHolder> {
-        let name = key.id();
+        let key_id = key.id();
         let holder = |(number, node): (PartyIndex, NodeId)| {
             let link = self.links.get(number.get());
             let index = key.package.index_of(&node);
@@ -98,7 +98,7 @@ impl KeyLifecycle {
                 // Certificate parts would make a list of many keys too large.
                 Some(v1::KeyState { certificate_part: Bytes::new(), ..found.clone() })
             };
-            let state = link.as_ref().and_then(|link| link.of_key(&name, slim));
+            let state = link.as_ref().and_then(|link| link.of_key(&key_id, slim));
             (index.is_some() || state.is_some()).then(|| v1::KeyHolder {
                 node: u32::from(number.get()),
                 index: index.map_or(0, |index| u32::from(index.get())),
@@ -112,13 +112,13 @@ impl KeyLifecycle {
 
     /// Returns the connected nodes that report a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
-        let (name, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
-        let has = |state: &v1::KeyState| {
+        let (key_id, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
+        let is_active = |state: &v1::KeyState| {
             let is_same = state.sharing.as_ref().is_none_or(|own| *own == sharing);
             (state.state == "active" && is_same).then_some(())
         };
         let links = self.links.all();
-        let active = links.iter().filter(|link| link.of_key(&name, has).is_some());
+        let active = links.iter().filter(|link| link.of_key(&key_id, is_active).is_some());
         active.map(|link| u32::from(link.index())).collect()
     }
 }

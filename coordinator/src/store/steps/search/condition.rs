@@ -9,13 +9,13 @@ use crate::store::{
 
 /// A half-open range of list positions, ordered by creation time and row number.
 #[derive(Clone, Copy)]
-pub(super) struct Span {
+pub(super) struct CursorRange {
     pub(super) from: Place,
     pub(super) before: Place,
 }
 
-impl Span {
-    fn has(self, number: &str) -> Sql {
+impl CursorRange {
+    fn contains(self, number: &str) -> Sql {
         let ends = [self.from, self.before].map(|end| [end.created_ms, end.number]);
         Sql::new(
             &format!("(created_ms, {number}) >= (?, ?) AND (created_ms, {number}) < (?, ?)"),
@@ -33,22 +33,22 @@ pub(super) struct Sql {
 
 impl Sql {
     pub(super) fn new(text: &str, values: impl IntoIterator<Item = Value>) -> Self {
-        Self::default().then(text, values)
+        Self::default().push(text, values)
     }
 
-    fn then(mut self, text: &str, values: impl IntoIterator<Item = Value>) -> Self {
+    fn push(mut self, text: &str, values: impl IntoIterator<Item = Value>) -> Self {
         self.text.push_str(text);
         self.values.extend(values);
         self
     }
 
-    fn with(self, other: &Self) -> Self {
-        self.then(&other.text, other.values.iter().cloned())
+    fn append(self, other: &Self) -> Self {
+        self.push(&other.text, other.values.iter().cloned())
     }
 
     /// Joins two predicates with `AND`.
     pub(super) fn and(self, other: &Self) -> Self {
-        self.then(" AND ", []).with(other)
+        self.push(" AND ", []).append(other)
     }
 
     fn rows(&self, db: &dyn Database) -> Result<Vec<Row>, StoreError> {
@@ -63,7 +63,7 @@ pub(super) struct Rows {
     pub(super) table: &'static str,
     /// The index to use; `None` for the primary key.
     pub(super) index: Option<&'static str>,
-    pub(super) test: Sql,
+    pub(super) predicate: Sql,
 }
 
 impl Rows {
@@ -76,17 +76,17 @@ impl Rows {
         let index = self.index.map(|index| format!(" INDEXED BY {index}"));
         let (table, index) = (self.table, index.unwrap_or_default());
         Sql::new(&format!("SELECT {columns} FROM {table} AS {alias}{index} WHERE "), [])
-            .with(&self.test)
+            .append(&self.predicate)
     }
 
-    /// Builds a test that the payment with this number and the time of `leader` is among the rows.
-    /// It is a scalar subquery, so that no planner turns it into a join.
-    fn has(&self, number: &str) -> Sql {
+    /// Builds a predicate: the rows include the current payment of the driving table, whose SQL
+    /// alias is `leader`. It is a scalar subquery, so that no planner turns it into a join.
+    fn contains(&self, number: &str) -> Sql {
         let same = format!(
             " AND created_ms = leader.created_ms AND {} = leader.{number} LIMIT 1) IS NOT NULL",
             self.number()
         );
-        Sql::new("(", []).with(&self.select("1", "other")).then(&same, [])
+        Sql::new("(", []).append(&self.select("1", "other")).push(&same, [])
     }
 }
 
@@ -111,28 +111,28 @@ impl Condition {
         Self { lookup: Some(rows.clone()), list: rows, is_ordered: true }
     }
 
-    fn within(&self, quantifier: &str, span: Span) -> Sql {
+    fn within(&self, quantifier: &str, range: CursorRange) -> Sql {
         let number = self.list.number();
         let columns = format!("{quantifier} created_ms, {number}");
-        self.list.select(&columns, "leader").and(&span.has(number))
+        self.list.select(&columns, "leader").and(&range.contains(number))
     }
 
-    /// Returns how far back into `span` the next `reach` entries go. An unordered list covers
-    /// either the whole span or nothing.
-    pub(super) fn horizon(
+    /// Returns how far back into `range` the next `max_rows` entries go. An unordered list covers
+    /// either the whole range or nothing.
+    pub(super) fn scan_bound(
         &self,
         db: &dyn Database,
-        span: Span,
-        reach: usize,
+        range: CursorRange,
+        max_rows: usize,
     ) -> Result<Option<Place>, StoreError> {
-        let reach = [Value::Number(i64::try_from(reach).unwrap_or(i64::MAX))];
+        let max_rows = [Value::Number(i64::try_from(max_rows).unwrap_or(i64::MAX))];
         if !self.is_ordered {
-            let beyond = self.list.select("1", "leader").then(" LIMIT 1 OFFSET ?", reach);
-            return Ok(beyond.rows(db)?.is_empty().then_some(span.from));
+            let beyond = self.list.select("1", "leader").push(" LIMIT 1 OFFSET ?", max_rows);
+            return Ok(beyond.rows(db)?.is_empty().then_some(range.from));
         }
         let last =
-            self.within("ALL", span).then(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", reach);
-        last.rows(db)?.pop().map_or(Ok(span.from), place).map(Some)
+            self.within("ALL", range).push(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", max_rows);
+        last.rows(db)?.pop().map_or(Ok(range.from), place).map(Some)
     }
 
     /// Returns the newest positions in this condition's list that meet all conditions.
@@ -140,23 +140,23 @@ impl Condition {
         &self,
         db: &dyn Database,
         all: &[Self],
-        span: Span,
+        range: CursorRange,
         limit: u32,
     ) -> Result<Vec<Place>, StoreError> {
         let mut sql = if self.is_ordered {
-            self.within("DISTINCT", span)
+            self.within("DISTINCT", range)
         } else {
             // Materialise this list first, or PostgreSQL would scan a longer, ordered one.
             Sql::new("WITH leader AS MATERIALIZED (", [])
-                .with(&self.list.select("created_ms, number", "listed"))
-                .then(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])
-                .with(&span.has("number"))
+                .append(&self.list.select("created_ms, number", "listed"))
+                .push(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])
+                .append(&range.contains("number"))
         };
         let lookups = all.iter().filter_map(|one| one.lookup.as_ref());
         for rows in lookups.filter(|rows| **rows != self.list) {
-            sql = sql.and(&rows.has(self.list.number()));
+            sql = sql.and(&rows.contains(self.list.number()));
         }
-        let sql = sql.then(" ORDER BY 1 DESC, 2 DESC LIMIT ?", [Value::Number(limit.into())]);
+        let sql = sql.push(" ORDER BY 1 DESC, 2 DESC LIMIT ?", [Value::Number(limit.into())]);
         sql.rows(db)?.into_iter().map(place).collect()
     }
 }

@@ -62,7 +62,7 @@ fn term(term: &str) -> Condition {
     Condition::of(Rows {
         table: "payment_term",
         index: Some("payment_by_term"),
-        test: equal("term", &term),
+        predicate: equal("term", &term),
     })
 }
 
@@ -82,7 +82,7 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
             interpretations.push(vec![Condition::of(Rows {
                 table: "request",
                 index: None,
-                test: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
+                predicate: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
             })]);
         }
     }
@@ -98,7 +98,7 @@ fn request(search: &Search) -> Condition {
     let list = Rows {
         table: "request",
         index: Some(pages::index(wallet.is_some(), state.is_some())),
-        test: wallet.iter().chain(&state).fold(kept, Sql::and),
+        predicate: wallet.iter().chain(&state).fold(kept, Sql::and),
     };
     Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
 }
@@ -106,7 +106,7 @@ fn request(search: &Search) -> Condition {
 /// The conditions on recipient, asset and amount: a list for each, and one combined lookup, because
 /// they must hold for the same transfer.
 fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
-    let rows = |index, test| Rows { table: "payment_transfer", index, test };
+    let rows = |index, predicate| Rows { table: "payment_transfer", index, predicate };
     let to = to.map(|to| equal("recipient", &to));
     let asset = search.asset.map(|asset| equal("asset", &asset));
     let amount = search.min_amount.or(search.max_amount).map(|_| {
@@ -120,10 +120,10 @@ fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
         Some(asset) => rows(Some("payment_by_asset_amount"), asset.and(&amount)),
         None => rows(Some("payment_by_amount"), amount),
     });
-    let by_recipient = to.map(|test| rows(Some("payment_by_recipient"), test));
-    let by_asset = asset.map(|test| rows(Some("payment_by_asset"), test));
+    let by_recipient = to.map(|predicate| rows(Some("payment_by_recipient"), predicate));
+    let by_asset = asset.map(|predicate| rows(Some("payment_by_asset"), predicate));
     let index = by_recipient.as_ref().or(by_asset.as_ref()).and_then(|rows| rows.index);
-    let mut lookup = all.map(|test| rows(index, test));
+    let mut lookup = all.map(|predicate| rows(index, predicate));
     let lists = [(by_recipient, true), (by_amount, false), (by_asset, true)];
     let condition = |(list, is_ordered): (Option<Rows>, bool)| {
         Some(Condition { list: list?, is_ordered, lookup: lookup.take() })

@@ -27,14 +27,14 @@ pub(in crate::evaluate) fn recipients<'r>(
 ) -> Vec<Recipient<'r>> {
     let mut all = vec![Recipient::Destination(transfer.to)];
     let family = family_of_address(&transfer.to);
-    if let Some(hook) = family.token_accounts()
-        && hook.may_be_derived(&transfer.to)
+    if let Some(token_accounts) = family.token_accounts()
+        && token_accounts.may_be_derived(&transfer.to)
     {
         let owner = |mint| Recipient::Owner { mint };
         match token_address(transfer.asset) {
             Some(mint) => all.push(owner(mint)),
             // SOL sent to a wrapped SOL token account belongs to that account's owner.
-            None => all.extend(hook.native_mints().iter().copied().map(owner)),
+            None => all.extend(token_accounts.native_mints().iter().copied().map(owner)),
         }
     }
     let same_key = family.same_key_address(&transfer.to, request.wallet.chain);

@@ -15,7 +15,7 @@ use crate::digest::keccak256;
 use crate::transaction::{Hash, Task, Tweak};
 
 impl Task {
-    pub(super) fn bip340(&self, key: &[u8], signature: &[u8]) -> Option<()> {
+    pub(super) fn verify_bip340(&self, key: &[u8], signature: &[u8]) -> Option<()> {
         let secp = Secp256k1::verification_only();
         let internal = PublicKey::from_slice(key).ok()?.x_only_public_key().0;
         let output: XOnlyPublicKey = match self.tweak {
@@ -27,7 +27,7 @@ impl Task {
         secp.verify_schnorr(&signature, &message, &output).ok()
     }
 
-    pub(super) fn ecdsa(&self, key: &[u8], signature: &[u8]) -> Option<()> {
+    pub(super) fn verify_ecdsa(&self, key: &[u8], signature: &[u8]) -> Option<()> {
         let secp = Secp256k1::verification_only();
         let key = PublicKey::from_slice(key).ok()?;
         let message = Message::from_digest(match self.hash {
@@ -35,18 +35,18 @@ impl Task {
             Hash::Keccak256 => keccak256(&self.message),
             Hash::None => return None,
         });
-        let (both, recovery) = signature.split_at_checked(64)?;
+        let (compact, recovery) = signature.split_at_checked(64)?;
         match recovery {
             [] => {}
             [id @ 0..=3] => {
                 let id = RecoveryId::from_i32(i32::from(*id)).ok()?;
-                let signature = RecoverableSignature::from_compact(both, id).ok()?;
+                let signature = RecoverableSignature::from_compact(compact, id).ok()?;
                 let signer = secp.recover_ecdsa(&message, &signature).ok()?;
                 (signer == key).then_some(())?;
             }
             _ => return None,
         }
-        let signature = ecdsa::Signature::from_compact(both).ok()?;
+        let signature = ecdsa::Signature::from_compact(compact).ok()?;
         // The library accepts only low s.
         secp.verify_ecdsa(&message, &signature, &key).ok()
     }

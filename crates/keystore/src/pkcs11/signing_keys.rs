@@ -41,8 +41,8 @@ impl Token {
         (public, private)
     }
 
-    /// Returns the public key of the pair with this label, generating the pair if it is missing.
-    pub(crate) fn pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
+    /// Returns the public key of the key pair with this label, generating it if it is missing.
+    pub(crate) fn ensure_key_pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
         module::call(self, move |token, open| {
             if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_none() {
                 let (public, private) = token.templates(curve);
