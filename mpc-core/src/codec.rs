@@ -76,8 +76,7 @@ impl<'a> Reader<'a> {
         Self { rest: bytes }
     }
 
-    /// As [`Self::new`], for a message whose whole length is known before anything in it is
-    /// evaluated.
+    /// Like [`Self::new`], but first checks that the message has exactly the expected length.
     ///
     /// # Errors
     /// [`Problem::Length`] for another length; `field` names the message as a whole.

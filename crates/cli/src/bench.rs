@@ -380,7 +380,7 @@ fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: 
         parts.insert(part.clone(), json!(mean));
     }
     for (error, count) in &all.errors {
-        human.push_str(&format!("failed {count} times: {error}\n"));
+        human.push_str(&format!("failed       {count} of the requests: {error}\n"));
     }
     let json = json!({
         "scheme": args.scheme, "requests": args.requests, "concurrency": args.concurrency,

@@ -73,7 +73,7 @@ pub enum StatementKind {
     Retire,
     /// Suspend a credential; one person is enough.
     Suspend,
-    /// Resume signing.
+    /// Resume signing by lifting all earlier freezes.
     Unfreeze,
 }
 
@@ -216,7 +216,7 @@ pub enum TimingError {
     },
 }
 
-/// The fields common to all statements: cluster, signer and validity period.
+/// The header of every statement: cluster, signer and validity period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Common {
     /// The cluster's id.
@@ -298,7 +298,7 @@ pub enum Statement {
     Retire(Retire),
     /// The suspension of a credential.
     Suspend(Suspend),
-    /// Resume signing.
+    /// Resume signing by lifting all earlier freezes.
     Unfreeze(Unfreeze),
 }
 

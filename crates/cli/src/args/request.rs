@@ -265,7 +265,7 @@ pub struct UnfreezeArgs {
     /// The approver's id in the policy
     #[arg(
         long,
-        value_name = "ID",
+        value_name = "PERSON",
         requires = "credential",
         required_unless_present = "statements"
     )]

@@ -88,7 +88,7 @@ impl Matter {
         }
     }
 
-    /// `refresh`, `reshare`, `retire` or `export`.
+    /// Returns the operation's kind: `refresh`, `reshare`, `retire` or `export`.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
@@ -116,13 +116,13 @@ pub enum OrderError {
     /// There is no statement, or the first one is not a key operation.
     #[error("no statement authorises a key operation")]
     Empty,
-    /// Export is disabled.
+    /// Key export is disabled, so no quorum can authorise it.
     #[error("key export is disabled: the active policy has no governance.export")]
     Never,
     /// The quorum is incomplete.
     #[error("the {word} operation needs {}{}", missing.join(" and "), listed(ignored))]
     Quorum {
-        /// `refresh`, `reshare`, `retire` or `export`.
+        /// The operation's kind: `refresh`, `reshare`, `retire` or `export`.
         word: &'static str,
         /// The missing signatures.
         missing: Vec<String>,

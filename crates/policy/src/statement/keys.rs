@@ -205,7 +205,7 @@ impl Exportation {
     }
 }
 
-/// One person's signature under a [`Retirement`].
+/// The statement with which one person authorises a [`Retirement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retire {
     /// The cluster, signer and validity period.
@@ -226,7 +226,7 @@ impl Retire {
     }
 }
 
-/// One person's signature under an [`Exportation`].
+/// The statement with which one person authorises an [`Exportation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
     /// The cluster, signer and validity period.

@@ -75,7 +75,8 @@ pub struct Freeze {
     pub common: Common,
 }
 
-/// Resumes signing once a quorum has signed. It lifts the freezes that were ordered before it.
+/// Resumes signing once a quorum has signed. It lifts the freezes that were ordered before it;
+/// a [`Lift`] names its freezes instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfreeze {
     /// The cluster, signer and delivery deadline.

@@ -75,7 +75,7 @@ impl Residue {
         Scalar::from_be_reduced(&self.encode())
     }
 
-    /// `self - minus + plus`, reduced.
+    /// Subtracts and adds in one step: returns `self - minus + plus`, reduced.
     #[must_use]
     pub fn correct(&self, minus: &Self, plus: &Self) -> Self {
         let mut sum = TWICE_ORDER;

@@ -1,4 +1,6 @@
 //! Tests with a cheating VOLE sender: detection by the receiver's check, and the resulting leak.
+//!
+//! The `aNN_` prefix of a test is the attack's number in `docs/internals/attacks.md`.
 
 use super::*;
 use crate::id::{NodeId, PairId};
