@@ -41,8 +41,8 @@ impl Token {
         (public, private)
     }
 
-    /// Returns the public key of the pair with this label, generating the pair if it is missing.
-    pub(crate) fn pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
+    /// Returns the public key of the key pair with this label, generating it if it is missing.
+    pub(crate) fn ensure_key_pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
         module::call(self, move |token, open| {
             if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_none() {
                 let (public, private) = token.templates(curve);
@@ -75,7 +75,7 @@ impl Token {
         };
         public.ok_or_else(|| {
             Cause::WrongKey.error(format_args!(
-                "key {:?} of token {:?} is not one of {curve}; name its curve, or choose another label",
+                "key {:?} of token {:?} does not use curve {curve}; specify its curve, or choose another label",
                 self.key, self.label
             ))
         })
