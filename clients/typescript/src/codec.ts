@@ -7,7 +7,7 @@ import { ensure, malformed } from "./errors.js";
 
 export const REQUEST_ID = /^[0-9a-f]{64}$/;
 
-type Tag = "http-token" | "intent" | "intent/signature" | "statement";
+type Tag = "http-token" | "intent" | "intent/signature" | "policy" | "statement";
 
 export function u64(value: number): Uint8Array {
   return numberToBytesBE(value, 8);
@@ -57,7 +57,7 @@ export class Reader {
   }
 
   take(length: number): Uint8Array {
-    ensure(length <= this.#bytes.length - this.offset, "the bytes end too early");
+    ensure(length <= this.#bytes.length - this.offset, "unexpected end of data");
     this.offset += length;
     return new Uint8Array(this.#bytes.subarray(this.offset - length, this.offset));
   }
@@ -72,6 +72,6 @@ export class Reader {
   }
 
   finish(): void {
-    ensure(this.offset === this.#bytes.length, "bytes follow the end");
+    ensure(this.offset === this.#bytes.length, "unexpected trailing bytes");
   }
 }

@@ -33,7 +33,7 @@ export async function localKey(seed: Uint8Array | string): Promise<InitiatorKey>
     const key = await load(false);
     return {
       publicKey: base64urlnopad.decode(x),
-      sign: async (message) => new Uint8Array(await crypto.subtle.sign("Ed25519", key, message)),
+      sign: async (message) => new Uint8Array(await crypto.subtle.sign("Ed25519", key, new Uint8Array(message))),
     };
   } finally {
     encoded.fill(0);

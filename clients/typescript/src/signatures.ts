@@ -28,6 +28,6 @@ export function checkEcdsa(key: Uint8Array, digest: Uint8Array, signature: Uint8
 
 export function only<T>(signatures: T[]): T {
   const [signature] = signatures;
-  ensure(signature && signatures.length === 1, `it takes one signature, not ${signatures.length}`);
+  ensure(signature && signatures.length === 1, `expected one signature, got ${signatures.length}`);
   return signature;
 }

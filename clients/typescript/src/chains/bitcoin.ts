@@ -3,7 +3,6 @@ import { equalBytes } from "@noble/curves/utils.js";
 import { bytesToHex, concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { HARDENED_OFFSET, HDKey } from "@scure/bip32";
 import { NETWORK, p2tr, p2wpkh, RawTx, RawWitness, Script, SigHash, Transaction } from "@scure/btc-signer";
-import type { TransactionInput } from "@scure/btc-signer/psbt.js";
 import { VarBytes } from "@scure/btc-signer/script.js";
 import { getPrevOut } from "@scure/btc-signer/transaction.js";
 import { sha256x2 } from "@scure/btc-signer/utils.js";
@@ -15,7 +14,7 @@ import type { Assemble, Chain, WalletKey } from "./chain.js";
 import { digests, type Spend, type Tx, type TxInput } from "./sighash.js";
 
 const MESSAGE_TAG = "BIP0322-signed-message";
-const MESSAGE = utf8ToBytes(MESSAGE_TAG);
+export const MESSAGE = utf8ToBytes(MESSAGE_TAG);
 const PREFIXES: Record<string, string> = {
   "bitcoin:mainnet": "bc",
   "bitcoin:regtest": "bcrt",
@@ -31,6 +30,14 @@ const PSBT = P.struct({
 });
 const GLOBAL_XPUB = 0x01;
 
+/** The PSBT fields that determine how an input is signed. */
+export interface PsbtInput {
+  spentOutput: { script: Uint8Array; amount: bigint };
+  sighash: number | undefined;
+  /** Derivation paths that may lead to the input's key. */
+  paths: number[][];
+}
+
 export const bitcoin: Chain = {
   address: (key) => payment(key, key.publicKey).address,
 
@@ -43,17 +50,30 @@ export const bitcoin: Chain = {
   },
 
   plan(key, raw) {
-    if (startsWith(raw, MESSAGE)) return proof(key, raw.subarray(MESSAGE.length));
+    if (startsWith(raw, MESSAGE)) return planMessage(key, raw.subarray(MESSAGE.length));
     const psbt = readPsbt(raw);
     ensure(psbt.inputsLength > 0, "it has no inputs");
-    const tx = RawTx.decode(psbt.unsignedTx);
-    const spends = tx.inputs.map((input, index) => spendOf(key, input, psbt.getInput(index), index));
-    return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
+    return planTransaction(key, RawTx.decode(psbt.unsignedTx), (index) => readInput(psbt, index));
   },
 };
 
+/** Finds the wallet's key for each input of an unsigned transaction. */
+export function planTransaction(key: WalletKey, tx: Tx, inputAt: (index: number) => PsbtInput): Assemble {
+  const spends = tx.inputs.map((input, index) => spendOf(key, input, inputAt(index), index));
+  return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
+}
+
 function readPsbt(raw: Uint8Array): Transaction {
   return Transaction.fromPSBT(withoutExtendedKeys(raw), LENIENT);
+}
+
+function readInput(psbt: Transaction, index: number): PsbtInput {
+  const input = psbt.getInput(index);
+  const paths = [
+    ...(input.bip32Derivation ?? []).map(([, origin]) => origin.path),
+    ...(input.tapBip32Derivation ?? []).map(([, origin]) => origin.der.path),
+  ];
+  return { spentOutput: getPrevOut(input), sighash: input.sighashType, paths };
 }
 
 /** Drops global xpubs: they do not affect signing, and the library refuses BDK's for keys of unknown origin. */
@@ -70,14 +90,10 @@ function payment({ chain, scheme }: WalletKey, publicKey: Uint8Array): { script:
   return scheme === "bip340" ? p2tr(publicKey.subarray(1), undefined, network) : p2wpkh(publicKey, network);
 }
 
-function spendOf(key: WalletKey, input: TxInput, said: TransactionInput, index: number): Spend {
-  const { script, amount } = getPrevOut(said);
-  const sighash = said.sighashType ?? SigHash.DEFAULT;
-  ensure(sighash === SigHash.DEFAULT || sighash === SigHash.ALL, `input ${index} would not sign all of it`);
-  const paths: number[][] = [
-    ...(said.bip32Derivation ?? []).map(([, origin]) => origin.path),
-    ...(said.tapBip32Derivation ?? []).map(([, origin]) => origin.der.path),
-  ];
+function spendOf(key: WalletKey, input: TxInput, psbtInput: PsbtInput, index: number): Spend {
+  const { spentOutput, sighash = SigHash.DEFAULT, paths } = psbtInput;
+  const { script, amount } = spentOutput;
+  ensure(sighash === SigHash.DEFAULT || sighash === SigHash.ALL, `input ${index} does not sign the whole transaction`);
   // A path may start at any ancestor, and ends at most two unhardened steps below the wallet.
   for (const steps of [...paths.flatMap((path) => [path.slice(-2), path.slice(-1)]), []]) {
     if (steps.some((step) => step >= HARDENED_OFFSET)) continue;
@@ -110,7 +126,7 @@ function witnesses(key: WalletKey, tx: Tx, spends: Spend[], signatures: Uint8Arr
 }
 
 /** BIP 322: the key signs as if it spent an output that commits to the text. */
-function proof(key: WalletKey, text: Uint8Array): Assemble {
+export function planMessage(key: WalletKey, text: Uint8Array): Assemble {
   const virtual = (txid: Uint8Array, index: number, finalScriptSig: Uint8Array, script: Uint8Array): Tx => ({
     version: 0,
     segwitFlag: false,

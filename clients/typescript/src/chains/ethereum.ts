@@ -25,7 +25,7 @@ export const ethereum: Chain = {
   message: (text) => concatBytes(MESSAGE, utf8ToBytes(`${text.length}`), text),
 
   conflictKeys(raw) {
-    if (startsWith(raw, TYPED_DATA) || startsWith(raw, MESSAGE)) return [];
+    if (isTypedData(raw) || startsWith(raw, MESSAGE)) return [];
     const { isLegacy, items } = payload(raw);
     const nonce = items[isLegacy ? 0 : 1];
     ensure(isBytes(nonce), "it has no nonce");
@@ -33,28 +33,35 @@ export const ethereum: Chain = {
   },
 
   plan(key, raw) {
-    if (startsWith(raw, TYPED_DATA)) return typedData(key, raw);
-    if (!startsWith(raw, MESSAGE)) return transaction(key, raw);
-    return (signatures) => {
-      checkEcdsa(key.publicKey, keccak_256(raw), only(signatures));
-      return forContracts(only(signatures));
-    };
+    return isTypedData(raw) ? typedData(key, raw) : planTransactionOrText(key, raw);
   },
 };
+
+export function isTypedData(raw: Uint8Array): boolean {
+  return startsWith(raw, TYPED_DATA);
+}
+
+export function planTransactionOrText(key: WalletKey, raw: Uint8Array): Assemble {
+  if (!startsWith(raw, MESSAGE)) return transaction(key, raw);
+  return (signatures) => {
+    checkEcdsa(key.publicKey, keccak_256(raw), only(signatures));
+    return forContracts(only(signatures));
+  };
+}
 
 function payload(raw: Uint8Array): { isLegacy: boolean; type: Uint8Array; items: RLPInput[] } {
   const isLegacy = (raw[0] ?? 0) >= RLP_LIST;
   const type = raw.subarray(0, isLegacy ? 0 : 1);
   const count = FIELDS[bytesToHex(type)];
   const items = count && RLP.decode(raw.subarray(type.length));
-  ensure(Array.isArray(items) && items.length === count, "it is no signing payload of EIP-155, EIP-2930 or EIP-1559");
+  ensure(Array.isArray(items) && items.length === count, "expected an EIP-155, EIP-2930 or EIP-1559 payload");
   return { isLegacy, type, items };
 }
 
 function transaction(key: WalletKey, raw: Uint8Array): Assemble {
   const { isLegacy, type, items } = payload(raw);
   const named = items[isLegacy ? LEGACY_FIELDS : 0];
-  ensure(isBytes(named), "it names no chain");
+  ensure(isBytes(named), "it has no chain id");
   const chainId = bytesToNumberBE(named);
   ensure(key.chain === `ethereum:${chainId}`, `it is for chain id ${chainId}, the wallet is on ${key.chain}`);
 

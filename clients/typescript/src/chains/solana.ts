@@ -35,28 +35,40 @@ export const solana: Chain = {
   },
 };
 
-function transaction(key: Uint8Array, raw: Uint8Array): Assemble {
+/** Returns the blockhash that `signedTx` fills in, or `undefined` if `raw` needs none. */
+export function lateBlockhash(raw: Uint8Array, signedTx: Uint8Array): string | undefined {
+  if (startsWith(raw, MESSAGE)) return undefined;
+  const { blockhashAt, hasLateBlockhash } = readMessage(raw);
+  const message = signedTx.subarray(-raw.length);
+  return hasLateBlockhash ? base58.encode(message.subarray(blockhashAt, blockhashAt + 32)) : undefined;
+}
+
+function readMessage(raw: Uint8Array): { signers: Uint8Array[]; blockhashAt: number; hasLateBlockhash: boolean } {
   const reader = new Reader(raw);
   if (raw[0] === VERSION_0) reader.take(1);
   const required = reader.number(1);
   reader.take(2); // Numbers of read-only accounts.
   // A count of 128 or more needs a second byte, but that many accounts do not fit in a packet.
   const count = reader.number(1);
-  ensure(required <= count && count < 128, "it is no serialised message, legacy or of version 0");
+  ensure(required <= count && count < 128, "expected a serialised legacy or version 0 message");
   const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required);
+  const blockhashAt = reader.offset;
+  return { signers, blockhashAt, hasLateBlockhash: reader.take(32).every((byte) => byte === 0) };
+}
+
+function transaction(key: Uint8Array, raw: Uint8Array): Assemble {
+  const { signers, blockhashAt, hasLateBlockhash } = readMessage(raw);
   ensure(
     signers.some((signer) => equalBytes(signer, key)),
     "the wallet is not among its signers",
   );
-  const blockhashAt = reader.offset;
-  const isOpen = reader.take(32).every((byte) => byte === 0);
 
   return (signatures, claimed) => {
     const signature = only(signatures);
     const places = signers.map((signer) => (equalBytes(signer, key) ? signature : new Uint8Array(64)));
-    const head = concatBytes(Uint8Array.of(required), ...places);
+    const head = concatBytes(Uint8Array.of(signers.length), ...places);
     const message = new Uint8Array(raw);
-    if (isOpen) message.set(claimed.subarray(head.length + blockhashAt).subarray(0, 32), blockhashAt);
+    if (hasLateBlockhash) message.set(claimed.subarray(head.length + blockhashAt).subarray(0, 32), blockhashAt);
     checkEd25519(key, message, signature);
     return concatBytes(head, message);
   };
