@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks the TypeScript and Python clients: generated types, lints, vectors, calls to a cluster, and the examples against the built packages.
+# Also rebuilds the receipt page's bundle and compares it with the committed one.
 #   .ci/clients.sh CONNECTION_FILE   checks, against `quorate demo --keep-running`; works in a copy of the tree
-#   .ci/clients.sh --generate        regenerates the types after docs/openapi.json has changed
+#   .ci/clients.sh --generate        regenerates the types from docs/openapi.json, and the bundle
 # Needs Node 20, Python 3.11 and openssl.
 set -euo pipefail
 mode=${1:?give the connection file of a running demo, or --generate}
@@ -13,22 +14,23 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git ls-files -z --cached --others --exclude-standard clients examples vectors/client docs/openapi.json | xargs -0 cp --parents -t "$work"
 
-# Compares a generated file with the committed one. With --generate, replaces it and ends this language's job.
+# Compares generated files with the committed ones. With --generate, replaces them and ends this language's job.
 generated() {
-  if [ "$mode" = --generate ]; then
-    cp "$work/$1" "$root/$1"
-    exit
-  fi
-  diff -u "$root/$1" "$work/$1" || { echo "$1 does not match docs/openapi.json; run .ci/clients.sh --generate" && exit 1; }
+  local file
+  for file; do
+    if [ "$mode" = --generate ]; then cp "$work/$file" "$root/$file"; fi
+    diff -u "$root/$file" "$work/$file" || { echo "$file does not match its sources; run .ci/clients.sh --generate" && exit 1; }
+  done
+  if [ "$mode" = --generate ]; then exit; fi
 }
 
 # Runs an example twice for one invoice: the second run must be refused.
 pays_once() {
-  local invoice said
+  local invoice output
   invoice=$(openssl rand -hex 8)
   "$@" "$QUORATE_DEMO" "$invoice"
-  if said=$("$@" "$QUORATE_DEMO" "$invoice" 2>&1) || [[ $said != *"has this idempotency key"* ]]; then
-    echo "a second run for one invoice did not end in a conflict: $said" && exit 1
+  if output=$("$@" "$QUORATE_DEMO" "$invoice" 2>&1) || [[ $output != *"has this idempotency key"* ]]; then
+    echo "a second run for one invoice did not end in a conflict: $output" && exit 1
   fi
 }
 
@@ -36,7 +38,9 @@ check_typescript() {
   cd "$work/clients/typescript"
   npm ci --ignore-scripts
   npm run --silent generate
-  generated clients/typescript/src/schema.ts
+  npm run --silent bundle
+  generated clients/typescript/src/schema.ts crates/cli/src/receipt/page/bundle.js
+  npm run --silent check-page
   npm run --silent lint
   npm pack --loglevel warn
   npm test --silent

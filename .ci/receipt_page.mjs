@@ -1,25 +1,26 @@
 // Tests the page that `quorate receipt page` writes, with receipts from a real cluster. receipt_page.sh runs this.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { createHash, generateKeyPairSync, sign } from "node:crypto";
-import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import * as fixtures from "./receipt_page.fixtures.mjs";
 
 const require = createRequire(new URL("../coordinator/tests/browser/", import.meta.url));
 const { QUORATE, CHROMIUM, SCREENSHOTS } = process.env;
 const VECTORS = fileURLToPath(new URL("../vectors/receipts", import.meta.url));
 const CLUSTER = join(VECTORS, "cluster.toml");
+const [EXIT_NOT_A_RECEIPT, EXIT_INVALID, EXIT_NO_TRUST_ANCHOR] = [3, 10, 11];
 
-const quorate = (...words) => JSON.parse(execFileSync(QUORATE, [...words, "--json", "--cluster", CLUSTER], { encoding: "utf8" }));
+const quorate = (...args) => JSON.parse(execFileSync(QUORATE, [...args, "--json", "--cluster", CLUSTER], { encoding: "utf8" }));
 const vector = (name) => JSON.parse(readFileSync(join(VECTORS, `${name}.json`), "utf8"));
 
 const folder = mkdtempSync(join(tmpdir(), "receipt-page-"));
-const address = pathToFileURL(quorate("receipt", "page", "--out", join(folder, "verify.html")).file).href;
+const pageUrl = pathToFileURL(quorate("receipt", "page", "--out", join(folder, "verify.html")).file).href;
 const { fingerprint } = quorate("receipt", "fingerprint");
 const browser = await require("playwright-core").chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
 after(async () => {
@@ -28,15 +29,15 @@ after(async () => {
 });
 
 const page = await browser.newPage({ viewport: { width: 1100, height: 900 } });
-const faults = [];
-page.on("request", (request) => request.url() === address || faults.push(`asked for ${request.url()}`));
-page.on("console", (message) => message.type() === "error" && faults.push(message.text()));
-page.on("pageerror", (error) => faults.push(error.message));
-page.on("dialog", (dialog) => (faults.push("a dialog opened"), dialog.dismiss()));
-await page.goto(address);
+const errors = [];
+page.on("request", (request) => request.url() === pageUrl || errors.push(`requested ${request.url()}`));
+page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
+page.on("pageerror", (error) => errors.push(error.message));
+page.on("dialog", (dialog) => (errors.push("a dialog opened"), dialog.dismiss()));
+await page.goto(pageUrl);
 
 /** Selects a file and returns the verdict. */
-async function choose(content) {
+async function verifyInPage(content) {
   const buffer = Buffer.isBuffer(content) ? content : Buffer.from(JSON.stringify(content));
   await page.setInputFiles("#receipt", { name: "receipt.json", mimeType: "application/json", buffer });
   return (await page.waitForSelector('#verdict:not([data-state="busy"])')).getAttribute("data-state");
@@ -46,20 +47,20 @@ async function screenshot(name) {
   if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true });
 }
 
-test("trust comes from the verifier", async () => {
+test("a receipt is verified only against a matching fingerprint or cluster file", async () => {
   const good = vector("solana-late");
-  assert.equal(await choose(good), "consistent");
+  assert.equal(await verifyInPage(good), "consistent");
   assert.match(await page.innerText("#signature"), new RegExp(fingerprint));
   await screenshot("consistent");
   await page.setInputFiles("#cluster", CLUSTER);
-  assert.equal(await choose(good), "verified");
+  assert.equal(await verifyInPage(good), "verified");
   const other = readFileSync(CLUSTER, "utf8").replace(good.cluster.nodes[2], "11".repeat(32));
   await page.setInputFiles("#cluster", { name: "cluster.toml", mimeType: "text/plain", buffer: Buffer.from(other) });
-  assert.equal(await choose(good), "refused");
+  assert.equal(await verifyInPage(good), "refused");
   await page.setInputFiles("#cluster", []);
-  for (const [typed, verdict] of [["0".repeat(64), "refused"], ["abc", "refused"], [fingerprint.toUpperCase(), "verified"]]) {
-    await page.fill("#fingerprint", typed);
-    assert.equal(await choose(good), verdict, typed);
+  for (const [input, verdict] of [["0".repeat(64), "refused"], ["abc", "refused"], [fingerprint.toUpperCase(), "verified"]]) {
+    await page.fill("#fingerprint", input);
+    assert.equal(await verifyInPage(good), verdict, input);
   }
   await screenshot("verified");
 });
@@ -68,74 +69,105 @@ test("the page agrees with the CLI on every receipt", async () => {
   const names = readdirSync(VECTORS).filter((file) => file.endsWith(".json"));
   assert.ok(names.length >= 10);
   for (const file of names) {
-    const [receipt, told] = [vector(file.slice(0, -5)), quorate("receipt", "verify", join(VECTORS, file))];
-    assert.equal(await choose(receipt), file === "ethereum-typed.json" ? "partly" : "verified", `${file}: ${await page.innerText("#meaning")}`);
-    assert.deepEqual(await page.locator("#lines li").allTextContents(), told.lines.slice(-receipt.lines.length), file);
-    assert.deepEqual(await page.locator("#votes strong").allTextContents(), told.approvals.map(({ person }) => person), file);
+    const [receipt, cli] = [vector(file.slice(0, -5)), quorate("receipt", "verify", join(VECTORS, file))];
+    assert.equal(await verifyInPage(receipt), file === "ethereum-typed.json" ? "partial" : "verified", `${file}: ${await page.innerText("#explanation")}`);
+    assert.deepEqual(await page.locator("#lines li").allTextContents(), cli.lines.slice(-receipt.lines.length), file);
+    assert.deepEqual(await page.locator("#approvals strong").allTextContents(), cli.approvals.map(({ person }) => person), file);
     const counts = await page.locator("#logs td:last-child").allTextContents();
-    assert.deepEqual(counts.map((text) => Number.parseInt(text) || 0), [...told.attestations, told.release].map(({ cosigners }) => cosigners.length));
+    assert.deepEqual(counts.map((text) => Number.parseInt(text) || 0), [...cli.attestations, cli.release].map(({ cosigners }) => cosigners.length));
     if (file === "ethereum-typed.json") continue;
     // Without the coordinator's entry, only the page's own verification can detect a forged signature.
     const [first, ...others] = receipt.signatures;
     const forged = first.slice(0, 100) + (first[100] === "0" ? "1" : "0") + first.slice(101);
     const signed_tx = receipt.signed_tx.replace(first.slice(80, 120), forged.slice(80, 120));
     assert.notEqual(signed_tx, receipt.signed_tx);
-    assert.equal(await choose({ ...receipt, release: null, signatures: [forged, ...others], signed_tx }), "refused", file);
-    assert.match(await page.innerText("#meaning"), /signatures: a signature does not verify/, file);
+    assert.equal(await verifyInPage({ ...receipt, release: null, signatures: [forged, ...others], signed_tx }), "refused", file);
+    assert.match(await page.innerText("#explanation"), /signatures: a signature does not verify/, file);
   }
 });
 
 test("distrusted nodes are not counted", async () => {
   const good = vector("solana");
   const verdicts = [];
-  for (const typed of ["1", "2", "3", "one", ""]) {
-    await page.fill("#distrust", typed);
-    verdicts.push(await choose({ ...good, attestations: good.attestations.slice(0, 2) }));
+  for (const input of ["1", "2", "3", "one", ""]) {
+    await page.fill("#distrust", input);
+    verdicts.push(await verifyInPage({ ...good, attestations: good.attestations.slice(0, 2) }));
   }
   assert.deepEqual(verdicts.slice(0, 3).sort(), ["refused", "refused", "verified"]);
   assert.deepEqual(verdicts.slice(3), ["refused", "verified"]);
 });
 
-/** Re-attests the receipt with two generated nodes; the second has `details` in its log entry. */
-function attestedAnew(receipt, details) {
-  const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part)));
-  const sha256 = (...parts) => createHash("sha256").update(bytes(...parts)).digest();
-  const unhex = (text) => Buffer.from(text, "hex");
-  const sized = (field) => bytes(unhex(Buffer.byteLength(field).toString(16).padStart(16, "0")), field);
-  const { cluster, key } = receipt;
-  const genuine = JSON.parse(JSON.parse(Buffer.from(/^extra (.*)$/m.exec(receipt.attestations[0])[1], "base64")).entry);
-  const tag = sha256("quorate/link/key/v1");
-  const record = sha256(tag, tag, ...[cluster.id, key.name, unhex(key.id), key.scheme, unhex(key.public_key), unhex(key.chain_code)].map(sized));
-  const nodes = [{}, details].map((changed, at) => {
-    const { publicKey, privateKey } = generateKeyPairSync("ed25519");
-    const [raw, signed] = [publicKey.export({ type: "spki", format: "der" }).subarray(-32), (message) => sign(null, bytes(message), privateKey)];
-    const [name, entry] = [`quorate/${cluster.id}/node-${at + 1}`, JSON.stringify({ ...genuine, details: { ...genuine.details, ...changed } })];
-    const origin = `${name}/${"0".repeat(32)}`;
-    const body = `${origin}\n1\n${sha256([0], entry).toString("base64")}\n`;
-    const keys = [`${name} ${raw.toString("base64")} ${signed(sha256(`quorate/log-key/v1\n${name}\n`, raw)).toString("base64")}`];
-    const note = bytes(sha256(origin, "\n", [1], raw).subarray(0, 4), signed(body)).toString("base64");
-    const proof = `c2sp.org/tlog-proof@v1\nextra ${bytes(JSON.stringify({ entry, keys })).toString("base64")}\nindex 0\n\n${body}\n— ${origin} ${note}\n`;
-    return { identity: raw.toString("hex"), proof, confirmation: { node: at + 1, signature: signed(record).toString("hex") } };
-  });
-  const all = (field) => nodes.map((node) => node[field]);
-  return { ...receipt, cluster: { ...cluster, nodes: all("identity") }, key: { ...key, confirmations: all("confirmation") }, attestations: all("proof"), release: null };
-}
-
-test("neither the risk gate nor a single node can establish an approver", async () => {
+test("an approval needs a threshold of nodes, and the risk gate is not an approver", async () => {
   await page.fill("#fingerprint", "");
   const good = vector("ethereum-replacement");
-  assert.equal(await choose(attestedAnew(good, {})), "consistent", await page.innerText("#meaning"));
+  assert.equal(await verifyInPage(fixtures.reattest(good, [{}, {}])), "consistent", await page.innerText("#explanation"));
   for (const details of [{ approvers: [] }, { replaces: null }]) {
-    assert.equal(await choose(attestedAnew(good, details)), "refused");
-    assert.match(await page.innerText("#meaning"), /too few nodes have counted/);
+    assert.equal(await verifyInPage(fixtures.reattest(good, [{}, details])), "refused");
+    assert.match(await page.innerText("#explanation"), /too few nodes have counted/);
   }
-  assert.equal(await choose(vector("gate/ask")), "consistent", await page.innerText("#meaning"));
-  assert.deepEqual(await page.locator("#votes strong").allTextContents(), ["alice"]);
+  assert.equal(await verifyInPage(vector("gate/ask")), "consistent", await page.innerText("#explanation"));
+  assert.deepEqual(await page.locator("#approvals strong").allTextContents(), ["alice"]);
   await page.fill("#fingerprint", fingerprint);
 });
 
+/** Replaces text, and fails if that changes nothing. */
+function replaceExisting(text, pattern, replacement) {
+  const changed = text.replace(pattern, replacement);
+  assert.notEqual(changed, text, `${pattern} not found`);
+  return changed;
+}
+
+/** Asserts that the page and the CLI both accept a receipt, or both reject it and the page gives this reason. */
+async function assertBothAgree(receipt, reason) {
+  const file = join(folder, "receipt.json");
+  writeFileSync(file, JSON.stringify(receipt));
+  const { status, stderr } = spawnSync(QUORATE, ["receipt", "verify", file], { cwd: folder, env: { PATH: process.env.PATH }, encoding: "utf8" });
+  assert.ok((reason ? [EXIT_NOT_A_RECEIPT, EXIT_INVALID] : [EXIT_NO_TRUST_ANCHOR]).includes(status), `the CLI exited with ${status}: ${stderr}`);
+  const [verdict, explanation] = [await verifyInPage(receipt), await page.innerText("#explanation")];
+  assert.equal(verdict, reason ? "refused" : "consistent", explanation);
+  if (reason) assert.match(explanation, reason);
+}
+
+test("the page agrees with the CLI where a library's default differs", async (t) => {
+  await page.fill("#fingerprint", "");
+  t.after(() => page.fill("#fingerprint", fingerprint));
+  const { ed25519Credential, ed25519Key, mixedOrderKey, p256Key, passkeyCredential, rebuild, smallOrderNonceKey, sshCredential } = fixtures;
+  const good = vector("bitcoin-taproot");
+  const approvedWith = (credential) => rebuild(good, { credential });
+  const withPolicy = (pattern, text) => rebuild(good, { editPolicy: (policy) => replaceExisting(policy, pattern, text) });
+  // Inserts a field before the first input's spent output.
+  const withPsbtField = (field) => rebuild(good, { editRawTx: (hex) => replaceExisting(hex, "01012b", `${field}01012b`) });
+  const withProof = (pattern, text) => ({ ...good, attestations: good.attestations.with(0, replaceExisting(good.attestations[0], pattern, text)) });
+  const invalid = /statements: a signature does not verify/;
+  const cases = [
+    ["Ed25519 key of mixed order", approvedWith(ed25519Credential(mixedOrderKey({ needsCofactor: false })))],
+    ["Ed25519 signature that needs the cofactor", approvedWith(ed25519Credential(mixedOrderKey({ needsCofactor: true }))), invalid],
+    ["Ed25519 R of small order", approvedWith(ed25519Credential(smallOrderNonceKey())), invalid],
+    ["SSH Ed25519 R of small order", approvedWith(sshCredential("ssh-ed25519", smallOrderNonceKey())), invalid],
+    ["security key R of small order", approvedWith(sshCredential("sk-ssh-ed25519@openssh.com", smallOrderNonceKey()))],
+    ["SSH ECDSA with high S", approvedWith(sshCredential("ecdsa-sha2-nistp256", p256Key({ highS: true })))],
+    ["security key ECDSA with high S", approvedWith(sshCredential("sk-ecdsa-sha2-nistp256@openssh.com", p256Key({ highS: true })))],
+    ["SSH armour of another width", approvedWith(sshCredential("ssh-ed25519", ed25519Key(), { lineWidth: 64 })), /malformed SSH signature/],
+    ["passkey enrolled in padded Base64", approvedWith(passkeyCredential({ keyEncoding: "base64" }))],
+    ["passkey with high S", approvedWith(passkeyCredential({ highS: true })), invalid],
+    ["passkey backed up but not eligible", approvedWith(passkeyCredential({ flags: 0b10101 })), /malformed authenticator data/],
+    ["passkey with a null crossOrigin", approvedWith(passkeyCredential({ clientData: { crossOrigin: null } })), /cross-origin/],
+    ["passkey with long client data", approvedWith(passkeyCredential({ clientData: { padding: "x".repeat(2048) } })), /too long/],
+    ["PSBT with an unreadable key hint", withPsbtField(`2116${"00".repeat(32)}01ff`)],
+    ["PSBT with an invalid partial signature", withPsbtField("0202000100")],
+    ["TOML 1.1", withPolicy(/tighten = \{ (.*) \}/, 'tighten = {\n  # comment\n  $1,\n}')],
+    ["TOML escapes", withPolicy('id = "alice"', '"\\u0069d" = "\\x61lice"')],
+    ["TOML with CRLF", withPolicy(/\n/g, "\r\n")],
+    ["TOML without a comma", withPolicy("nodes = [1, 2, 3]", "nodes = [1 2 3]"), /policy: it is not valid TOML at line \d+, column \d+\.$/],
+    ["upper-case hexadecimal", { ...good, signed_tx: good.signed_tx.toUpperCase() }, /lower-case/],
+    ["Base64 without padding", withProof(/=\n/, "\n"), /attestations: /],
+    ["a string instead of a list", { ...vector("solana"), statements: "" }, /not a receipt/],
+  ];
+  for (const [name, receipt, reason] of cases) await t.test(name, () => assertBothAgree(receipt, reason));
+});
+
 /** Yields copies of the value with one change each, covering every field. */
-function* changes(value) {
+function* mutations(value) {
   if (typeof value === "string") {
     for (const at of new Set([value.length >> 1, value.length - 1, Math.max(0, value.length - 40)])) {
       yield value.slice(0, at) + (value[at] === "0" ? "1" : "0") + value.slice(at + 1);
@@ -144,15 +176,15 @@ function* changes(value) {
     yield value + 1;
   } else {
     for (const [name, part] of Object.entries(value)) {
-      for (const changed of changes(part)) yield Object.assign(structuredClone(value), { [name]: changed });
+      for (const changed of mutations(part)) yield Object.assign(structuredClone(value), { [name]: changed });
     }
   }
 }
 
-test("no field can be changed, and nothing of a refused receipt is shown", async () => {
+test("a change to any field is refused, and a refused receipt's contents are hidden", async () => {
   const [good, replacement] = [vector("solana-late"), vector("ethereum-replacement")];
   const [first] = good.attestations;
-  const misplaced = [
+  const inconsistent = [
     { attestations: [first] },
     { attestations: [first, first] },
     { attestations: vector("solana").attestations },
@@ -163,26 +195,26 @@ test("no field can be changed, and nothing of a refused receipt is shown", async
     { release: vector("solana").release },
     { paid: true },
   ].map((fields) => ({ ...good, ...fields }));
-  const others = [...changes(replacement.replaced), null].map((replaced) => ({ ...replacement, replaced }));
-  for (const changed of [...changes(good), ...misplaced, ...others, Buffer.from(""), Buffer.from([0xff, 0]), null]) {
+  const wrongReplaced = [...mutations(replacement.replaced), null].map((replaced) => ({ ...replacement, replaced }));
+  for (const changed of [...mutations(good), ...inconsistent, ...wrongReplaced, Buffer.from(""), Buffer.from([0xff, 0]), null]) {
     const fields = Object.keys(good).filter((name) => JSON.stringify(changed?.[name]) !== JSON.stringify(good[name]));
-    assert.equal(await choose(changed), "refused", `${fields}`);
+    assert.equal(await verifyInPage(changed), "refused", `${fields}`);
   }
   assert.ok(await page.isHidden("#result"));
-  await choose({ ...good, lines: good.lines.with(2, "transfer 1 lamport") });
+  await verifyInPage({ ...good, lines: good.lines.with(2, "transfer 1 lamport") });
   await screenshot("refused");
 });
 
 test("user input is rendered as text, in any file encoding", async () => {
   const text = `\ufeff${JSON.stringify(vector("ethereum-text"), null, 2).replaceAll("\n", "\r\n")}`;
-  for (const encoding of ["utf8", "utf16le"]) assert.equal(await choose(Buffer.from(text, encoding)), "verified");
+  for (const encoding of ["utf8", "utf16le"]) assert.equal(await verifyInPage(Buffer.from(text, encoding)), "verified");
   assert.match(await page.innerText("#lines"), /<img src=x/);
   assert.equal(await page.locator("img").count(), 0);
 });
 
 test("the page makes no requests and is accessible", async () => {
-  assert.deepEqual(faults, []);
-  await choose(vector("solana-late"));
+  assert.deepEqual(errors, []);
+  await verifyInPage(vector("solana-late"));
   await page.evaluate(require("axe-core").source);
   for (const [colorScheme, width] of [["light", 1100], ["dark", 420]]) {
     await page.emulateMedia({ colorScheme });

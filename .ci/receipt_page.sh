@@ -16,9 +16,9 @@ export QUORATE SCREENSHOTS CHROMIUM
 cd "$(dirname "$0")/../coordinator/tests/browser"
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --silent --ignore-scripts --no-audit --no-fund
 
-apart=(unshare --map-root-user --net)
-if ! "${apart[@]}" true; then
+isolate=(unshare --map-root-user --net)
+if ! "${isolate[@]}" true; then
   ../../../.ci/skips.sh report "page for receipts, without a network" network-namespace "allow unprivileged user namespaces"
-  apart=()
+  isolate=()
 fi
-"${apart[@]}" node --test --test-reporter=spec ../../../.ci/receipt_page.mjs
+"${isolate[@]}" node --test --test-reporter=spec ../../../.ci/receipt_page.mjs

@@ -6,19 +6,9 @@ use sha2::{Digest as _, Sha256};
 
 const STYLE: &str = include_str!("page/page.css");
 
-/// One JavaScript module; each part depends only on earlier ones.
-const SCRIPT: &str = concat!(
-    include_str!("page/bytes.js"),
-    include_str!("page/hashes.js"),
-    include_str!("page/curves.js"),
-    include_str!("page/toml.js"),
-    include_str!("page/logs.js"),
-    include_str!("page/statements.js"),
-    include_str!("page/bitcoin.js"),
-    include_str!("page/chains.js"),
-    include_str!("page/receipt.js"),
-    include_str!("page/view.js"),
-);
+/// Generated from `clients/typescript/receipt-page` by `npm run bundle`. It is checked in so that
+/// building this crate needs no Node.js.
+const SCRIPT: &str = include_str!("page/bundle.js");
 
 pub(crate) fn html() -> String {
     let hash = |text: &str| STANDARD.encode(Sha256::digest(text));

@@ -1,0 +1,193 @@
+// Verifies a whole receipt. Keep the list of checks in crates/cli/src/receipt/page/page.html in sync with this file.
+
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { taggedHash } from "../src/codec.js";
+import { ensure } from "../src/errors.js";
+import type { Intent } from "../src/intent.js";
+import { COORDINATOR, type VerifiedEntry, verifyProof } from "./audit.js";
+import { fromHex, hasFields, isStringList, parseToml, sha256Of } from "./encoding.js";
+import { deriveKey, type KeyRecord, verifyKey } from "./key.js";
+import type { Policy } from "./policy.js";
+import { checkQuorum, checkRoster, checkTrustAnchor, type Roster } from "./roster.js";
+import { type Approval, verifyIntent, verifyStatements } from "./statements.js";
+import { verifyTransaction } from "./transaction.js";
+
+const FORMAT = "quorate/receipt/v1";
+const STRING_FIELDS = ["format", "intent", "policy", "request", "signed_tx"];
+const NULLABLE_FIELDS = ["release", "replaced"];
+const LIST_FIELDS = ["attestations", "lines", "signatures", "statements"];
+
+interface Receipt {
+  cluster: Roster;
+  request: string;
+  lines: string[];
+  intent: string;
+  replaced: string | null;
+  statements: string[];
+  policy: string;
+  key: KeyRecord;
+  attestations: string[];
+  release: string | null;
+  signatures: string[];
+  signed_tx: string;
+}
+
+/** The facts that a receipt proves to anyone who trusts its roster. Distrusted nodes are left out. */
+export interface VerifiedReceipt {
+  receipt: Receipt;
+  /** Whether the roster was checked against a trust anchor. */
+  isTrusted: boolean;
+  /** The payload's format, if only the CLI can verify its signature. */
+  unsupportedFormat: string | undefined;
+  intent: Intent;
+  path: string;
+  policyVersion: number;
+  policyHash: string;
+  approvals: Approval[];
+  confirmedBy: number[];
+  attestations: VerifiedEntry[];
+  release: VerifiedEntry | undefined;
+}
+
+/** Runs a check, and prefixes its error with the name of the receipt field. */
+async function inField<T>(name: string, check: () => T | Promise<T>): Promise<T> {
+  try {
+    return await check();
+  } catch (error) {
+    throw new Error(`${name}: ${(error as Error).message}`);
+  }
+}
+
+/** Checks the top-level fields. `cluster` and `key` are checked where they are verified. */
+async function parseReceipt(text: string): Promise<Receipt> {
+  const json = await inField("it is not a receipt", () => JSON.parse(text));
+  ensure(
+    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...LIST_FIELDS]) &&
+      json.format === FORMAT &&
+      STRING_FIELDS.every((name) => typeof json[name] === "string") &&
+      NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") &&
+      LIST_FIELDS.every((name) => isStringList(json[name])),
+    `it is not a receipt in the format ${FORMAT}`,
+  );
+  return json;
+}
+
+/** Checks that a threshold of nodes names each approver, and that no approver named by all nodes is missing. */
+function checkApprovers(approvals: Approval[], attestations: VerifiedEntry[], threshold: number): void {
+  const lists = attestations.map(({ entry }) => entry.details.approvers ?? []);
+  const count = (name: string) => lists.filter((names) => names.includes(name)).length;
+  for (const { person } of approvals) {
+    ensure(count(person) >= threshold, `too few nodes have counted an approval by ${person}`);
+  }
+  for (const name of lists[0] ?? []) {
+    ensure(
+      count(name) < lists.length || approvals.some(({ person }) => person === name),
+      `the nodes counted an approval by ${name} that is missing from the receipt`,
+    );
+  }
+}
+
+/** Throws if any check fails. `trustAnchor` is a fingerprint, the text of a cluster file, or empty. */
+export async function verifyReceipt(text: string, trustAnchor: string, distrusted: number[]): Promise<VerifiedReceipt> {
+  const receipt = await parseReceipt(text);
+  const { cluster: roster, lines, key } = receipt;
+  await inField("cluster", () => checkRoster(roster));
+  const isTrusted = trustAnchor.trim() !== "";
+  if (isTrusted) checkTrustAnchor(roster, trustAnchor);
+
+  const isCounted = (node: number) => !distrusted.includes(node);
+  const withTrustedCosigners = (logged: VerifiedEntry) => ({
+    ...logged,
+    cosigners: logged.cosigners.filter(isCounted),
+  });
+  const trustedQuorum = <T extends { node: number }>(signed: T[]): T[] => {
+    const remaining = signed.filter(({ node }) => isCounted(node));
+    ensure(remaining.length >= roster.threshold, "it depends on nodes that you distrust");
+    return remaining;
+  };
+
+  const attestations = await inField("attestations", async () => {
+    ensure(receipt.attestations.length <= roster.nodes.length, "there are more attestations than nodes");
+    const all = await Promise.all(
+      receipt.attestations.map((proof) => verifyProof(proof, roster, "share", receipt.request)),
+    );
+    checkQuorum(
+      roster,
+      all.map(({ node }) => node),
+    );
+    return trustedQuorum(all).map(withTrustedCosigners);
+  });
+  const details = attestations.map(({ entry }) => entry.details);
+  const rootKey = await inField("key", () => verifyKey(roster, key));
+  const confirmedBy = await inField("key", () => trustedQuorum(key.confirmations).map(({ node }) => node));
+  const policyHash = bytesToHex(taggedHash("policy", receipt.policy));
+  const policy = await inField("policy", () => {
+    ensure(
+      details.every((logged) => logged.policy === policyHash),
+      "the nodes signed under a different policy",
+    );
+    return parseToml("it", receipt.policy) as Policy;
+  });
+  await inField("lines", () => {
+    const hash = bytesToHex(sha256Of(lines.map((line) => `${line}\n`).join("")));
+    ensure(
+      lines.every((line) => !line.includes("\n")) && details.every((logged) => logged.lines_sha256 === hash),
+      "the nodes logged a different transaction summary",
+    );
+  });
+  const request = await inField("intent", () => verifyIntent(policy, fromHex(receipt.intent)));
+  const { intent } = request;
+  const path = await inField("intent", () => {
+    ensure(
+      request.id === receipt.request && intent.cluster_id === roster.id,
+      "it does not match the request ID or the cluster",
+    );
+    const wallet = policy.wallet?.find(({ id }) => id === intent.wallet);
+    ensure(
+      intent.key_id === key.id && wallet?.key_id === key.id && wallet.chain === intent.chain,
+      "its wallet has another key or chain",
+    );
+    return wallet.path ?? "m";
+  });
+  const replaced = await inField("replaced", async () => {
+    if (receipt.replaced === null) return undefined;
+    const earlier = await verifyIntent(policy, fromHex(receipt.replaced));
+    const count = details.filter(({ replaces }) => replaces === earlier.id).length;
+    ensure(count >= roster.threshold, "too few nodes have counted its approvals");
+    return earlier;
+  });
+  const { approvals, blockhashes } = await inField("statements", () =>
+    verifyStatements(receipt.statements, { policy, policyHash, request, replaced, lines }),
+  );
+  await inField("statements", () => checkApprovers(approvals, attestations, roster.threshold));
+
+  const signatures = await inField("signatures", () => receipt.signatures.map((signature) => fromHex(signature)));
+  const unsupportedFormat = await inField("signatures", () =>
+    verifyTransaction(
+      { ...deriveKey(rootKey, path), chain: intent.chain },
+      { raw: fromHex(intent.raw_tx), signatures, signedTx: fromHex(receipt.signed_tx), blockhashes },
+    ),
+  );
+  const release = await inField("release", async () => {
+    if (receipt.release === null) return undefined;
+    const logged = await verifyProof(receipt.release, roster, "signature", receipt.request);
+    ensure(
+      logged.node === COORDINATOR && logged.entry.details.signatures_sha256 === bytesToHex(sha256Of(...signatures)),
+      "it records different signatures",
+    );
+    return logged.cosigners.some(isCounted) ? withTrustedCosigners(logged) : undefined;
+  });
+  return {
+    receipt,
+    isTrusted,
+    unsupportedFormat,
+    intent,
+    path,
+    policyVersion: policy.version,
+    policyHash,
+    approvals,
+    confirmedBy,
+    attestations,
+    release,
+  };
+}

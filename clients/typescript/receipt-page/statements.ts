@@ -1,0 +1,156 @@
+// Verifies intents and statements against the keys in the policy.
+
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { Reader, taggedHash, utf8 } from "../src/codec.js";
+import { ensure } from "../src/errors.js";
+import { Prepared } from "../src/intent.js";
+import { verifyEd25519Strict } from "./ed25519.js";
+import { fromHex } from "./encoding.js";
+import { verifyPasskey } from "./passkey.js";
+import { credentialsOf, type Policy } from "./policy.js";
+import { verifySsh } from "./ssh.js";
+
+const MAX_STATEMENTS = 256;
+const VERSION = 1;
+/** Signature types: 64 bytes of Ed25519, or text for an SSH signature or a passkey assertion. */
+const RAW_SIGNATURE = 1;
+const TEXT_SIGNATURE = 2;
+
+interface Statement {
+  kind: string | undefined;
+  body: Uint8Array;
+  person: string;
+  credential: string;
+  signature: Uint8Array | string;
+  /** Returns the first value of a field of the body. */
+  field(name: string): string | undefined;
+  lines: string[];
+}
+
+export interface Approval {
+  person: string;
+  credential: string;
+  keyType: string;
+  issued: string;
+  /** The ID of the replaced request, if the approval was given to that one. */
+  carriedOverFrom: string | undefined;
+}
+
+/** The verified data that statements must refer to. */
+export interface StatementContext {
+  policy: Policy;
+  policyHash: string;
+  request: Prepared;
+  replaced: Prepared | undefined;
+  /** The transaction summary. */
+  lines: string[];
+}
+
+/** Decodes an intent and verifies its initiator's signature. */
+export async function verifyIntent(policy: Policy, bytes: Uint8Array): Promise<Prepared> {
+  const request = Prepared.fromBytes(bytes);
+  const hash = taggedHash("intent/signature", fromHex(request.id));
+  await verifyInitiator(policy, request.intent.initiator, hash, fromHex(request.signature));
+  return request;
+}
+
+async function verifyInitiator(policy: Policy, initiator: string, hash: Uint8Array, signature: Uint8Array) {
+  const keys = credentialsOf(policy, initiator).filter(({ kind }) => kind === "ed25519");
+  const results = await Promise.allSettled(keys.map(({ key }) => verifyEd25519Strict(fromHex(key), hash, signature)));
+  ensure(
+    results.some(({ status }) => status === "fulfilled"),
+    `it is not signed by a key of ${initiator}`,
+  );
+}
+
+function readStatement(bytes: Uint8Array): Statement {
+  const reader = new Reader(bytes);
+  ensure(reader.number(1) === VERSION, "unknown version");
+  const [body, person, credential, type] = [
+    reader.field(),
+    utf8(reader.field()),
+    utf8(reader.field()),
+    reader.number(1),
+  ];
+  ensure(type === RAW_SIGNATURE || type === TEXT_SIGNATURE, "unknown signature type");
+  const signature = type === RAW_SIGNATURE ? reader.take(64) : utf8(reader.field());
+  reader.finish();
+  const [kind, ...rows] = utf8(body).split("\n").slice(0, -1);
+  const values = (name: string) =>
+    rows.filter((row) => row.startsWith(`${name}: `)).map((row) => row.slice(name.length + 2));
+  const field = (name: string) => values(name)[0];
+  ensure(
+    field("person") === person && field("credential") === credential,
+    "a statement's signer does not match its signed text",
+  );
+  return { kind, body, person, credential, signature, field, lines: values("line") };
+}
+
+/** Verifies a statement's signature, and returns the display name of the key type. */
+async function verifySignature(policy: Policy, { person, credential, body, signature }: Statement): Promise<string> {
+  const enrolled = credentialsOf(policy, person).find(({ id }) => id === credential);
+  ensure(enrolled, "the policy has no such credential");
+  const hash = taggedHash("statement", body);
+  const mismatch = "the signature type does not match the enrolled key";
+  if (typeof signature !== "string") {
+    ensure(enrolled.kind === "ed25519", mismatch);
+    await verifyEd25519Strict(fromHex(enrolled.key), hash, signature);
+    return "Ed25519 key";
+  }
+  if (enrolled.kind === "ssh") return verifySsh(enrolled.key, body, signature);
+  ensure(enrolled.kind === "passkey", mismatch);
+  await verifyPasskey(enrolled, hash, signature);
+  return "passkey";
+}
+
+async function verifyApproval(statement: Statement, context: StatementContext): Promise<Approval> {
+  const { kind, person, credential, field } = statement;
+  const { policy, policyHash, request, replaced, lines } = context;
+  ensure(kind === "quorate/approval/v1" && field("decision") === "approve", "a statement is not an approval");
+  const keyType = await verifySignature(policy, statement);
+  const carriedOverFrom = field("request") === replaced?.id ? replaced?.id : undefined;
+  // The summary may be preceded by headlines that use names from the policy.
+  const summary = statement.lines.slice(-lines.length);
+  const coversSummary = summary.length === lines.length && summary.every((line, index) => line === lines[index]);
+  ensure(
+    ((field("request") === request.id && coversSummary) || carriedOverFrom) && field("policy") === policyHash,
+    `the approval by ${person} is for another request or policy`,
+  );
+  const issued = field("issued");
+  ensure(issued !== undefined, `the approval by ${person} has no issue time`);
+  return { person, credential, keyType, issued, carriedOverFrom };
+}
+
+/** Returns the approvals, and the late blockhashes that the initiator has signed. */
+export async function verifyStatements(encoded: string[], context: StatementContext) {
+  ensure(encoded.length <= MAX_STATEMENTS, `there are more than ${MAX_STATEMENTS}`);
+  const { policy, request } = context;
+  const approvals: Approval[] = [];
+  const blockhashes: string[] = [];
+  const bodies = new Set<string>();
+  for (const hex of encoded) {
+    const statement = readStatement(fromHex(hex));
+    const { kind, body, person, signature, field, lines } = statement;
+    ensure(!bodies.has(bytesToHex(body)), "a statement appears twice");
+    bodies.add(bytesToHex(body));
+    ensure(field("cluster") === request.intent.cluster_id, "a statement is for another cluster");
+    if (kind === "quorate/blockhash/v1") {
+      const blockhash = field("blockhash");
+      ensure(blockhash && typeof signature !== "string", "malformed blockhash statement");
+      ensure(
+        field("request") === request.id && person === request.intent.initiator,
+        "a blockhash is for another request",
+      );
+      await verifyInitiator(policy, person, taggedHash("statement", body), signature);
+      blockhashes.push(blockhash);
+    } else if (person === policy.gate?.id) {
+      // The risk gate's signature covers the decoded transaction, which only the CLI has. Its answer is not an
+      // approval and is not shown.
+      const allows = kind === "quorate/approval/v1" && /^risk gate: (go|ask)$/.test(lines[0] ?? "");
+      ensure(allows && field("request") === request.id, "the risk gate refused, or its answer is for another request");
+    } else {
+      approvals.push(await verifyApproval(statement, context));
+    }
+  }
+  return { approvals, blockhashes };
+}

@@ -1,0 +1,102 @@
+// Renders the result. File contents are rendered only as text, and only after verification.
+
+import { COORDINATOR, type VerifiedEntry } from "./audit.js";
+import type { VerifiedReceipt } from "./receipt.js";
+import { fingerprintOf } from "./roster.js";
+import type { Approval } from "./statements.js";
+
+type Content = Node | string;
+type VerdictState = "idle" | "busy" | "verified" | "partial" | "consistent" | "refused";
+
+/** Returns an element of page.html. */
+export function element<T extends HTMLElement>(id: string): T {
+  return document.getElementById(id) as T;
+}
+
+function createElement(tag: string, ...children: Content[]): HTMLElement {
+  const created = document.createElement(tag);
+  created.append(...children);
+  return created;
+}
+
+function fillTable(id: string, rows: Content[][]): void {
+  const createRow = (cells: Content[]) => createElement("tr", ...cells.map((cell) => createElement("td", cell)));
+  element(id).replaceChildren(...rows.map(createRow));
+}
+
+function fillDescriptionList(id: string, items: Record<string, Content>): void {
+  const pairs = Object.entries(items).map(([name, value]) => [createElement("dt", name), createElement("dd", value)]);
+  element(id).replaceChildren(...pairs.flat());
+}
+
+function formatTime(iso: string): string {
+  return iso.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
+}
+
+function approvalRow({ person, credential, keyType, issued, carriedOverFrom }: Approval): Content[] {
+  const request = carriedOverFrom
+    ? createElement("span", "the replaced request ", createElement("code", carriedOverFrom))
+    : "this request";
+  return [createElement("strong", person), `${credential} (${keyType})`, formatTime(issued), request];
+}
+
+function logRow({ node, index, entry, cosigners }: VerifiedEntry): Content[] {
+  const event =
+    node === COORDINATOR ? ["coordinator", "signature released"] : [`node ${node}`, "signature share released"];
+  const names = cosigners.map((cosigner) => `node ${cosigner}`);
+  const cosigned = names.length === 0 ? "none" : `${names.length}: ${names.join(", ")}`;
+  return [...event, formatTime(new Date(entry.at_ms).toISOString()), index, cosigned];
+}
+
+export function showVerdict(state: VerdictState, title: string, explanation: string): void {
+  element("verdict").dataset.state = state;
+  element("title").textContent = title;
+  element("explanation").textContent = explanation;
+  element("result").hidden = !["verified", "partial", "consistent"].includes(state);
+}
+
+export function showReceipt(verified: VerifiedReceipt): void {
+  const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified;
+  const { cluster, key, signed_tx: signedTx } = receipt;
+  element("lines").replaceChildren(...receipt.lines.map((line) => createElement("li", line)));
+  fillDescriptionList("request", {
+    Wallet: `${intent.wallet} on ${intent.chain}`,
+    "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
+    Request: createElement("code", receipt.request),
+  });
+  fillTable("approvals", approvals.map(approvalRow));
+  element("approved").hidden = approvals.length === 0;
+  element("unapproved").hidden = approvals.length > 0;
+  fillTable("logs", [...attestations, ...(release ? [release] : [])].map(logRow));
+  fillDescriptionList("signature", {
+    Key: `${key.name} (${key.scheme}) at ${verified.path}, confirmed by nodes ${verified.confirmedBy.join(", ")}`,
+    Policy: createElement("span", `version ${verified.policyVersion}, `, createElement("code", verified.policyHash)),
+    Cluster: `${cluster.id}, ${cluster.threshold} of ${cluster.nodes.length} nodes must sign`,
+    Fingerprint: createElement("code", fingerprintOf(cluster)),
+    Signed: unsupportedFormat
+      ? "not checked here"
+      : createElement(
+          "details",
+          createElement("summary", `${signedTx.length / 2} bytes`),
+          createElement("code", signedTx),
+        ),
+  });
+
+  const caveat = unsupportedFormat
+    ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.`
+    : "";
+  if (!verified.isTrusted) {
+    const advice = "Get the fingerprint from the cluster's operator and enter it above.";
+    const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;
+    showVerdict("consistent", "Not verified: internally consistent only", explanation);
+  } else if (unsupportedFormat) {
+    showVerdict(
+      "partial",
+      "Partly verified",
+      `The request, its approvals and the nodes' attestations are valid.${caveat}`,
+    );
+  } else {
+    const attested = `${attestations.length} nodes of the cluster that you trust attest this request`;
+    showVerdict("verified", "Verified", `${attested}, and the wallet's key has signed it.`);
+  }
+}
