@@ -43,7 +43,11 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Sta
         return Err(refuse(FailureCode::Version, &message, "send the handshake in version 1"));
     }
     quorate_proto::limits::node_frame(&frame).map_err(|error| {
-        refuse(FailureCode::Malformed, &error.to_string(), "do not send it again")
+        refuse(
+            FailureCode::Malformed,
+            &error.to_string(),
+            "correct the input; resending it unchanged will fail",
+        )
     })?;
     frame.body.ok_or_else(gone)
 }

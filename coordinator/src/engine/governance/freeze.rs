@@ -58,7 +58,7 @@ impl Governance {
         };
         let since = format_utc(state.since_ms);
         let by = state.by;
-        Some(format!("signing was stopped by {by} at {since}{end}"))
+        Some(format!("signing was frozen by {by} at {since}{end}"))
     }
 
     /// Returns the current freeze state.
@@ -132,7 +132,8 @@ impl Governance {
         kinds: &[StatementKind],
     ) -> Result<(), Failure> {
         let malformed = |message: String| {
-            Failure::new(FailureCode::Malformed, message).hint("do not send it again")
+            Failure::new(FailureCode::Malformed, message)
+                .hint("correct the input; resending it unchanged will fail")
         };
         if statements.is_empty() || statements.len() > MAX_STATEMENTS {
             let message = format!("a governance action must have 1 to {MAX_STATEMENTS} statements");

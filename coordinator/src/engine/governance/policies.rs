@@ -67,7 +67,8 @@ fn no_policy() -> Failure {
 /// Decodes a policy document's signatures and checks the size limits.
 fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocument, Failure> {
     let malformed = |message: String| {
-        Failure::new(FailureCode::Malformed, message).hint("do not send it again")
+        Failure::new(FailureCode::Malformed, message)
+            .hint("correct the input; resending it unchanged will fail")
     };
     if document.len() > MAX_DOCUMENT {
         return Err(malformed(format!("a policy has at most {MAX_DOCUMENT} bytes")));

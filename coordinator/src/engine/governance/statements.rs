@@ -16,7 +16,8 @@ use crate::clock;
 /// `MALFORMED`.
 pub(in crate::engine) fn decode_statement(bytes: &[u8]) -> Result<SignedStatement, Failure> {
     let malformed = |message: String| {
-        Failure::new(FailureCode::Malformed, message).hint("do not send it again")
+        Failure::new(FailureCode::Malformed, message)
+            .hint("correct the input; resending it unchanged will fail")
     };
     if bytes.len() > MAX_SIGNED {
         let message = format!("a signed statement has at most {MAX_SIGNED} bytes");

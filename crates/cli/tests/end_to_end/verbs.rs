@@ -184,7 +184,7 @@ async fn a_payment_from_the_command_line() {
         quorate(&dir, &[&intent[..], &["--wait", "30"]].concat())
     };
     let said = expect_exit(&resend(), 4);
-    assert!(said.contains("signing was stopped by alice at 20"), "{said}");
+    assert!(said.contains("signing was frozen by alice at 20"), "{said}");
     assert!(said.contains("2 of treasury have signed an unfreeze"), "{said}");
     assert!(said.contains("idempotency key has not been used up"), "{said}");
     assert!(!said.contains("change the request, or the policy"), "{said}");

@@ -59,7 +59,11 @@ impl KeyLifecycle {
     pub(super) async fn accept_certificate(self: &Arc<Self>, bytes: &Bytes) -> Result<(), Failure> {
         let invalid = |error: &dyn core::fmt::Display| {
             let message = format!("the certificate is invalid: {error}");
-            refuse(FailureCode::Malformed, message, "do not send it again")
+            refuse(
+                FailureCode::Malformed,
+                message,
+                "correct the input; resending it unchanged will fail",
+            )
         };
         let name = Certificate::key_of(bytes).map_err(|error| invalid(&error))?;
         let name = *name.as_bytes();
