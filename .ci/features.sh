@@ -35,5 +35,5 @@ silent() {
 }
 
 # Together with the workspace build, these compile every feature gate both on and off.
-silent build --features quorate-client/bitcoin,quorate-client/solana,quorate-proto/pki
+silent check --features quorate-client/bitcoin,quorate-client/solana,quorate-proto/pki
 silent build

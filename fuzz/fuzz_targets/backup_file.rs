@@ -4,15 +4,15 @@
 
 use std::sync::OnceLock;
 
-use cli::backup::Problem;
-use cli::backup::file::BackupFile;
-use cli::backup::words;
 use libfuzzer_sys::fuzz_target;
 use quorate_core::backup::{Backup, NodeKeys, RecoveryPart, open_node_keys};
 use quorate_core::id::Purpose;
 use quorate_fuzz::backups::{cluster, genuine, maker, recovery, sign};
 use quorate_fuzz::committee::{ADVERSARY, Key, committee, index};
 use quorate_fuzz::script::Script;
+use quorate_node_cli::backup::Problem;
+use quorate_node_cli::backup::file::BackupFile;
+use quorate_node_cli::backup::words;
 
 /// A genuine file, generated once per process.
 fn text() -> &'static str {

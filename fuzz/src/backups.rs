@@ -3,12 +3,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use cli::backup::file::BackupFile;
 use quorate_core::codec::Writer;
 use quorate_core::id::Purpose;
 use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::lineage::Lineage;
 use quorate_core::testing::rng;
+use quorate_node_cli::backup::file::BackupFile;
 use quorate_policy::cluster::ClusterFile;
 use quorate_signer_node::backup::{Held, Secrets};
 

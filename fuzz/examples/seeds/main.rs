@@ -13,8 +13,8 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use cli::backup::file::BackupFile;
-use cli::backup::words;
+use quorate_node_cli::backup::file::BackupFile;
+use quorate_node_cli::backup::words;
 // An instrumented build needs its coverage callbacks.
 use libfuzzer_sys as _;
 use prost::Message as _;
