@@ -64,6 +64,8 @@ pub(crate) struct Link {
     next_call: AtomicU64,
     closed: CancellationToken,
     status: Mutex<Option<Arc<v1::NodeStatus>>>,
+    /// The epoch and attempt that the node last acknowledged on this link, per key.
+    acknowledged: Mutex<BTreeMap<[u8; 32], (u32, u32)>>,
     in_flight: AtomicUsize,
     rtt_us: AtomicU64,
     offset_ms: AtomicI64,
@@ -110,6 +112,7 @@ impl Link {
             next_call: AtomicU64::new(1),
             closed: CancellationToken::new(),
             status: Mutex::new(None),
+            acknowledged: Mutex::default(),
             in_flight: AtomicUsize::new(0),
             rtt_us: AtomicU64::new(0),
             offset_ms: AtomicI64::new(0),
@@ -182,6 +185,22 @@ impl Link {
         let status = self.status()?;
         let at = status.keys.partition_point(|key| key.key_id.as_ref() < id);
         look(status.keys.get(at).filter(|key| key.key_id == id)?)
+    }
+
+    /// Records that the node has acknowledged a sharing of a key.
+    pub(crate) fn note_acknowledged(&self, key: &[u8; 32], sharing: &v1::Sharing) {
+        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = acknowledged.entry(*key).or_default();
+        *known = (sharing.epoch, sharing.attempt).max(*known);
+    }
+
+    /// Returns whether the node has acknowledged a sharing that its latest status does not show
+    /// yet. A status can be one heartbeat old.
+    pub(crate) fn is_ahead_of_status(&self, key: &[u8; 32], sharing: (u32, u32)) -> bool {
+        let reported =
+            self.of_key(key, |state| state.sharing.as_ref().map(|it| (it.epoch, it.attempt)));
+        let acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        acknowledged.get(key) == Some(&sharing) && reported < Some(sharing)
     }
 
     /// Returns whether the node should be asked only if no other is left.

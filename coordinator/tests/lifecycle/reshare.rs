@@ -265,3 +265,18 @@ async fn many_keys_of_one_committee_renew_their_pair_setups_once() {
     let once: Vec<u32> = before.iter().map(|generation| generation + 1).collect();
     assert_eq!(after, once, "one new setup for each pair, and not one for each key");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_cluster_is_ready_as_soon_as_a_reshare_is_done() {
+    let mut world = World::with_heartbeat(4, "3s").await;
+    let made = world.create_key("hot", "ed25519", &[1, 2, 3]).await;
+    world.install_policy(&made, "").await;
+    world.until("hot", "three hold it", |key| held_by(key) == [1, 2, 3]).await;
+
+    // A refresh, then a move to a node that has never reported the key.
+    for members in [[1, 2, 3], [2, 3, 4]] {
+        world.done(world.plan(&[world.key("hot").await], &members, 2, &[])).await;
+        let readiness = world.readiness().await;
+        assert_eq!((readiness.blockers, readiness.spare_nodes), (Vec::new(), 1));
+    }
+}

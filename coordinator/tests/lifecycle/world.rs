@@ -114,6 +114,11 @@ impl World {
     /// Starts a cluster of this many nodes with threshold two. A key operation needs two governors'
     /// signatures.
     pub(crate) async fn new(nodes: u16) -> Self {
+        Self::with_heartbeat(nodes, "300ms").await
+    }
+
+    /// Like [`Self::new`], with this interval between the coordinator's status queries.
+    pub(crate) async fn with_heartbeat(nodes: u16, heartbeat: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let base = folder.path().to_path_buf();
         let cluster = ClusterId::parse(CLUSTER).expect("valid");
@@ -156,7 +161,7 @@ impl World {
         write(&base.join("cluster.toml"), &file.render());
         let tls = "[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"";
         let config = format!(
-            "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"{addr}\"\n[signing]\nanswer_timeout = \"20s\"\n[links]\nheartbeat_timeout = \"60s\"\nheartbeat = \"300ms\"\ndkg_timeout = \"30s\"\n{tls}\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n"
+            "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"{addr}\"\n[signing]\nanswer_timeout = \"20s\"\n[links]\nheartbeat_timeout = \"60s\"\nheartbeat = \"{heartbeat}\"\ndkg_timeout = \"30s\"\n{tls}\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n"
         );
         write(&base.join("coordinator.toml"), &config);
         for index in 1..=nodes {
@@ -279,6 +284,12 @@ impl World {
             assert!(tokio::time::Instant::now() < end, "not connected: {infos:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    pub(crate) async fn readiness(&self) -> v1::ReadinessReport {
+        let mut client =
+            v1::readiness_client::ReadinessClient::new(self.channel(Role::Client).await);
+        client.get_readiness(v1::ReadinessQuery {}).await.expect("answers").into_inner()
     }
 
     /// Returns the nodes' reported statuses.

@@ -206,8 +206,16 @@ impl Supervisor {
     /// The available nodes that hold an active share of a key.
     fn available_holders(&self, key: &Key, available: &[u16]) -> Vec<u16> {
         let active = self.key_lifecycle.active_on(key);
+        let has_just_activated = |node: u16| {
+            self.links.get(node).is_some_and(|link| {
+                key.package.index_of(&link.node()).is_some()
+                    && link.is_ahead_of_status(&key.id(), key.place())
+            })
+        };
         let nodes = available.iter().copied();
-        nodes.filter(|node| active.contains(&u32::from(*node))).collect()
+        nodes
+            .filter(|node| active.contains(&u32::from(*node)) || has_just_activated(*node))
+            .collect()
     }
 }
 

@@ -253,6 +253,9 @@ impl KeyLifecycle {
 
     pub(super) fn record_ack(&self, name: &KeyIdBytes, number: u16, sharing: Option<&v1::Sharing>) {
         let Some(sharing) = sharing else { return };
+        if let Some(link) = self.links.get(number) {
+            link.note_acknowledged(name, sharing);
+        }
         let place = (Epoch(sharing.epoch), Attempt(sharing.attempt));
         let mut acks = self.operations.acks.lock().unwrap_or_else(PoisonError::into_inner);
         let known = acks.entry((*name, number)).or_insert(place);
