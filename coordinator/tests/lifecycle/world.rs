@@ -117,7 +117,7 @@ impl World {
         Self::with_heartbeat(nodes, "300ms").await
     }
 
-    /// Like [`Self::new`], with this interval between the coordinator's status queries.
+    /// Like [`Self::new`], with this interval between status reports.
     pub(crate) async fn with_heartbeat(nodes: u16, heartbeat: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let base = folder.path().to_path_buf();
@@ -167,7 +167,7 @@ impl World {
         for index in 1..=nodes {
             issue(&authority, &base, &format!("tls-{index}"), Role::Node(index), &[]);
             let config = format!(
-                "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[link]\nheartbeat = \"300ms\"\n"
+                "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[link]\nheartbeat = \"{heartbeat}\"\n"
             );
             write(&base.join(format!("node-{index}.toml")), &config);
         }

@@ -36,7 +36,9 @@ fn check_reports(
     for family in needed.missing_from(in_use) {
         if let Some((node, _)) = reports.iter().find(|(_, built)| !built.contains(family)) {
             let message = format!("the build of node {node} does not support {family} chains");
-            let hint = format!("install a build with the feature `quorate-policy/{family}` on it");
+            let hint = format!(
+                "install a build with the feature `quorate-policy/{family}` on that node, or resubmit without the {family} entries"
+            );
             return Err(Failure::new(FailureCode::Version, message).hint(hint));
         }
         if let Some(node) = required.iter().find(|node| !reports.contains_key(node)) {
