@@ -9,13 +9,13 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export LC_ALL=C CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools semver_checks=cargo-semver-checks@0.51.0
+api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # Unoptimised: optimising it takes far longer than running it.
 tool() {
-  cargo install --quiet --locked "$semver_checks" --root "$tools" --target-dir "$work/tool" \
+  cargo install --quiet --locked cargo-semver-checks@0.51.0 --root "$tools" --target-dir "$work/tool" \
     --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
 }
 
@@ -65,9 +65,8 @@ against_releases() {
 # Hashes everything that the comparison with the releases depends on.
 fingerprint() {
   {
-    echo "$semver_checks"
     for crate in "$work"/now/*; do python3 "$api/snapshot.py" --complete <"$crate"; done
-    cat "$api"/releases/*/*
+    cat .ci/api.sh "$api"/releases/*/*
   } | sha256sum | cut -d' ' -f1
 }
 

@@ -101,9 +101,20 @@ def details(item: dict[str, Any]) -> str:
     kind, it = variant(item["inner"])
     keys = ("discriminant", "header", "is_dyn_compatible", "is_mutable", "is_unsafe")
     flags = {key: it[key] for key in keys if key in it} if isinstance(it, dict) else {}
-    # Other unparsed attributes may contain source positions.
-    attributes = [one for one in item["attrs"] if variant(one)[0] != "other" or "hidden" in one["other"]]
+    if kind == "assoc_const":
+        flags["has_default"] = it["value"] is not None
+    # Unparsed attributes may contain source positions.
+    attributes = [one for one in item["attrs"] if variant(one)[0] != "other"]
     return json.dumps([kind, flags, attributes, item["deprecation"]], sort_keys=True)
+
+
+def hidden_items(doc: dict[str, Any]) -> list[str]:
+    """Names every `#[doc(hidden)]` item, including modules, re-exports, fields and impl blocks."""
+    items = doc["index"].values()
+    # Derives hide their own items, also those of private types.
+    derived = {one for item in items if "automatically_derived" in item["attrs"] for one in (item["id"], *item["inner"]["impl"]["items"])}
+    hidden = (item for item in items if "doc(hidden)" in json.dumps(item["attrs"]) and item["id"] not in derived and item["name"] != "_")
+    return sorted(f"hidden {variant(item['inner'])[0]} {item['name']}" for item in hidden)
 
 
 class Crate:
@@ -143,7 +154,7 @@ class Crate:
             return ""
         ids = it if kind == "tuple" else it["fields"]
         public = [field for field in self.items(ids) if field["visibility"] in ("public", "default")]
-        parts = [f"{field['name']}: " * (kind != "tuple") + show(field["inner"]["struct_field"]) for field in public]
+        parts = [f"{field['name']}: " * (kind != "tuple" or COMPLETE) + show(field["inner"]["struct_field"]) for field in public]
         parts += [".."] * (len(public) < len(ids))
         return f"({listed(parts)})" if kind == "tuple" else f" {{ {listed(parts)} }}"
 
@@ -209,4 +220,5 @@ class Crate:
 
 
 if __name__ == "__main__":
-    print("\n".join(Crate(json.load(sys.stdin)).text()).lstrip())
+    document = json.load(sys.stdin)
+    print("\n".join([*Crate(document).text(), *(hidden_items(document) if COMPLETE else [])]).lstrip())
