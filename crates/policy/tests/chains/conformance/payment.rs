@@ -190,7 +190,7 @@ fn documents_need_only_optional_families_and_the_build_reports_them() {
         let is_optional = !["bitcoin", "ethereum", "solana"].contains(&prefix);
         assert_eq!(OptionalFamilies::of_software(&reported).contains(prefix), is_optional);
 
-        let text = policy(&sample, &sample.chain.to_string(), "allowlist", Amount::MAX);
+        let text = policy(sample, &sample.chain.to_string(), "allowlist", Amount::MAX);
         let needed = OptionalFamilies::of_policy(installed(text).document());
         assert_eq!(needed.contains(prefix), is_optional);
 
