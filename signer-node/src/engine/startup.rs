@@ -106,26 +106,13 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     let local =
         Arc::new(NodeIdentity { cluster, roster, node, index, identity: Arc::new(identity), boot });
     let clock = Clock::resume(config.clock, contents.mark, time()?);
-    let born_ms = clock.mark().witnessed_ms;
-    let (nodes, mut new) = NodeHistory::read(&contents, &local.cluster, born_ms)?;
     let mark = clock.mark();
     let detector = SnapshotDetector::new(&config.snapshots)?;
-    let retirements = load_retirements(&contents)?;
-    let governance = Governance::new(load_book(&contents, &local.cluster, retirements)?);
-    let intents = load_intents(&contents)?;
     let keyring = load_keyring(&local, &contents, &vault, challenge)?;
-    let mut ledger = load_ledger(&contents, &keyring)?;
     let ceremonies = load_ceremonies(&contents)?;
-    let disk: Arc<dyn Lookup> = Arc::new(store.clone());
-    ledger.open_archive(Arc::clone(&disk))?;
-    if !new.is_empty() && nodes.lacks_history(&governance, &keyring) {
-        new.push(append_sharing_record(&SharingRecord::Late { before_ms: born_ms }));
-        ledger.mark_unknown_before(born_ms);
-    }
-    write_first(&store, new, mark)?;
-    let limits = LimitState::new(Arc::clone(&local), ledger, nodes, &governance);
-    let requests = Requests::new(Arc::clone(&local), intents, disk);
-    let state = State::new(Arc::clone(&local), governance, keyring, limits, requests);
+    let disk = Arc::new(store.clone());
+    let (state, first_rows) = load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
+    write_first(&store, first_rows, mark)?;
     let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
     let recorder = open_recorder(config, &local, time)?;
     Ok(Loaded {
@@ -144,6 +131,30 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     })
 }
 
+/// Rebuilds the decision state at the witnessed time `born_ms`. Also returns the rows that must be
+/// durable before any other of this start.
+pub(crate) fn load_state(
+    local: &Arc<NodeIdentity>,
+    contents: &Contents,
+    keyring: Keyring,
+    disk: Arc<dyn Lookup>,
+    born_ms: u64,
+) -> Result<(State, Vec<Change>), StoreError> {
+    let (nodes, mut new) = NodeHistory::read(contents, &local.cluster, born_ms)?;
+    let retirements = load_retirements(contents)?;
+    let governance = Governance::new(load_book(contents, &local.cluster, retirements)?);
+    let intents = load_intents(contents)?;
+    let mut ledger = load_ledger(contents, &keyring)?;
+    ledger.open_archive(Arc::clone(&disk))?;
+    if !new.is_empty() && nodes.lacks_history(&governance, &keyring) {
+        new.push(append_sharing_record(&SharingRecord::Late { before_ms: born_ms }));
+        ledger.mark_unknown_before(born_ms);
+    }
+    let limits = LimitState::new(Arc::clone(local), ledger, nodes, &governance);
+    let requests = Requests::new(Arc::clone(local), intents, disk);
+    Ok((State::new(Arc::clone(local), governance, keyring, limits, requests), new))
+}
+
 fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {
     let mut intents = Intents::default();
     for row in contents.rows(Table::Intents) {
@@ -152,7 +163,8 @@ fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {
     Ok(intents)
 }
 
-fn load_keyring(
+/// Opens the keys and shares. Peers must answer `challenge` to confirm a restored share.
+pub(crate) fn load_keyring(
     local: &Arc<NodeIdentity>,
     contents: &Contents,
     vault: &Vault,

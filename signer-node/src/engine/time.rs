@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
 
-use crate::clock::{ClockFault, Reading, Witnesses};
+use crate::clock::{Clock, ClockFault, Now, Reading, Witnesses};
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 
@@ -34,9 +34,10 @@ impl HostTime {
         Ok(self.read()?.boot_ms)
     }
 
-    /// Returns the wall time that enough other nodes support.
-    pub(crate) fn peer_time(&self, boot_ms: u64) -> Option<u64> {
-        self.witnesses().time(self.local.cluster.threshold, boot_ms)
+    /// Has `clock` validate a reading, given the wall time that enough other nodes support.
+    pub(crate) fn validate(&self, clock: &mut Clock, reading: Reading) -> Result<Now, ClockFault> {
+        let others_ms = self.witnesses().time(self.local.cluster.threshold, reading.boot_ms);
+        clock.now_among(reading, others_ms)
     }
 
     /// Records a time that another node signed or sent in a peer session.

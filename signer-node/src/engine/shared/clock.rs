@@ -12,10 +12,8 @@ impl LockedState {
     /// Returns the current time if the clock is trusted.
     pub(crate) fn now(&mut self) -> Result<Now, Refusal> {
         let waited = self.clock.wait().is_some();
-        let now = self.read_clocks().and_then(|reading| {
-            let others_ms = self.time.peer_time(reading.boot_ms);
-            self.clock.now_among(reading, others_ms)
-        });
+        let now =
+            self.read_clocks().and_then(|reading| self.time.validate(&mut self.clock, reading));
         match &now {
             Err(fault) if !waited => {
                 tracing::error!(%fault, "clock alarm: everything that depends on time is refused");
