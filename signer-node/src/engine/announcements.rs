@@ -9,7 +9,6 @@ use quorate_policy::reading::{Lines, Reading};
 use quorate_policy::transaction;
 use quorate_proto::convert::array;
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_proto::link::Receipt;
 use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};
 use tonic::codegen::Bytes;
 
@@ -19,6 +18,7 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
 use crate::engine::state::effects::Capacity;
 use crate::engine::state::governance::wallet_of;
+use crate::engine::state::requests::idempotency::sign_acknowledgement;
 use crate::engine::state::requests::intents::SeenIntent;
 use crate::failure::Refusal;
 
@@ -89,26 +89,12 @@ impl Announcements {
     /// Signs the first-seen acknowledgement of a request. Its form also states whether this node
     /// can confirm that the idempotency key is unique.
     pub(crate) fn receipt(&self, seen: &SeenIntent) -> Bytes {
-        let local = &self.local;
-        let cluster = local.cluster.cluster_id.as_str();
-        let mut receipt = Receipt {
-            intent: seen.intent,
-            node_id: *local.node.as_bytes(),
-            first_seen_ms: seen.first_seen_ms,
-            signature: [0; 64],
-        };
         let knows_all_keys = {
             let mut state = self.state.lock();
             let now = state.now();
             now.is_ok_and(|now| state.knows_all_keys(now))
         };
-        if knows_all_keys {
-            receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
-            receipt.encode().into()
-        } else {
-            receipt.signature = local.identity.sign(&receipt.time_digest(cluster));
-            receipt.encode_time().into()
-        }
+        sign_acknowledgement(&self.local, seen, knows_all_keys)
     }
 
     /// Decodes a request under this node's own policy, and signs the transaction summary. This

@@ -28,6 +28,7 @@ use super::Requests;
 use super::intents::{IntentRecord, SeenIntent};
 use crate::clock::Now;
 use crate::codec::{Malformed, Reader, Writer};
+use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
@@ -77,6 +78,29 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
         table: Table::Names,
         key: seen.name.to_vec(),
         body: encode_binding(&seen.intent, signed),
+    }
+}
+
+/// Signs the first-seen acknowledgement of a request. Unless the node knows all idempotency keys,
+/// it has a form that states only the time, and does not count in [`Requests::check_acknowledged`].
+pub(crate) fn sign_acknowledgement(
+    local: &NodeIdentity,
+    seen: &SeenIntent,
+    knows_all_keys: bool,
+) -> Bytes {
+    let cluster = local.cluster.cluster_id.as_str();
+    let mut receipt = Receipt {
+        intent: seen.intent,
+        node_id: *local.node.as_bytes(),
+        first_seen_ms: seen.first_seen_ms,
+        signature: [0; 64],
+    };
+    if knows_all_keys {
+        receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
+        receipt.encode().into()
+    } else {
+        receipt.signature = local.identity.sign(&receipt.time_digest(cluster));
+        receipt.encode_time().into()
     }
 }
 
