@@ -31,7 +31,7 @@
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
 //! nonces, the archive's cache and `Resharer`'s statement cache.
 
-mod active_share;
+pub(crate) mod active_share;
 mod announcements;
 mod audit;
 pub mod backup;
@@ -47,9 +47,9 @@ pub mod export;
 mod governance;
 pub mod host;
 mod idempotency;
-mod identity;
+pub(crate) mod identity;
 mod inbox;
-mod key_store;
+pub(crate) mod key_store;
 mod metrics;
 mod pairs;
 mod peers;
@@ -58,10 +58,10 @@ mod reservations;
 pub mod retained;
 mod shared;
 mod signing;
-mod startup;
+pub(crate) mod startup;
 pub(crate) mod state;
 mod status;
-mod time;
+pub(crate) mod time;
 
 use core::fmt;
 use std::convert::Infallible;

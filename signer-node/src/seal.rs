@@ -244,7 +244,8 @@ impl Vault {
         Ok((vault, wrapped))
     }
 
-    fn fresh(owner: Owner) -> Result<Self, SealError> {
+    /// Generates a data key, without wrapping it.
+    pub(crate) fn fresh(owner: Owner) -> Result<Self, SealError> {
         let mut data_key = Box::new(Zeroizing::new([0; 32]));
         random(data_key.as_mut_slice())?;
         Ok(Self { data_key, owner })

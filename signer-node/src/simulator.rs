@@ -26,13 +26,16 @@ mod idempotency;
 mod limits;
 mod memo;
 mod misbehaviour;
+pub(crate) mod mutant;
 mod network;
 mod node;
 mod pregenerated;
 mod quota;
 mod records;
+mod row_store;
 mod schedule;
 mod seeded_rng;
+mod state_node;
 mod treasury;
 mod wire;
 mod world;
@@ -164,6 +167,14 @@ fn assert_detected(rule: &str, play: impl Fn(u64) -> Report + Sync) {
     let found = first_broken(&seeds, |seed| play(seed).broken);
     let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule} was not detected"));
     show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
+}
+
+/// Like [`assert_detected`], but searches only if the recorded seed no longer detects the rule.
+fn assert_detected_by(rule: &str, recorded: u64, play: impl Fn(u64) -> Report + Sync) {
+    if play(recorded).broken.is_none() {
+        show(&format!("simulator: run {recorded} no longer finds {rule}; record the seed below"));
+        assert_detected(rule, play);
+    }
 }
 
 #[test]

@@ -137,7 +137,7 @@ impl Table {
 
     /// Returns whether startup reads every row: true for logs, and for tables that hold only live
     /// requests.
-    const fn is_read_whole(self) -> bool {
+    pub(crate) const fn is_read_whole(self) -> bool {
         !self.is_keyed() || matches!(self, Self::Intents | Self::Ledger)
     }
 

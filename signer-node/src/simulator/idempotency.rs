@@ -2,7 +2,7 @@
 //! withholds. See docs/internals/simulator.md.
 
 mod node;
-mod rule;
+pub(super) mod rule;
 mod world;
 
 use rule::Rule;

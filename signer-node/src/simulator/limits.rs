@@ -8,7 +8,7 @@
 
 mod honest_coordinator;
 mod node;
-mod rule;
+pub(super) mod rule;
 mod world;
 
 use crate::simulator::seeded_rng::SeededRng;

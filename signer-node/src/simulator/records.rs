@@ -5,7 +5,7 @@ mod end;
 mod facts;
 mod governors;
 mod node;
-mod rule;
+pub(super) mod rule;
 mod world;
 
 use rule::Rule;

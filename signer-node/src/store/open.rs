@@ -57,6 +57,17 @@ impl Contents {
 }
 
 impl Contents {
+    /// Assembles the contents of a simulated store.
+    #[cfg(test)]
+    pub(crate) fn of<'a>(
+        mark: Option<Mark>,
+        logs: Vec<(Table, Vec<Row>)>,
+        sealed: impl Iterator<Item = (&'a Label, &'a Vec<u8>)>,
+    ) -> Self {
+        let sealed = sealed.map(|(label, record)| (label.row(), record.clone()));
+        Self { mark, logs, sealed: sealed.collect() }
+    }
+
     /// All sealed records of a kind, with their labels.
     pub(crate) fn sealed_of(
         &self,

@@ -2,7 +2,7 @@
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     /// A signature share is released only if a majority of quota holders is known to have recorded
     /// the key.
     MoreThanHalf,

@@ -4,7 +4,7 @@ use super::world::Move;
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     /// A reservation proof is valid only while it is fresh.
     FreshProofs,
     /// Nonces are used only while their commitment is fresh.

@@ -2,7 +2,7 @@
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     /// A late node accepts an unfreeze or a loosening only with attestations from a threshold of
     /// nodes.
     EnoughWitnesses,

@@ -1,0 +1,198 @@
+//! The node's real decision state and clock, on an in-memory store and without a runtime.
+
+use std::sync::{Arc, LazyLock, Mutex};
+
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_core::keys::KeyShare;
+use quorate_core::lineage::Lineage;
+use quorate_core::roster::{Member, Roster};
+use quorate_core::testing::rng;
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::governance::SignedDocument;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::records::{Origin, RecordId};
+use quorate_proto::clock::ClockLimits;
+use tonic::codegen::Bytes;
+
+use super::row_store::{RowStore, Rows};
+use crate::clock::{Clock, ClockFault, Now, Reading};
+use crate::engine::identity::NodeIdentity;
+use crate::engine::key_store::{seal_lineage, sealed_digest, share_label};
+use crate::engine::startup::{load_keyring, load_state};
+use crate::engine::state::State;
+use crate::engine::state::effects::{Capacity, Effects};
+use crate::engine::state::governance::decision::Decision;
+use crate::engine::state::governance::policies::with_document;
+use crate::engine::state::keyring::known_key::{KnownKey, place_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::requests::idempotency::sign_acknowledgement;
+use crate::engine::time::HostTime;
+use crate::failure::Refusal;
+use crate::seal::{Owner, Vault};
+use crate::store::Change;
+
+/// Bounds on new work that no run reaches.
+pub(crate) const UNLIMITED: Capacity<'static> =
+    Capacity { live_intents: u64::MAX, check_space: &|| Ok(()) };
+
+/// The vault of all simulated nodes, so that sealed rows can be cached across runs.
+pub(crate) static VAULT: LazyLock<Vault> =
+    LazyLock::new(|| Vault::fresh(Owner::new("simulator", [0; 32])).unwrap());
+
+/// Returns the reading of a host that has a correct clock and never reboots. Its wall, witnessed and
+/// certain times are all `now_ms`.
+pub(crate) const fn correct_reading(now_ms: u64) -> Reading {
+    Reading::new(now_ms, now_ms, [1; 16])
+}
+
+/// Returns the identities of a cluster whose nodes have these keys, from index 1 on. The rest of the
+/// cluster file is that of `template`.
+pub(crate) fn identities(
+    template: &ClusterFile,
+    keys: &[Arc<IdentityKey>],
+) -> Vec<Arc<NodeIdentity>> {
+    let exchange = ExchangeKey::generate(&mut rng(0)).public();
+    let member = |(index, key): (u16, &Arc<IdentityKey>)| Member {
+        index: PartyIndex::new(index).unwrap(),
+        identity: key.public(),
+        exchange,
+    };
+    let members: Vec<Member> = (1..).zip(keys).map(member).collect();
+    let entry = |member: &Member| NodeEntry {
+        index: member.index.get(),
+        identity: *member.identity.as_bytes(),
+        exchange,
+    };
+    let cluster = ClusterFile { nodes: members.iter().map(entry).collect(), ..template.clone() };
+    let roster = Roster::new(members.iter().copied()).unwrap();
+    let identity = |(member, key): (&Member, &Arc<IdentityKey>)| {
+        Arc::new(NodeIdentity {
+            cluster: cluster.clone(),
+            roster: roster.clone(),
+            node: member.identity.node_id(),
+            index: member.index,
+            identity: Arc::clone(key),
+            boot: [0; 16],
+        })
+    };
+    members.iter().zip(keys).map(identity).collect()
+}
+
+/// Returns the rows that a key generation leaves for a share.
+pub(crate) fn key_rows(name: &str, share: &KeyShare, at_ms: u64) -> Vec<Change> {
+    let (key, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
+    let label = share_label(key, place);
+    let record = VAULT.seal_share(&label, share).unwrap();
+    let lineage = Lineage::new(share.public().clone(), true);
+    let (sealed_lineage, digest) = seal_lineage(&VAULT, &lineage).unwrap();
+    let known = KnownKey::new(name.to_owned(), key, Default::default(), lineage, at_ms);
+    let sealed = sealed_digest(&record);
+    let active = SharingRecord::Active { key, place, at_ms, sealed, lineage: digest };
+    vec![
+        Change::Seal { label, record },
+        sealed_lineage,
+        known.known_row(digest),
+        append_sharing_record(&active),
+    ]
+}
+
+/// A running node, reduced to its state, clock and store.
+pub(crate) struct StateNode {
+    pub(crate) local: Arc<NodeIdentity>,
+    pub(crate) state: State,
+    pub(crate) store: Arc<RowStore>,
+    pub(crate) clock: Clock,
+    time: Arc<HostTime>,
+    /// The current reading of the host's clocks, which `time` reads.
+    reading: Arc<Mutex<Reading>>,
+}
+
+impl StateNode {
+    /// Starts a node on a store, through the engine's loaders.
+    pub(crate) fn start(local: &Arc<NodeIdentity>, rows: Rows, reading: Reading) -> Self {
+        let contents = rows.contents();
+        let store = Arc::new(RowStore::new(rows));
+        let clock = Clock::resume(ClockLimits::default(), contents.mark, reading);
+        let mut challenge = [0; 32];
+        challenge[..8].copy_from_slice(&reading.wall_ms.to_be_bytes());
+        let keyring = load_keyring(local, &contents, &VAULT, challenge).expect("the keys load");
+        let (disk, born_ms) = (Arc::clone(&store), clock.mark().witnessed_ms);
+        let (state, first_rows) =
+            load_state(local, &contents, keyring, disk, born_ms).expect("the state loads");
+        let reading = Arc::new(Mutex::new(reading));
+        let source = Arc::clone(&reading);
+        let time = HostTime::new(Arc::new(move || Ok(*source.lock().unwrap())), local);
+        let node = Self { local: Arc::clone(local), state, store, clock, time, reading };
+        if !first_rows.is_empty() {
+            node.commit(first_rows);
+        }
+        node
+    }
+
+    /// Drops everything in memory and starts again on the same store.
+    pub(crate) fn restart(&mut self, reading: Reading) {
+        let rows = core::mem::take(&mut *self.store.lock());
+        *self = Self::start(&self.local, rows, reading);
+    }
+
+    /// Returns the node's index in the cluster file.
+    pub(crate) fn number(&self) -> u16 {
+        self.local.index.get()
+    }
+
+    /// Returns the time at this reading of the host's clocks, if the node trusts it.
+    pub(crate) fn now(&mut self, reading: Reading) -> Result<Now, ClockFault> {
+        *self.reading.lock().unwrap() = reading;
+        self.time.validate(&mut self.clock, reading)
+    }
+
+    /// Records the wall time that a peer reports.
+    pub(crate) fn observe_peer_time(&self, peer: NodeId, peer_ms: u64, reading: Reading) {
+        *self.reading.lock().unwrap() = reading;
+        self.time.observe_peer_time(peer, peer_ms);
+    }
+
+    /// Makes rows durable, together with the clock checkpoint.
+    pub(crate) fn commit(&self, effects: impl Into<Effects>) {
+        let (changes, mark) = (effects.into().into_rows(), self.clock.mark());
+        self.store.lock().commit(changes, Some(mark)).expect("the store accepts the rows");
+    }
+
+    /// Removes expired requests and rows, as the engine's tick does.
+    pub(crate) fn expire(&mut self, now: Now) {
+        let effects = self.state.expire(now);
+        self.commit(effects);
+    }
+
+    /// Handles the announcement of a request, and returns the first-seen acknowledgement.
+    pub(crate) fn announce(&mut self, signed: &SignedIntent, now: Now) -> Result<Bytes, Refusal> {
+        let (seen, effects) = self.state.admit(signed, now, &UNLIMITED)?;
+        self.commit(effects);
+        Ok(sign_acknowledgement(&self.local, &seen, self.state.knows_all_keys(now)))
+    }
+
+    /// Stores a governance decision and puts it into force. Nodes with the same records can share
+    /// one decision, which saves evaluating it again.
+    pub(crate) fn apply_decision(&mut self, decision: &Decision) {
+        let rows = decision.rows(self.state.governance.book());
+        if !rows.is_empty() {
+            self.commit(rows);
+            self.state.apply_decision(decision);
+        }
+    }
+
+    /// Evaluates a signed policy and applies the decision, which it returns.
+    pub(crate) fn install_policy(
+        &mut self,
+        signed: &SignedDocument,
+        origin: Origin,
+        now: Now,
+    ) -> Result<Decision, Refusal> {
+        let book = self.state.governance.book();
+        let after = with_document(book, &self.local.cluster, signed, origin, now.into())?;
+        let decision = Decision::of(book, after, RecordId::of_text(&signed.document));
+        self.apply_decision(&decision);
+        Ok(decision)
+    }
+}
