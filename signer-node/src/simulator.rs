@@ -17,12 +17,14 @@
 )]
 
 mod bug;
+mod calls;
 mod checks;
 mod cluster;
 mod coordinator;
 mod counters;
 mod disk;
 mod idempotency;
+mod key_change;
 mod limits;
 mod memo;
 mod misbehaviour;

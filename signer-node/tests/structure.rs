@@ -242,6 +242,19 @@ fn no_component_knows_the_engine() {
     }
 }
 
+/// The simulator exists only in test builds, so the compiler refuses a mutant switch in any other.
+#[test]
+fn mutant_switches_exist_only_in_test_builds() {
+    let root = fs::read_to_string(src().join("lib.rs")).unwrap();
+    assert!(root.contains("#[cfg(test)]\nmod simulator;"));
+    assert_eq!(root.matches("mod simulator").count(), 1);
+    for source in sources() {
+        let imports = source.code.matches("#[cfg(test)]\nuse crate::simulator::mutant::").count();
+        let mentions = source.words().filter(|word| *word == "simulator").count();
+        assert_eq!(mentions, imports, "{} may import only the mutant switch", source.name());
+    }
+}
+
 #[test]
 fn imports_are_found_in_every_spelling() {
     let text = r#"

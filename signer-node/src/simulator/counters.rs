@@ -1,22 +1,28 @@
-//! Event counters of schedules.
+//! Event counters. Tests require every kind of event to occur, so that runs in which nothing
+//! happens do not pass.
 
 use core::fmt;
 
 macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// The counters of one or more schedules.
+    ($(#[$about:meta])* $counters:ident { $($(#[$doc:meta])* $name:ident),* $(,)? }) => {
+        $(#[$about])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-        pub(crate) struct Counters {
+        pub(crate) struct $counters {
             $($(#[$doc])* pub(crate) $name: u64,)*
         }
 
-        impl Counters {
+        impl $counters {
             pub(crate) fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
             }
+
+            /// Asserts that no counter is zero.
+            pub(crate) fn assert_all_occurred(&self) {
+                $(assert!(self.$name > 0, "no {} in any run: {self}", stringify!($name));)*
+            }
         }
 
-        impl fmt::Display for Counters {
+        impl fmt::Display for $counters {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 let all = [$((stringify!($name), self.$name)),*];
                 for (at, (name, count)) in all.iter().enumerate() {
@@ -30,31 +36,51 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Events: message deliveries, completed disk writes and timer ticks.
-    steps,
-    crashes,
-    /// Messages that never arrive.
-    drops,
-    duplicates,
-    partitions,
-    lost_disks,
-    /// Keys generated during a schedule.
-    dkgs,
-    signatures,
-    refreshes,
-    reshares,
-    /// Restores from backup.
-    restores,
-    /// Requests that a node refused.
-    refusals,
-    /// Signature shares released.
-    shares,
-    /// Reservation proofs issued.
-    vouchers,
-    /// Nodes blamed.
-    accused,
-    /// Subsets of shares read from disks and tested by signing.
-    subsets,
-    /// Invariant checks.
-    checks,
+    /// The counters of one or more schedules.
+    Counters {
+        /// Events: message deliveries, completed disk writes and timer ticks.
+        steps,
+        crashes,
+        /// Messages that never arrive.
+        drops,
+        duplicates,
+        partitions,
+        lost_disks,
+        /// Keys generated during a schedule.
+        dkgs,
+        signatures,
+        refreshes,
+        reshares,
+        /// Restores from backup.
+        restores,
+        /// Requests that a node refused.
+        refusals,
+        /// Signature shares released.
+        shares,
+        /// Reservation proofs issued.
+        vouchers,
+        /// Nodes blamed.
+        accused,
+        /// Subsets of shares read from disks and tested by signing.
+        subsets,
+        /// Invariant checks.
+        checks,
+    }
+}
+
+counters! {
+    /// The counters of one or more runs of the limits model.
+    LimitCounters {
+        signatures,
+        /// Requests for a signature share that a node refused.
+        refusals,
+        /// Reservation proofs of honest nodes.
+        proofs,
+        refunds,
+        restarts,
+        restores,
+        reshares,
+        /// Policies that name the quota holders anew.
+        holder_changes,
+    }
 }

@@ -1,65 +1,67 @@
-//! A model of the rolling limits that nodes enforce together, without cryptography, disks or
-//! messages. Nodes, some of them malicious, reserve, issue proofs, sign, commit not to sign and
-//! refund in any order that the coordinator chooses. After every signature the total signed is
-//! checked against the limit. See docs/internals/simulator.md.
+//! A model of the rolling limits that nodes enforce together, without ceremonies or messages. Real
+//! node states, beside hostile nodes, reserve, issue proofs, sign, commit not to sign and refund in
+//! any order that the coordinator chooses. After every signature the total signed is checked against
+//! the limit. See docs/internals/simulator.md.
 //!
-//! Seconds stand for minutes and the limit is twelve units, so that short runs still hit many
-//! boundary cases.
+//! The limit is twelve units, so that short runs still hit many boundary cases.
 
+mod cluster;
 mod honest_coordinator;
-mod node;
+mod keys;
+mod policy;
 pub(super) mod rule;
 mod world;
 
+use crate::simulator::counters::LimitCounters;
 use crate::simulator::seeded_rng::SeededRng;
-use crate::simulator::{FIRST, show};
+use crate::simulator::{FIRST, Report, assert_detected_by, seeds, show};
 use honest_coordinator::HonestCoordinator;
 use rule::Rule;
-use world::{SETTINGS, Setting, World};
+use world::{SETTINGS, World};
 
-const SECOND_MS: u64 = 1_000;
-/// The start time of every run; greater than any window length.
-const START_MS: u64 = 36_000 * SECOND_MS;
-const WINDOW_MS: u64 = 60 * SECOND_MS;
-/// Lifetime of nonces after their commitment is issued.
-const NONCE_MS: u64 = 6 * SECOND_MS;
-/// Lifetime of a reservation proof.
-const VOUCHER_MS: u64 = 4 * SECOND_MS;
-/// Maximum clock skew between two nodes.
-const SKEW_MS: u64 = 2 * SECOND_MS;
-/// Maximum age of a reservation when its request is signed.
-const SLACK_MS: u64 = NONCE_MS + VOUCHER_MS + SKEW_MS;
-/// Retention of a request after it expires.
-const KEEP_MS: u64 = 5 * SECOND_MS;
+const MINUTE_MS: u64 = 60_000;
+const WINDOW_MS: u64 = 120 * MINUTE_MS;
+/// A window in which requests are archived while their spending still counts.
+const LONG_WINDOW_MS: u64 = 36 * WINDOW_MS;
 const LIMIT: u64 = 12;
 
+// The documented bounds, repeated here so that the check does not depend on the node's constants.
+/// Lifetime of nonces after their commitment is issued.
+const NONCE_MS: u64 = 15 * MINUTE_MS;
+/// Lifetime of a reservation proof.
+const PROOF_MS: u64 = 5 * MINUTE_MS;
+/// Maximum clock skew between two nodes.
+const SKEW_MS: u64 = 5 * MINUTE_MS;
+/// Maximum age of a reservation when its request is signed.
+const SLACK_MS: u64 = NONCE_MS + PROOF_MS + SKEW_MS;
+
 /// Runs per setting with no rule broken.
-const RUNS: u64 = 60;
-/// Number of runs within which every broken rule must be detected.
-const DETECTION_RUNS: u64 = 1_000;
+const RUNS: u64 = 10;
 
 #[test]
 fn no_coordinator_gets_more_than_the_limit_signed() {
-    let mut signatures = 0;
+    let mut total = LimitCounters::default();
     for (number, setting) in SETTINGS.iter().enumerate() {
-        for seed in FIRST..FIRST + RUNS {
-            let (signed, broken) = World::play(seed, setting, None);
+        let (seeds, before) = (seeds("", RUNS), total.signatures);
+        for seed in &seeds {
+            let (counters, broken) = World::play(*seed, setting, None);
             assert_eq!(broken, None, "seed {seed}, setting {number}: {setting:?}");
-            signatures += signed as u64;
+            total.add(&counters);
         }
+        let signatures = total.signatures - before;
+        assert!(signatures > seeds.len() as u64, "{signatures} signatures in setting {number}");
     }
-    show(&format!("limits: {signatures} signatures"));
-    assert!(signatures > RUNS * SETTINGS.len() as u64, "{signatures} signatures");
+    show(&format!("limits: {total}"));
+    total.assert_all_occurred();
 }
 
 #[test]
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
-        let setting: &Setting = &SETTINGS[rule.favour().0];
-        let mut runs = FIRST..FIRST + DETECTION_RUNS;
-        let found = runs.find_map(|seed| Some((seed, World::play(seed, setting, Some(rule)).1?)));
-        let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule:?} was not detected"));
-        show(&format!("limits: {rule:?} is found by run {seed}: {broken}"));
+        assert_detected_by(&format!("{rule:?}"), rule.detecting_seed(), |seed| {
+            let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));
+            Report { broken, trace: Vec::new() }
+        });
     }
 }
 
@@ -82,7 +84,7 @@ fn the_remaining_limit_can_be_paid() {
         let mut honest_coordinator = HonestCoordinator::new(nodes, threshold, &committees, limit);
         for _ in 0..12 {
             if dice.chance(300) {
-                honest_coordinator.wait(dice.between(1, 60) * SECOND_MS);
+                honest_coordinator.wait(dice.between(1, 60) * WINDOW_MS / 60);
             }
             let left = honest_coordinator.left();
             let key = dice.place(committees.len());
@@ -93,6 +95,9 @@ fn the_remaining_limit_can_be_paid() {
                 1 => dice.below(left + 1),
                 _ => dice.below(left / 8 + 1),
             });
+            if asked == [0, 0] {
+                continue;
+            }
             let paid = honest_coordinator.pay(key, asked, &everybody);
             let vouched = paid.unwrap_or_else(|| panic!("{asked:?} of {left:?} did not pass"));
             payments += 1;

@@ -13,12 +13,16 @@ use quorate_policy::id::{ClusterId, CredentialId, PersonId, WalletId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::ScopeKey;
 use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::records::{Book, Origin, RecordId};
 use quorate_policy::solana::{Version, build};
 use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
 use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
+use crate::clock::Now;
+use crate::engine::state::governance::decision::Decision as GovernanceDecision;
+use crate::engine::state::governance::policies::with_document;
 use crate::simulator::seeded_rng::SeededRng;
 
 /// The start time of every schedule: 2026-12-01T00:00:00Z.
@@ -34,13 +38,8 @@ pub(crate) const LIMIT: u64 = 30 * COIN;
 pub(crate) const CLUSTER: &str = "c-01";
 /// Lifetime of an intent.
 pub(crate) const LIFETIME: u64 = 10 * MINUTE;
-
-const GOVERNANCE: &str = r#"[governance]
-tighten = { quorum = [{ group = "security", min = 1 }] }
-loosen = { quorum = [{ group = "security", min = 2 }], delay = "48h" }
-freeze = { any_of = ["security"] }
-unfreeze = { quorum = [{ group = "security", min = 2 }], delay = "4h" }
-"#;
+/// The machine that may request payments.
+pub(crate) const INITIATOR: &str = "svc:payout";
 
 const TAIL: &str = r#"[[rule]]
 id = "pay"
@@ -192,7 +191,9 @@ impl Treasury {
         let stranger = kind == RequestKind::UnlistedAddress;
         let raw_tx = match package.purpose() {
             Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, stranger),
-            Purpose::Bip340 => bitcoin(package, number, amount, coin.fee, stranger),
+            Purpose::Bip340 => {
+                bitcoin(package, number, &[(if stranger { 8 } else { 9 }, amount)], coin.fee)
+            }
             Purpose::Ed25519 => solana(package, number, amount, stranger),
         };
         let (created_ms, expires_ms) = match kind {
@@ -205,13 +206,13 @@ impl Treasury {
             wallet: "hot".to_owned(),
             chain: coin.chain.to_owned(),
             raw_tx,
-            initiator: "svc:payout".to_owned(),
+            initiator: INITIATOR.to_owned(),
             idempotency_key: format!("payout {number}"),
             created_ms,
             expires_ms,
             note: String::new(),
         };
-        let signer = if kind == RequestKind::Forged { "svc:other" } else { "svc:payout" };
+        let signer = if kind == RequestKind::Forged { "svc:other" } else { INITIATOR };
         let intent = SignedIntent::sign(intent, &key(signer)).unwrap();
         let voters: &[&str] = match kind {
             RequestKind::Approved => &["alice", "bob"],
@@ -250,22 +251,44 @@ pub(crate) fn meter() -> Meter {
 
 /// Signs a policy document as the governors and installs it.
 fn put_in_force(text: &str) -> Installed {
-    let governors = ["erin", "frank"];
-    let sign = |name: &&str| {
+    let signed = sign_policy(text.to_owned(), 1, NOW - MINUTE);
+    install(None, &cluster_file(2), &signed, NOW - MINUTE)
+        .unwrap_or_else(|error| panic!("{error}\n{text}"))
+}
+
+/// Signs a policy document as the governors.
+pub(crate) fn sign_policy(text: String, version: u64, now_ms: u64) -> SignedDocument {
+    let sign = |name: &str| {
         let statement = Statement::Policy(PolicyConsent {
-            common: common(name, NOW - MINUTE),
+            common: common(name, now_ms),
             policy_id: "treasury".to_owned(),
-            version: 1,
+            version,
             policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
         });
         SignedStatement::sign(&statement, &key(name)).unwrap()
     };
-    let signed = SignedDocument {
-        document: text.as_bytes().to_vec(),
-        signatures: governors.iter().map(sign).collect(),
-    };
-    install(None, &cluster(), &signed, NOW - MINUTE)
-        .unwrap_or_else(|error| panic!("{error}\n{text}"))
+    let signatures = ["erin", "frank"].map(sign).to_vec();
+    SignedDocument { document: text.into_bytes(), signatures }
+}
+
+/// Evaluates the first policy of a cluster. All its nodes can apply the decision.
+pub(crate) fn first_decision(
+    cluster: &ClusterFile,
+    policy: &SignedDocument,
+    now_ms: u64,
+) -> GovernanceDecision {
+    let (empty, now) = (Book::restore(cluster.clone(), Vec::new()), Now::new(now_ms, now_ms));
+    let book = with_document(&empty, cluster, policy, Origin::Coordinator, now.into());
+    GovernanceDecision::of(
+        &empty,
+        book.expect("a valid policy"),
+        RecordId::of_text(&policy.document),
+    )
+}
+
+/// Signs an intent as [`INITIATOR`].
+pub(crate) fn sign_intent(intent: Intent) -> SignedIntent {
+    SignedIntent::sign(intent, &key(INITIATOR)).unwrap()
 }
 
 fn common(name: &str, now_ms: u64) -> Common {
@@ -279,7 +302,8 @@ fn common(name: &str, now_ms: u64) -> Common {
     }
 }
 
-fn cluster() -> ClusterFile {
+/// Returns a cluster file without its nodes.
+pub(crate) fn cluster_file(threshold: u16) -> ClusterFile {
     let governor = |name: &str| Governor {
         person: PersonId::parse(name).unwrap(),
         credential: CredentialId::parse("laptop").unwrap(),
@@ -287,7 +311,7 @@ fn cluster() -> ClusterFile {
     };
     ClusterFile {
         cluster_id: ClusterId::parse(CLUSTER).unwrap(),
-        threshold: 2,
+        threshold,
         minority_threshold: false,
         coordinator: CoordinatorEntry {
             addr: "127.0.0.1:7443".to_owned(),
@@ -299,12 +323,27 @@ fn cluster() -> ClusterFile {
     }
 }
 
-fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
+/// Returns the start of a policy: its header, governance, people and initiator. `previous` is the
+/// version and the hash of the policy that it follows.
+pub(crate) fn preamble(previous: Option<(u64, PolicyHash)>, loosening_delay: &str) -> String {
     let public = |name: &str| hex::encode(key(name).verifying_key().to_bytes());
-    let coin = ChainParams::of(purpose);
-    let mut text = "schema = 1\npolicy_id = \"treasury\"\nversion = 1\ncluster_id = \"c-01\"\nnot_before = \"2026-11-01T00:00:00Z\"\n".to_owned();
-    let (_, rules) = rules.split_once("[[rule]]").unwrap();
-    text.push_str(GOVERNANCE);
+    let version = previous.map_or_else(
+        || "1".to_owned(),
+        |(version, hash)| format!("{}\nprev_hash = \"{hash}\"", version + 1),
+    );
+    let mut text = format!(
+        r#"schema = 1
+policy_id = "treasury"
+version = {version}
+cluster_id = "{CLUSTER}"
+not_before = "2026-11-01T00:00:00Z"
+[governance]
+tighten = {{ quorum = [{{ group = "security", min = 1 }}] }}
+loosen = {{ quorum = [{{ group = "security", min = 2 }}], delay = "{loosening_delay}" }}
+freeze = {{ any_of = ["security"] }}
+unfreeze = {{ quorum = [{{ group = "security", min = 2 }}], delay = "4h" }}
+"#
+    );
     for (name, group) in
         [("alice", "treasury"), ("bob", "treasury"), ("erin", "security"), ("frank", "security")]
     {
@@ -313,22 +352,27 @@ fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
             public(name)
         ));
     }
-    text.push_str(&format!(
-        "[[machine]]\nid = \"svc:payout\"\ngroups = []\nkey = \"{}\"\n",
-        public("svc:payout")
-    ));
-    text.push_str(&format!(
-        "[[wallet]]\nid = \"hot\"\nkey_id = \"{}\"\nchain = \"{}\"\nkinds = [\"transfer\"]\nmax_fee = \"{}\"\n",
-        hex::encode(key_id.as_bytes()),
-        coin.chain,
-        coin.fee
-    ));
+    let key = public(INITIATOR);
+    text + &format!("[[machine]]\nid = \"{INITIATOR}\"\ngroups = []\nkey = \"{key}\"\n")
+}
+
+/// Returns the policy's entry for a wallet.
+pub(crate) fn wallet(name: &str, key_id: &KeyId, chain: &str, max_fee: u64) -> String {
+    let key_id = hex::encode(key_id.as_bytes());
+    format!(
+        "[[wallet]]\nid = \"{name}\"\nkey_id = \"{key_id}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\nmax_fee = \"{max_fee}\"\n"
+    )
+}
+
+fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
+    let coin = ChainParams::of(purpose);
+    let mut text = preamble(None, "48h") + &wallet("hot", key_id, coin.chain, coin.fee);
     text.push_str(&format!(
         "[[address]]\nlabel = \"friend\"\nchain = \"{}\"\nto = \"{}\"\nassets = [\"native\"]\nadded = \"2026-11-01T00:00:00Z\"\nusable_after = \"2026-11-02T00:00:00Z\"\n",
         coin.chain, coin.friend
     ));
     debug_assert_ne!(coin.friend, coin.stranger);
-    let rules = format!("[[rule]]{rules}")
+    let rules = rules
         .replace("MAX", &(12 * coin.unit).to_string())
         .replace("LIMIT", &LIMIT.to_string())
         .replace("LARGE", &(5 * coin.unit).to_string());
@@ -343,19 +387,20 @@ fn solana(package: &PublicKeyPackage, number: u64, amount: u64, stranger: bool) 
     build::transfer(from, to, amount, recent, Version::V0).unwrap()
 }
 
-fn bitcoin_address(number: u8) -> Address {
+pub(crate) fn bitcoin_address(number: u8) -> Address {
     let script = BitcoinScript::P2wpkh([number; 20]);
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
 
-/// Builds a version 2 PSBT that spends one output of the wallet.
-fn bitcoin(
+/// Builds a version 2 PSBT that spends the wallet's output with this number. Each payment is the
+/// number of an address and an amount.
+pub(crate) fn bitcoin(
     package: &PublicKeyPackage,
     number: u64,
-    amount: u64,
+    payments: &[(u8, u64)],
     fee: u64,
-    stranger: bool,
 ) -> Vec<u8> {
+    let amount: u64 = payments.iter().map(|(_, amount)| amount).sum();
     let field = |kind: u8, value: &[u8]| [&[1, kind, value.len() as u8][..], value].concat();
     let script = |address: &Address| match address {
         Address::Bitcoin(place) => place.script().to_script().to_bytes(),
@@ -367,21 +412,22 @@ fn bitcoin(
     let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
     let mut name = [1; 32];
     name[..8].copy_from_slice(&number.to_be_bytes());
-    let to = script(&bitcoin_address(if stranger { 8 } else { 9 }));
+    let output = |(to, amount): &(u8, u64)| {
+        [field(3, &amount.to_le_bytes()), field(4, &script(&bitcoin_address(*to))), vec![0]]
+            .concat()
+    };
     [
         b"psbt\xff".to_vec(),
         field(2, &2_u32.to_le_bytes()),
         field(4, &[1]),
-        field(5, &[1]),
+        field(5, &[payments.len() as u8]),
         field(0xfb, &2_u32.to_le_bytes()),
         vec![0],
         field(1, &spent),
         field(0x0e, &name),
         field(0x0f, &0_u32.to_le_bytes()),
         vec![0],
-        field(3, &amount.to_le_bytes()),
-        field(4, &to),
-        vec![0],
+        payments.iter().flat_map(output).collect(),
     ]
     .concat()
 }

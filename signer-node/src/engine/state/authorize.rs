@@ -33,6 +33,8 @@ use super::requests::intents::SeenIntent;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
 use crate::failure::{Cause, Refusal};
+#[cfg(test)]
+use crate::simulator::mutant::{LimitRule, broken};
 use crate::store::Change;
 
 /// Maximum number of statements or acknowledgements in one call.
@@ -136,6 +138,11 @@ impl State {
             self.requests.first_seen(now, &digest, evidence.receipts, public, peer_times);
         let earlier = self.earlier(now, evidence, public, peer_times)?;
         let threshold = public.params().threshold();
+        let highest = threshold.max(self.local.cluster.threshold);
+        #[cfg(test)]
+        let highest = if broken(LimitRule::HigherThreshold) { threshold } else { highest };
+        #[cfg(test)]
+        let highest = if broken(LimitRule::OnePartEach) { 1 } else { highest };
         let limit_check = LimitCheck {
             ledger: self.limits.ledger(),
             keepers: self.limits.quota_holders(),
@@ -143,7 +150,7 @@ impl State {
             intent: digest,
             now,
             threshold,
-            highest: threshold.max(self.local.cluster.threshold),
+            highest,
             role,
             is_member: self.keyring.contains_key(&signed.intent().key_id),
             earlier,
@@ -218,11 +225,17 @@ impl State {
     ) -> (Box<Approved>, Effects) {
         let approved = authorization.approved;
         let digest = *approved.digest();
+        let at_ms = authorization.now.witnessed_ms;
+        #[cfg(test)]
+        let at_ms = match self.limits.ledger().booked_at(&digest) {
+            Some(first_ms) if broken(LimitRule::ReservationRenewed) => first_ms,
+            _ => at_ms,
+        };
         let entry = Reservation {
             intent: digest,
             number: self.limits.ledger().next_number(&digest),
             package,
-            at_ms: authorization.now.witnessed_ms,
+            at_ms,
             expires_ms: approved.intent().expires_ms,
             raw: *approved.raw_digest(),
             conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
@@ -256,6 +269,8 @@ impl State {
             return Err(Refusal::denied("the request was withdrawn"));
         }
         let lost_ms = self.limits.ledger().lost_ms();
+        #[cfg(test)]
+        let lost_ms = if broken(LimitRule::ForgottenCommitments) { 0 } else { lost_ms };
         if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
             let message = "the request predates this node's restore from a backup, and may have been withdrawn here";
             let hint = "other nodes may sign it, or may have signed it already";
@@ -347,7 +362,10 @@ impl State {
         let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
             || intent.created_ms <= self.limits.unknown_until_ms(now)
             || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
-        if self.limits.ledger().may_be_signed(&digest) || forgotten {
+        let may_be_signed = self.limits.ledger().may_be_signed(&digest);
+        #[cfg(test)]
+        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
+        if may_be_signed || forgotten {
             let message = "a share for this request may have been released";
             let hint = "its reservation counts until it is outside every limit window";
             return Err(Refusal::new(FailureCode::Conflict, message, hint));

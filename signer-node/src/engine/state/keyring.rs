@@ -28,6 +28,8 @@ use self::record::SharingPosition;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
+#[cfg(test)]
+use crate::simulator::mutant::{LimitRule, broken};
 
 /// The keys that this node knows, and its active shares.
 pub(crate) struct Keyring {
@@ -243,7 +245,10 @@ impl Keyring {
     /// does not identify the members, so a node without a share requires all other nodes: the
     /// presenter of the record could have named the wrong ones.
     pub(crate) fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
-        if self.contains_key(public.key_id().as_bytes()) {
+        let is_known = self.contains_key(public.key_id().as_bytes());
+        #[cfg(test)]
+        let is_known = is_known || broken(LimitRule::NonMemberNeedsAll);
+        if is_known {
             public.nodes().values().map(|node| *node.as_bytes()).collect()
         } else {
             let others = self.local.roster.nodes();

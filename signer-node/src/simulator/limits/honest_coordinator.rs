@@ -3,128 +3,79 @@
 
 use std::collections::BTreeMap;
 
+use quorate_core::testing::rng;
 use quorate_policy::amount::Amount;
 use quorate_policy::division::{Quorum, Rooms, divide, passes};
-use quorate_policy::meter::{Counted, Meter};
 use quorate_policy::part::Part;
-use quorate_policy::time::Period;
-use quorate_proto::link::Voucher;
 
-use super::node::{Key, Node, Request, RequestContext};
-use super::{START_MS, WINDOW_MS};
-
-/// The number of limits.
-const METERS: usize = 2;
+use super::WINDOW_MS;
+use super::cluster::Cluster;
+use super::policy::{Limit, METERS, Payment, Request};
 
 pub(super) struct HonestCoordinator {
-    nodes: Vec<Node>,
-    keys: Vec<Key>,
-    meters: Vec<Meter>,
-    threshold: u16,
-    limit: u64,
-    now_ms: u64,
+    cluster: Cluster,
     /// The time and amounts of each payment.
     paid: Vec<(u64, [u64; METERS])>,
 }
 
 impl HonestCoordinator {
-    /// Creates one key per committee, all with the same threshold.
+    /// Creates one key per committee, all with the cluster's threshold.
     pub(super) fn new(nodes: usize, threshold: u16, committees: &[Vec<usize>], limit: u64) -> Self {
-        let key = |(number, members): (u8, &Vec<usize>)| Key {
-            number,
-            threshold,
-            sharings: vec![members.clone()],
-        };
-        let keepers = (0..nodes as u16).collect();
-        let node = |number| {
-            let mut node = Node::new(number, 0, None);
-            node.name_keepers(&keepers, START_MS);
-            node
-        };
-        let meter = |number| {
-            let window = Period::from_ms(WINDOW_MS);
-            Meter::named(&format!("scope-{number}"), window, Counted::Amounts).unwrap()
-        };
-        Self {
-            nodes: (0..nodes).map(node).collect(),
-            keys: (0..).zip(committees).map(key).collect(),
-            meters: (0..METERS).map(meter).collect(),
-            threshold,
-            limit,
-            now_ms: START_MS,
-            paid: Vec::new(),
-        }
+        let keys = committees.iter().map(|members| (members.as_slice(), threshold));
+        let (keys, limit) = (Vec::from_iter(keys), Limit { amount: limit, window_ms: WINDOW_MS });
+        let cluster = Cluster::new(&vec![0; nodes], (threshold, limit), &keys, rng(0));
+        Self { cluster, paid: Vec::new() }
     }
 
-    pub(super) const fn wait(&mut self, ms: u64) {
-        self.now_ms += ms;
+    pub(super) fn wait(&mut self, ms: u64) {
+        self.cluster.wait(ms);
     }
 
     /// Returns the remainder of each limit, computed from the list of payments.
     pub(super) fn left(&self) -> [u64; METERS] {
-        let is_recent = |at_ms: u64| at_ms + WINDOW_MS >= self.now_ms;
+        let is_recent = |at_ms: u64| at_ms + WINDOW_MS >= self.cluster.now_ms;
         let recent = self.paid.iter().filter(|(at_ms, _)| is_recent(*at_ms));
-        recent.fold([self.limit; METERS], |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
+        let limits = [self.cluster.limit.amount; METERS];
+        recent.fold(limits, |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
     }
 
     /// Signs a payment with only the nodes in `up`. Returns whether prior reservations were needed,
     /// or `None` if the payment does not pass.
     pub(super) fn pay(&mut self, key: usize, amounts: [u64; METERS], up: &[usize]) -> Option<bool> {
-        let mut name = [0; 32];
-        name[..8].copy_from_slice(&(self.paid.len() as u64).to_be_bytes());
-        let request = Request {
-            name,
-            version: name,
-            key,
-            asked: amounts.map(Amount::from_u64).to_vec(),
-            made_ms: self.now_ms,
-            expires_ms: self.now_ms + WINDOW_MS,
-        };
-        let case = RequestContext {
-            request: &request,
-            key: &self.keys[key],
-            nodes: self.nodes.len(),
-            threshold: self.threshold,
-            meters: &self.meters,
-            limit: Amount::from_u64(self.limit),
-            now_ms: self.now_ms,
-        };
-        let mut rooms: Vec<BTreeMap<u16, Part>> = vec![BTreeMap::new(); METERS];
+        let (cluster, number) = (&mut self.cluster, self.paid.len() as u64);
+        let (sharing, now_ms) = (cluster.active(key), cluster.now_ms);
+        let payment = Payment { number, input: number, key, amounts };
+        let request = Request::new(payment, &sharing.public, (now_ms, now_ms + WINDOW_MS));
+        let mut rooms =
+            amounts.map(|asked| Rooms { asked: Amount::from_u64(asked), rooms: BTreeMap::new() });
         for node in up {
-            let all = self.nodes[*node].rooms(&case);
-            for (rooms, room) in rooms.iter_mut().zip(all) {
-                rooms.insert(*node as u16, room);
+            for (meter, room) in rooms.iter_mut().zip(cluster.remaining_quota(*node, &request)) {
+                meter.rooms.insert(*node as u16, room);
             }
         }
-        let most = rooms.iter().map(|rooms| passes(rooms.values().copied(), case.highest()));
-        let fits = most.zip(&request.asked).all(|(most, asked)| *asked <= most);
-        let members = case.key.members().iter().filter(|node| up.contains(node));
-        let quorum = Quorum {
-            members: members.map(|node| *node as u16).collect(),
-            threshold: case.key.threshold,
-            highest: case.highest(),
-        };
-        let rooms = rooms.into_iter().zip(&request.asked);
-        let rooms = rooms.map(|(rooms, asked)| Rooms { asked: *asked, rooms });
-        let division = divide(&quorum, &rooms.collect::<Vec<_>>());
-        assert_eq!(division.is_some(), fits, "`passes` and `divide` must agree");
+        let threshold = sharing.threshold();
+        let fits = |meter: &Rooms| meter.asked <= passes(meter.rooms.values().copied(), threshold);
+        let members = sharing.members.iter().filter(|node| up.contains(node));
+        let members = members.map(|node| *node as u16).collect();
+        let division = divide(&Quorum { members, threshold, highest: threshold }, &rooms);
+        assert_eq!(division.is_some(), rooms.iter().all(fits), "`passes` and `divide` must agree");
         let division = division?;
-        let has_parts = division.parts.is_some();
-        let parts = division.parts.unwrap_or_default();
-        let mut vouchers: Vec<Voucher> = Vec::new();
-        for node in up.iter().filter(|_| has_parts) {
-            let part = |parts: &BTreeMap<u16, Part>| parts.get(&(*node as u16)).copied();
-            let parts: Vec<Part> = parts.iter().map(|one| part(one).unwrap_or_default()).collect();
-            let voucher = self.nodes[*node].vouch(&case, &parts);
-            vouchers.push(voucher.expect("a node can reserve the quota that it reported"));
+        let mut proofs = Vec::new();
+        if let Some(parts) = &division.parts {
+            for node in up {
+                let part = |meter: usize| parts[meter].get(&(*node as u16)).copied();
+                let parts = core::array::from_fn(|meter| part(meter).unwrap_or(Part::ZERO));
+                let proof = cluster.reserve(*node, &request, &sharing, parts);
+                proofs.push(proof.expect("a node can reserve the quota that it reported"));
+            }
         }
-        let vouchers: Vec<&Voucher> = vouchers.iter().collect();
-        for signer in division.signers.iter().take(case.key.threshold.into()) {
-            let committed = (self.now_ms, case.key.epoch());
-            let is_signed = self.nodes[usize::from(*signer)].sign(&case, committed, &vouchers);
+        for signer in division.signers.iter().take(threshold.into()).map(|node| usize::from(*node))
+        {
+            let commitment = cluster.commitment(signer, &sharing).expect("a member has a share");
+            let is_signed = cluster.sign(signer, &request, (&sharing, &commitment), &proofs);
             assert!(is_signed, "a signer refused its assigned part");
         }
-        self.paid.push((self.now_ms, amounts));
-        Some(has_parts)
+        self.paid.push((now_ms, amounts));
+        Some(division.parts.is_some())
     }
 }

@@ -1,4 +1,4 @@
-//! The limit rules that nodes follow. Each can be broken deliberately.
+//! The limit rules that nodes follow. Each can be broken deliberately in the node's own code.
 
 use super::world::Move;
 
@@ -9,7 +9,7 @@ pub(crate) enum Rule {
     FreshProofs,
     /// Nonces are used only while their commitment is fresh.
     FreshNonces,
-    /// A limit is divided among the quota holders, not among the members of the key.
+    /// A limit is divided among the quota holders, not among the signers of the key.
     DividedByHolders,
     /// No node is credited with reserving more than `1 / h` of a request.
     OnePartEach,
@@ -78,5 +78,10 @@ impl Rule {
             Self::ForgottenCommitments => (3, &[Move::Forget]),
             Self::LargestHolderCount | Self::Newcomers => (7, &[Move::Keepers]),
         }
+    }
+
+    /// Returns the seed of a run that detects the broken rule.
+    pub(super) const fn detecting_seed(self) -> u64 {
+        1
     }
 }

@@ -1,19 +1,19 @@
-//! The limits model's cluster: nodes, keys with separate committees, and an arbitrary coordinator.
+//! One run of the limits model: an arbitrary coordinator, and the check of the total signed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quorate_policy::amount::Amount;
-use quorate_policy::meter::{Counted, Meter};
+use quorate_core::frost::Commitment;
 use quorate_policy::part::Part;
-use quorate_policy::time::Period;
-use quorate_proto::link::Voucher;
+use tonic::codegen::Bytes;
 
-use super::node::{Key, Node, Request, RequestContext, voucher};
+use super::cluster::Cluster;
+use super::keys::DealtSharing;
+use super::policy::{Limit, METERS, Payment, Request};
 use super::rule::Rule;
-use super::{
-    KEEP_MS, LIMIT, NONCE_MS, SECOND_MS, SKEW_MS, SLACK_MS, START_MS, VOUCHER_MS, WINDOW_MS,
-};
+use super::{LIMIT, LONG_WINDOW_MS, MINUTE_MS, NONCE_MS, PROOF_MS, SKEW_MS, SLACK_MS, WINDOW_MS};
+use crate::simulator::counters::LimitCounters;
+use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
 
 /// Coordinator moves per run.
@@ -83,6 +83,7 @@ pub(super) enum Move {
     Wait,
     /// Ask members for non-signing commitments, then all nodes for a refund.
     Refund,
+    Restart,
     Restore,
     Reshare,
     /// Change the quota holders.
@@ -97,7 +98,7 @@ pub(super) enum Move {
 }
 
 /// The default weight of each move.
-const USUAL: [(Move, u64); 13] = [
+const USUAL: [(Move, u64); 14] = [
     (Move::Ask, 30),
     (Move::Vouch, 60),
     (Move::Commit, 30),
@@ -105,6 +106,7 @@ const USUAL: [(Move, u64); 13] = [
     (Move::Push, 40),
     (Move::Wait, 30),
     (Move::Refund, 30),
+    (Move::Restart, 5),
     (Move::Restore, 3),
     (Move::Reshare, 20),
     (Move::Keepers, 10),
@@ -114,47 +116,47 @@ const USUAL: [(Move, u64); 13] = [
 ];
 
 /// Commitments of signers for a request.
-#[derive(Clone, Debug)]
 struct Package {
-    made_ms: u64,
-    epoch: usize,
+    sharing: Rc<DealtSharing>,
     signers: Vec<usize>,
-    /// Signers that have released their shares.
-    given: BTreeSet<usize>,
+    /// The commitments of the honest signers that have not released their shares yet; `None` for a
+    /// signer that refused to give one.
+    open: BTreeMap<usize, Option<Commitment>>,
     request: Rc<Request>,
 }
 
 pub(super) struct World {
     dice: SeededRng,
     setting: &'static Setting,
-    now_ms: u64,
-    nodes: Vec<Node>,
-    keys: Vec<Key>,
+    cluster: Cluster,
     hostile: BTreeSet<usize>,
     /// The largest number of hostile members in any sharing of each key.
     worst: Vec<u64>,
     /// This run's move weights: each move is frequent, rare or absent.
     move_weights: Vec<(Move, u64)>,
-    meters: Vec<Meter>,
     requests: Vec<Rc<Request>>,
     made: u64,
-    vouchers: Vec<Voucher>,
+    /// The reservation proofs for each request.
+    proofs: BTreeMap<[u8; 32], Vec<Bytes>>,
     packages: Vec<Package>,
     /// The nodes that have ever committed not to sign each request.
     waived: BTreeMap<[u8; 32], BTreeSet<usize>>,
-    signed: Vec<(u64, Rc<Request>)>,
+    /// The time and the contents of each signature.
+    signed: Vec<(u64, Payment)>,
+    counters: LimitCounters,
 }
 
 impl World {
-    /// Performs one run. Returns the number of signatures and the violation, if any.
+    /// Performs one run. Returns its counters and the violation, if any.
     pub(super) fn play(
         seed: u64,
         setting: &'static Setting,
         broken: Option<Rule>,
-    ) -> (usize, Option<String>) {
+    ) -> (LimitCounters, Option<String>) {
+        let _mutant = MutantGuard::new(broken);
         let mut world = Self::new(SeededRng::new(seed), setting, broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
-        (world.signed.len(), broken)
+        (world.counters, broken)
     }
 
     fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
@@ -170,75 +172,50 @@ impl World {
             (one, usual * often)
         };
         let move_weights = USUAL.into_iter().map(habit).collect();
-        let key = |(number, (members, threshold)): (u8, &(&[usize], u16))| Key {
-            number,
-            threshold: *threshold,
-            sharings: vec![members.to_vec()],
-        };
-        let keys: Vec<Key> = (0_u8..).zip(setting.keys).map(key).collect();
         let everybody: Vec<usize> = (0..setting.nodes).collect();
         let hostile = loop {
             let some = dice.some(&everybody, setting.hostile).into_iter().collect();
-            if keys.iter().all(|key| is_safe(&some, key.members(), key.threshold)) {
+            if setting.keys.iter().all(|(members, threshold)| is_safe(&some, members, *threshold)) {
                 break some;
             }
         };
-        let worst = keys.iter().map(|key| liars(&hostile, key.members()));
-        let node = |number| Node::new(number, dice.below(3) * SKEW_MS / 2, broken);
-        let nodes = (0..setting.nodes).map(node).collect();
-        let meter = |number| {
-            let window = Period::from_ms(WINDOW_MS);
-            Meter::named(&format!("scope-{number}"), window, Counted::Amounts).unwrap()
-        };
-        let mut world = Self {
+        let worst = setting.keys.iter().map(|(members, _)| liars(&hostile, members));
+        let offsets: Vec<u64> = everybody.iter().map(|_| dice.below(3) * SKEW_MS / 2).collect();
+        let window_ms = *dice.pick(&[WINDOW_MS, WINDOW_MS, LONG_WINDOW_MS]);
+        let limit = Limit { amount: LIMIT, window_ms };
+        Self {
             setting,
-            now_ms: START_MS,
-            nodes,
+            cluster: Cluster::new(&offsets, (setting.threshold, limit), setting.keys, dice.fork()),
             worst: worst.collect(),
-            keys,
             hostile,
             move_weights,
-            meters: (0..setting.meters).map(meter).collect(),
             requests: Vec::new(),
             made: 0,
-            vouchers: Vec::new(),
+            proofs: BTreeMap::new(),
             packages: Vec::new(),
             waived: BTreeMap::new(),
             signed: Vec::new(),
+            counters: LimitCounters::default(),
             dice,
-        };
-        world.name_keepers(&everybody);
-        world
-    }
-
-    fn name_keepers(&mut self, nodes: &[usize]) {
-        let nodes: BTreeSet<u16> = nodes.iter().map(|node| *node as u16).collect();
-        for node in &mut self.nodes {
-            node.name_keepers(&nodes, self.now_ms);
         }
     }
 
-    fn honest(&self) -> Vec<usize> {
-        let all = 0..self.nodes.len();
-        all.filter(|node| !self.hostile.contains(node)).collect()
+    fn everybody(&self) -> Vec<usize> {
+        (0..self.setting.nodes).collect()
     }
 
-    /// Returns a node and the context of a request.
-    fn at<'a>(
-        &'a mut self,
-        node: usize,
-        request: &'a Request,
-    ) -> (&'a mut Node, RequestContext<'a>) {
-        let case = RequestContext {
-            request,
-            key: &self.keys[request.key],
-            nodes: self.setting.nodes,
-            threshold: self.setting.threshold,
-            meters: &self.meters,
-            limit: Amount::from_u64(LIMIT),
-            now_ms: self.now_ms,
-        };
-        (&mut self.nodes[node], case)
+    fn honest(&self) -> Vec<usize> {
+        (0..self.setting.nodes).filter(|node| !self.hostile.contains(node)).collect()
+    }
+
+    fn pick_honest(&mut self) -> usize {
+        let honest = self.honest();
+        *self.dice.pick(&honest)
+    }
+
+    /// Returns the nodes that are not members of a sharing.
+    fn outsiders(&self, sharing: &DealtSharing) -> Vec<usize> {
+        (0..self.setting.nodes).filter(|node| !sharing.members.contains(node)).collect()
     }
 
     fn draw(&mut self) -> Move {
@@ -260,11 +237,11 @@ impl World {
             return Ok(());
         }
         let request = Rc::clone(self.dice.pick(&self.requests));
+        let window_ms = self.cluster.limit.window_ms;
         match next {
             Move::Ask => {}
             Move::Vouch => {
-                let honest = self.honest();
-                let node = *self.dice.pick(&honest);
+                let node = self.pick_honest();
                 self.vouch(node, &request);
             }
             Move::Commit => self.commit(&request),
@@ -278,28 +255,32 @@ impl World {
             Move::Push => self.push(&request)?,
             Move::Wait => {
                 let times = [
-                    SECOND_MS,
-                    2 * SECOND_MS,
-                    VOUCHER_MS,
+                    MINUTE_MS,
+                    4 * MINUTE_MS,
+                    PROOF_MS,
+                    NONCE_MS - MINUTE_MS,
                     NONCE_MS,
-                    KEEP_MS,
-                    WINDOW_MS - SLACK_MS,
-                    WINDOW_MS - 2 * SECOND_MS,
-                    WINDOW_MS / 2,
+                    window_ms - SLACK_MS,
+                    window_ms - 4 * MINUTE_MS,
+                    window_ms / 2,
                 ];
-                self.now_ms += *self.dice.pick(&times);
+                self.cluster.wait(*self.dice.pick(&times));
             }
             Move::Refund => self.give_back(&request),
+            Move::Restart => {
+                let node = self.pick_honest();
+                self.cluster.restart(node);
+                self.counters.restarts += 1;
+            }
             Move::Restore => {
-                let honest = self.honest();
-                let node = *self.dice.pick(&honest);
-                self.nodes[node].restore(self.now_ms);
+                let node = self.pick_honest();
+                self.restore(node);
             }
             Move::Reshare => {
                 if self.dice.chance(600) {
                     self.push(&request)?;
                 }
-                self.reshare(request.key);
+                self.reshare(request.payment.key);
                 if self.dice.chance(600) {
                     self.give_back(&request);
                 }
@@ -309,7 +290,8 @@ impl World {
             }
             Move::Late => {
                 self.vouch_all(&request);
-                self.now_ms += WINDOW_MS;
+                // A window slides in steps of a sixtieth of its length.
+                self.cluster.wait(window_ms + window_ms / 60);
                 let other = Rc::clone(self.dice.pick(&self.requests));
                 self.push(&other)?;
                 self.sign_all(&request)?;
@@ -320,9 +302,9 @@ impl World {
                 if self.setting.renames {
                     let least = u64::from(self.setting.threshold);
                     let count = self.dice.between(least, self.setting.nodes as u64);
-                    let everybody: Vec<usize> = (0..self.setting.nodes).collect();
-                    let named = self.dice.some(&everybody, count as usize);
-                    self.name_keepers(&named);
+                    let holders = self.dice.some(&self.everybody(), count as usize);
+                    self.cluster.set_quota_holders(&holders);
+                    self.counters.holder_changes += 1;
                 }
             }
         }
@@ -330,86 +312,89 @@ impl World {
     }
 
     fn ask(&mut self) {
-        let old = if !self.requests.is_empty() && self.dice.chance(200) {
-            Some(Rc::clone(self.dice.pick(&self.requests)))
-        } else {
-            None
-        };
+        let is_version = !self.requests.is_empty() && self.dice.chance(200);
+        let old = is_version.then(|| self.dice.pick(&self.requests).payment);
         self.made += 1;
-        let mut name = [0; 32];
-        name[..8].copy_from_slice(&self.made.to_be_bytes());
-        let key = self.dice.place(self.keys.len());
-        let mut asked: Vec<Amount> = Vec::new();
-        for _ in &self.meters {
-            let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
-            // With a single limit counter the amount is never zero.
-            let sizes = &sizes[..3 + self.meters.len()];
-            asked.push(Amount::from_u64(*self.dice.pick(sizes)));
+        let key = self.dice.place(self.setting.keys.len());
+        let mut amounts = [0; METERS];
+        while amounts == [0; METERS] {
+            for amount in &mut amounts[..self.setting.meters] {
+                let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
+                *amount = *self.dice.pick(&sizes);
+            }
         }
-        let life_ms = *self.dice.pick(&[WINDOW_MS / 2, 3 * WINDOW_MS, 3 * WINDOW_MS]);
-        self.requests.push(Rc::new(Request {
-            name,
-            version: old.as_ref().map_or(name, |old| old.version),
-            key: old.map_or(key, |old| old.key),
-            asked,
-            made_ms: self.now_ms,
-            expires_ms: self.now_ms + life_ms,
-        }));
+        let (input, key) = old.map_or((self.made, key), |old| (old.input, old.key));
+        let payment = Payment { number: self.made, input, key, amounts };
+        let (now_ms, window_ms) = (self.cluster.now_ms, self.cluster.limit.window_ms);
+        let expires_ms = now_ms + *self.dice.pick(&[window_ms / 2, 3 * window_ms, 3 * window_ms]);
+        let request = Request::new(payment, &self.cluster.active(key).public, (now_ms, expires_ms));
+        self.requests.push(Rc::new(request));
         keep_last(&mut self.requests);
     }
 
-    /// Has a node reserve all or a fraction of its remaining quota.
+    /// Has a node reserve all or a fraction of its remaining quota, sometimes after asking for more
+    /// than that.
     fn vouch(&mut self, node: usize, request: &Request) {
+        let shown = self.record_to_show(node, request.payment.key);
+        let asks_too_much = self.dice.chance(300);
         let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
-        let (me, case) = self.at(node, request);
-        let rooms = me.rooms(&case);
-        let parts: Vec<Part> = rooms.iter().map(|room| room.divided(part_of)).collect();
-        let given = me.vouch(&case, &parts);
-        self.vouchers.extend(given);
+        let parts = self.cluster.remaining_quota(node, request).map(|room| room.divided(part_of));
+        let mut attempts =
+            asks_too_much.then_some([Part::ENDLESS; METERS]).into_iter().chain([parts]);
+        if let Some(proof) =
+            attempts.find_map(|parts| self.cluster.reserve(node, request, &shown, parts))
+        {
+            self.proofs.entry(request.digest).or_default().push(proof);
+            self.counters.proofs += 1;
+        }
+    }
+
+    /// Returns the active sharing, or for a node outside it sometimes one that lists the wrong
+    /// members. The confirmations of a key record do not cover its members.
+    fn record_to_show(&mut self, node: usize, key: usize) -> Rc<DealtSharing> {
+        let active = self.cluster.active(key);
+        if active.members.contains(&node) || self.dice.chance(500) {
+            return active;
+        }
+        let mut claimed = [self.outsiders(&active), active.members.clone()].concat();
+        claimed.truncate(active.members.len());
+        DealtSharing::of(key, active.threshold(), active.epoch(), &claimed)
     }
 
     fn commit(&mut self, request: &Rc<Request>) {
-        let key = &self.keys[request.key];
-        let signers = self.dice.some(key.members(), key.threshold.into());
-        self.packages.push(Package {
-            made_ms: self.now_ms,
-            epoch: key.epoch(),
-            signers,
-            given: BTreeSet::new(),
-            request: Rc::clone(request),
-        });
+        let sharing = self.cluster.active(request.payment.key);
+        let signers = self.dice.some(&sharing.members, sharing.threshold().into());
+        let honest = signers.iter().filter(|node| !self.hostile.contains(node));
+        let open = honest.map(|node| (*node, self.cluster.commitment(*node, &sharing))).collect();
+        self.packages.push(Package { sharing, signers, open, request: Rc::clone(request) });
         keep_last(&mut self.packages);
     }
 
     /// Asks an honest signer for its share, showing it all existing proofs and maximal ones from
     /// hostile nodes.
     fn sign(&mut self, package: usize, signer: usize) -> Result<(), String> {
-        if self.hostile.contains(&signer) {
+        let Package { sharing, open, request, .. } = &mut self.packages[package];
+        let Some(Some(commitment)) = open.get(&signer) else {
+            return Ok(());
+        };
+        let mut proofs = self.proofs.get(&request.digest).cloned().unwrap_or_default();
+        proofs.extend(self.hostile.iter().map(|liar| self.cluster.false_proof(*liar, request)));
+        if !self.cluster.sign(signer, request, (sharing, commitment), &proofs) {
+            self.counters.refusals += 1;
             return Ok(());
         }
-        let Package { made_ms, epoch, request, .. } = self.packages[package].clone();
-        let (vouchers, hostile) = (std::mem::take(&mut self.vouchers), self.hostile.clone());
-        let (me, case) = self.at(signer, &request);
-        let lies = hostile.into_iter().map(|liar| {
-            let parts = vec![Part::ENDLESS; case.meters.len()];
-            voucher(liar as u16, &case, parts, case.now_ms)
-        });
-        let lies: Vec<Voucher> = lies.collect();
-        let about = |voucher: &&Voucher| voucher.intent == request.name;
-        let shown: Vec<&Voucher> = vouchers.iter().filter(about).chain(&lies).collect();
-        let is_given = me.sign(&case, (made_ms, epoch), &shown);
-        self.vouchers = vouchers;
-        if !is_given {
+        open.remove(&signer);
+        if !open.is_empty() {
             return Ok(());
         }
-        let package = &mut self.packages[package];
-        package.given.insert(signer);
-        let mut signers = package.signers.iter();
-        if signers.all(|node| package.given.contains(node) || self.hostile.contains(node)) {
-            self.signed.push((self.now_ms, request));
-            return self.check();
-        }
-        Ok(())
+        self.signed.push((self.cluster.now_ms, request.payment));
+        self.counters.signatures += 1;
+        self.check()
+    }
+
+    fn restore(&mut self, node: usize) {
+        self.cluster.restore(node);
+        self.counters.restores += 1;
     }
 
     fn push(&mut self, request: &Rc<Request>) -> Result<(), String> {
@@ -436,15 +421,14 @@ impl World {
 
     fn forget(&mut self) -> Result<(), String> {
         (0..KEPT).for_each(|_| self.ask());
-        let honest = self.honest();
-        let node = *self.dice.pick(&honest);
+        let node = self.pick_honest();
         let requests = self.requests.clone();
         for request in &requests {
             self.ask_to_waive(node, request);
         }
-        self.nodes[node].restore(self.now_ms);
+        self.restore(node);
         // Until the clock skew has passed, the restored node accepts no proof.
-        self.now_ms += 3 * SKEW_MS;
+        self.cluster.wait(3 * SKEW_MS);
         for request in &requests {
             self.push(request)?;
             self.give_back(request);
@@ -454,22 +438,19 @@ impl World {
 
     fn hand_over(&mut self, request: &Rc<Request>) -> Result<(), String> {
         self.vouch_all(request);
-        let key = &self.keys[request.key];
-        let (epoch, before) = (key.epoch(), key.members().to_vec());
-        let others = (0..self.nodes.len()).filter(|node| !before.contains(node));
-        let others: Vec<usize> = others.collect();
-        if others.len() >= before.len() {
-            self.give_key_to(request.key, others[..before.len()].to_vec());
-        } else {
-            self.reshare(request.key);
+        let key = request.payment.key;
+        let before = self.cluster.active(key);
+        match self.outsiders(&before).get(..before.members.len()) {
+            Some(others) => self.give_key_to(key, others),
+            None => self.reshare(key),
         }
         if self.dice.chance(500) {
             self.vouch_all(request);
         }
-        for node in before {
-            self.ask_to_waive(node, request);
+        for node in &before.members {
+            self.ask_to_waive(*node, request);
         }
-        self.spread(request, epoch);
+        self.spread(request, before.epoch());
         self.sign_all(request)?;
         let other = Rc::clone(self.dice.pick(&self.requests));
         self.push(&other)
@@ -478,52 +459,50 @@ impl World {
     /// Requests a non-signing commitment. A hostile node always gives one, and a commitment can be
     /// replayed forever.
     fn ask_to_waive(&mut self, node: usize, request: &Request) {
-        let is_hostile = self.hostile.contains(&node);
-        let (me, case) = self.at(node, request);
-        if is_hostile || me.waive(&case) {
-            self.waived.entry(request.name).or_default().insert(node);
+        if self.hostile.contains(&node) || self.cluster.waive(node, request) {
+            self.waived.entry(request.digest).or_default().insert(node);
         }
     }
 
-    /// Shows all non-signing commitments for a request to every honest node.
-    fn spread(&mut self, request: &Request, epoch: usize) {
-        let waived = self.waived.get(&request.name).cloned().unwrap_or_default();
+    /// Shows all non-signing commitments for a request and sharing to every honest node.
+    fn spread(&mut self, request: &Request, epoch: u32) {
+        let waived = self.waived.get(&request.digest).into_iter().flatten();
+        let waivers: Vec<Bytes> =
+            waived.map(|node| self.cluster.waiver(*node, request, epoch)).collect();
         for node in self.honest() {
-            let (me, case) = self.at(node, request);
-            me.give_back(&case, epoch, &waived);
+            self.counters.refunds += u64::from(self.cluster.refund(node, request, &waivers));
         }
     }
 
-    /// Requests non-signing commitments from the members of some sharing or from all nodes, then
-    /// refunds.
+    /// Requests non-signing commitments from the members of some sharing, from the other nodes or
+    /// from all, then refunds.
     fn give_back(&mut self, request: &Request) {
-        let key = &self.keys[request.key];
-        let epoch = self.dice.place(key.sharings.len());
-        let asked = if self.dice.chance(500) {
-            key.sharings[epoch].clone()
-        } else {
-            (0..self.nodes.len()).collect()
+        let sharing = Rc::clone(self.dice.pick(&self.cluster.sharings[request.payment.key]));
+        let asked = match self.dice.below(5) {
+            0 | 1 => sharing.members.clone(),
+            2 => self.outsiders(&sharing),
+            _ => self.everybody(),
         };
         for node in asked {
             if self.dice.chance(900) {
                 self.ask_to_waive(node, request);
             }
         }
-        self.spread(request, epoch);
+        self.spread(request, sharing.epoch());
     }
 
     /// Reshares to random members, unless a threshold of them would be hostile.
     fn reshare(&mut self, key: usize) {
-        let everybody: Vec<usize> = (0..self.nodes.len()).collect();
-        let key_now = &self.keys[key];
-        let members = self.dice.some(&everybody, key_now.members().len());
-        self.give_key_to(key, members);
+        let members = self.dice.some(&self.everybody(), self.setting.keys[key].0.len());
+        self.give_key_to(key, &members);
     }
 
-    fn give_key_to(&mut self, key: usize, members: Vec<usize>) {
-        if is_safe(&self.hostile, &members, self.keys[key].threshold) {
-            self.worst[key] = self.worst[key].max(liars(&self.hostile, &members));
-            self.keys[key].sharings.push(members);
+    fn give_key_to(&mut self, key: usize, members: &[usize]) {
+        let threshold = self.setting.keys[key].1;
+        if is_safe(&self.hostile, members, threshold) {
+            self.worst[key] = self.worst[key].max(liars(&self.hostile, members));
+            self.cluster.activate(key, threshold, members);
+            self.counters.reshares += 1;
         }
     }
 
@@ -531,15 +510,13 @@ impl World {
     /// Honest nodes have reserved their fraction of it, and each stays within its quota share. Of
     /// mutually exclusive requests only the largest counts.
     fn check(&self) -> Result<(), String> {
-        let (nodes, hostile) = (self.nodes.len() as u64, self.hostile.len() as u64);
-        for meter in 0..self.meters.len() {
-            let mut largest: BTreeMap<[u8; 32], (u64, usize)> = BTreeMap::new();
-            for (at_ms, request) in &self.signed {
-                if *at_ms > self.now_ms - (WINDOW_MS - SLACK_MS) {
-                    let asked = request.asked[meter].to_u64().unwrap();
-                    let known = largest.entry(request.version).or_default();
-                    *known = (*known).max((asked, request.key));
-                }
+        let (nodes, hostile) = (self.setting.nodes as u64, self.hostile.len() as u64);
+        let since_ms = self.cluster.now_ms - (self.cluster.limit.window_ms - SLACK_MS);
+        for meter in 0..METERS {
+            let mut largest: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
+            for (_, payment) in self.signed.iter().filter(|(at_ms, _)| *at_ms > since_ms) {
+                let known = largest.entry(payment.input).or_default();
+                *known = (*known).max((payment.amounts[meter], payment.key));
             }
             let booked = largest.values().map(|(asked, key)| asked * self.least(*key));
             // Without hostile nodes the quota holders have reserved all of it, whatever their
@@ -556,7 +533,7 @@ impl World {
     /// of [`PARTS`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
     /// proofs, each honest signer has reserved its own part.
     fn least(&self, key: usize) -> u64 {
-        let threshold = u64::from(self.keys[key].threshold);
+        let threshold = u64::from(self.setting.keys[key].1);
         let highest = threshold.max(self.setting.threshold.into());
         let shown = PARTS / highest * (highest - self.hostile.len() as u64);
         let own = PARTS / threshold * (threshold - self.worst[key]);

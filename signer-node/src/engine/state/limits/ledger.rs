@@ -22,6 +22,8 @@ use quorate_policy::part::Part;
 use self::archive::Archive;
 use self::row::{LedgerRow, Reservation, Vouched};
 use crate::engine::state::effects::Lookup;
+#[cfg(test)]
+use crate::simulator::mutant::{LimitRule, broken};
 use crate::store::{Change, StoreError, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
@@ -213,6 +215,10 @@ impl Ledger {
 
     /// Returns the time before which all spending is unknown.
     pub(crate) fn unknown_before_ms(&self) -> u64 {
+        #[cfg(test)]
+        if broken(LimitRule::NoQuotaAfterRestore) {
+            return 0;
+        }
         self.lost_ms.max(self.late_ms)
     }
 
@@ -277,6 +283,14 @@ impl Ledger {
         };
         match own.vouched.as_slice() {
             [vouched] if own.packages.is_empty() => RefundStatus::Vouched(vouched.clone()),
+            #[cfg(test)]
+            [vouched] if broken(LimitRule::NoRefundAfterSigning) => {
+                RefundStatus::Vouched(vouched.clone())
+            }
+            #[cfg(test)]
+            [first, _, ..] if own.packages.is_empty() && broken(LimitRule::TwoSharingsStay) => {
+                RefundStatus::Vouched(first.clone())
+            }
             _ => RefundStatus::Stays,
         }
     }

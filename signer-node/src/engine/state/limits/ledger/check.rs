@@ -18,6 +18,8 @@ use quorate_proto::link::Voucher;
 
 use super::Ledger;
 use crate::clock::Now;
+#[cfg(test)]
+use crate::simulator::mutant::{LimitRule, broken};
 
 /// This node's role in a request.
 #[derive(Clone, Debug)]
@@ -82,7 +84,12 @@ impl LimitCheck<'_> {
     fn needed(&self, asked: &Metered) -> Part {
         match self.role {
             LimitRole::Signer(vouchers) => {
-                own_part(asked.asked, self.threshold, self.reserved_by_others(asked, vouchers))
+                let others = self.reserved_by_others(asked, vouchers);
+                #[cfg(test)]
+                if broken(LimitRule::RemainderProved) {
+                    return Part::of(asked.asked, self.threshold).saturating_sub(others);
+                }
+                own_part(asked.asked, self.threshold, others)
             }
             LimitRole::Voucher(parts) => {
                 let part = parts.get(&asked.meter).copied().unwrap_or(Part::ZERO);
@@ -135,13 +142,20 @@ impl LimitCheck<'_> {
     ) -> Result<(), Part> {
         let now_ms = self.now.witnessed_ms;
         let kept_ms = self.keepers.since(self.me, now_ms).unwrap_or(u64::MAX);
+        #[cfg(test)]
+        let kept_ms = if broken(LimitRule::Newcomers) { 0 } else { kept_ms };
         if since_ms < kept_ms.max(self.ledger.unknown_before_ms()) {
             return Err(Part::ZERO);
         }
         let bookings = &self.ledger.bookings;
         let (used, versions) = bookings.used_beside(&asked.meter, &self.intent, version, since_ms);
         let used = used.saturating_add(self.ledger.archive.used(&asked.meter, since_ms));
-        let limit = Part::of(asked.limit, self.keepers.most(since_ms, now_ms));
+        #[cfg(test)]
+        let since_ms = if broken(LimitRule::LargestHolderCount) { now_ms } else { since_ms };
+        let holders = self.keepers.most(since_ms, now_ms);
+        #[cfg(test)]
+        let holders = if broken(LimitRule::DividedByHolders) { self.threshold } else { holders };
+        let limit = Part::of(asked.limit, holders);
         if part.max(versions).fits(used, limit) { Ok(()) } else { Err(limit.saturating_sub(used)) }
     }
 }

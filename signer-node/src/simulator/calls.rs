@@ -1,0 +1,146 @@
+//! The calls about signing and limits. Each runs the methods of the real state in the engine's
+//! order, and returns the rows to write instead of writing them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::amount::Amount;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::window_start;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::link::{self, Voucher};
+use quorate_proto::v1;
+use tonic::codegen::Bytes;
+
+use super::state_node::StateNode;
+use crate::clock::Now;
+use crate::engine::active_share::ActiveShare;
+use crate::engine::identity::NodeIdentity;
+use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
+use crate::engine::state::effects::{Effects, PeerTimes};
+use crate::engine::state::keyring::known_key::place_of;
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::engine::state::limits::ledger::row::Vouched;
+use crate::failure::Refusal;
+
+/// The name of every simulated key.
+pub(crate) const KEY_NAME: &str = "hot";
+
+/// A request as a coordinator presents it.
+pub(crate) struct PaymentCall<'a> {
+    pub(crate) intent: &'a SignedIntent,
+    pub(crate) approvals: &'a [SignedStatement],
+    pub(crate) sharing: v1::Sharing,
+}
+
+impl PaymentCall<'_> {
+    /// Returns the evidence without the intent and the approvals, which are passed decoded.
+    const fn evidence(&self) -> SigningEvidence<'_> {
+        SigningEvidence {
+            signed_intent: &[],
+            approvals: &[],
+            receipts: &[],
+            epoch: self.sharing.epoch,
+            sharing: Some(&self.sharing),
+            replaced: &[],
+            turn: 0,
+        }
+    }
+}
+
+/// Returns the record of a key for nodes that do not know it, confirmed by these nodes.
+pub(crate) fn key_record(
+    package: &PublicKeyPackage,
+    confirming: &[Arc<NodeIdentity>],
+) -> v1::KeyRecord {
+    let confirmation = |local: &Arc<NodeIdentity>| {
+        let cluster_id = local.cluster.cluster_id.as_str();
+        let digest = link::KeyRecord { cluster_id, name: KEY_NAME, package }.digest();
+        let signature = local.identity.sign(&digest).to_vec().into();
+        v1::Confirmation { node: local.index.get().into(), signature }
+    };
+    v1::KeyRecord {
+        name: KEY_NAME.to_owned(),
+        package: package.encode().into(),
+        confirmations: confirming.iter().map(confirmation).collect(),
+    }
+}
+
+impl StateNode {
+    /// Returns the share that may sign for a call.
+    pub(crate) fn share_for(&self, call: &PaymentCall<'_>) -> Result<Arc<ActiveShare>, Refusal> {
+        self.state.key_for(call.intent, &call.evidence())
+    }
+
+    /// Verifies other nodes' reservation proofs.
+    pub(crate) fn open_proofs(
+        &self,
+        call: &PaymentCall<'_>,
+        public: &PublicKeyPackage,
+        proofs: &[Bytes],
+        now: Now,
+    ) -> Result<Vec<Voucher>, Refusal> {
+        self.state.limits.open_vouchers(now, call.intent, public, proofs, &mut PeerTimes::new())
+    }
+
+    /// Evaluates a request for this node's role in it. Nothing is reserved yet.
+    pub(crate) fn authorize(
+        &mut self,
+        call: &PaymentCall<'_>,
+        public: &PublicKeyPackage,
+        role: LimitRole<'_>,
+        now: Now,
+    ) -> Result<Authorization, Refusal> {
+        let (signed, approvals, evidence) = (call.intent, call.approvals, &call.evidence());
+        let candidate = Candidate { signed, approvals, evidence, public, role };
+        self.state.authorize(candidate, now, &mut PeerTimes::new())
+    }
+
+    /// Reserves quota that signers can rely on. The proof may be sent once the effects are durable.
+    pub(crate) fn reserve_for_signers(
+        &mut self,
+        call: &PaymentCall<'_>,
+        record: &v1::KeyRecord,
+        parts: &BTreeMap<Meter, Part>,
+        now: Now,
+    ) -> Result<(Voucher, Effects), Refusal> {
+        let public =
+            self.state.keyring.public_key_of(call.intent, Some(&call.sharing), Some(record))?;
+        let authorization = self.authorize(call, &public, LimitRole::Voucher(parts), now)?;
+        let (key, place) = (*public.key_id().as_bytes(), place_of(&public));
+        let vouched = Vouched { key, place, members: self.state.keyring.members_of(&public) };
+        let (approved, effects) =
+            self.state.reserve(authorization, None, Some(vouched), Vec::new());
+        Ok((self.state.limits.voucher(now, &approved, place), effects))
+    }
+
+    /// Computes the most that this node can reserve for a request, from the usage that it reports.
+    pub(crate) fn remaining_quota(
+        &self,
+        request: &[u8; 32],
+        meter: &Meter,
+        limit: u64,
+        now: Now,
+    ) -> Part {
+        let limits = &self.state.limits;
+        let (scope, window_ms) = (meter.scope().to_owned(), meter.window().as_ms());
+        let query = v1::RoomQuery { meters: vec![v1::Meter { scope, window_ms, requests: false }] };
+        let usage = limits.usage(&query, now).expect("a valid query");
+        let start_ms = window_start(now.wall_ms, meter.window());
+        if start_ms < usage.since_ms {
+            return Part::ZERO;
+        }
+        let sums = usage.meters[0].sums.iter();
+        let sums = sums.map(|sum| Part::from_be_bytes(sum.part.as_ref().try_into().unwrap()));
+        let mut used = sums.fold(Part::ZERO, Part::saturating_add);
+        // A new reservation for the request replaces its earlier one.
+        if limits.ledger().booked_at(request).is_some_and(|at_ms| at_ms >= start_ms) {
+            used = used.saturating_sub(limits.ledger().part(request, meter));
+        }
+        let holders = limits.quota_holders().most(start_ms, now.witnessed_ms);
+        Part::of(Amount::from_u64(limit), holders).saturating_sub(used)
+    }
+}

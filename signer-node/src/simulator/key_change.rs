@@ -1,0 +1,99 @@
+//! The results of the modelled ceremonies, as rows and changes of the real keyring.
+
+use quorate_core::keys::KeyShare;
+use quorate_core::lineage::Lineage;
+
+use super::calls::KEY_NAME;
+use super::state_node::VAULT;
+use crate::clock::Now;
+use crate::engine::key_store::{erasures, seal_lineage, sealed_digest, share_label};
+use crate::engine::state::State;
+use crate::engine::state::effects::Effects;
+use crate::engine::state::keyring::Keyring;
+use crate::engine::state::keyring::known_key::{KnownKey, place_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::keyring::restore::RestoreAttestation;
+use crate::store::Change;
+
+/// A change of the keyring, to be applied once its rows are durable.
+pub(crate) struct KeyChange {
+    kind: KeyChangeKind,
+    now: Now,
+}
+
+enum KeyChangeKind {
+    /// A certified sharing becomes active.
+    Activation { lineage: Box<Lineage>, share: Option<Box<KeyShare>> },
+    /// Peers have confirmed these restored keys.
+    Confirmation(Vec<[u8; 32]>),
+}
+
+impl KeyChange {
+    /// Activates the highest sharing of a lineage. `is_new` is set if no earlier row adds the key;
+    /// the node must then have a share.
+    pub(crate) fn activation(
+        keyring: &Keyring,
+        (lineage, share): (Lineage, Option<KeyShare>),
+        is_new: bool,
+        now: Now,
+    ) -> (Self, Effects) {
+        let (key, place) = (*lineage.key_id().as_bytes(), place_of(lineage.active()));
+        let (sealed_lineage, digest) = seal_lineage(&VAULT, &lineage).unwrap();
+        let mut rows = vec![sealed_lineage];
+        if is_new {
+            rows.push(known_key(lineage.clone(), now).known_row(digest));
+        }
+        if let Some(old) = keyring.share(&key) {
+            rows.extend(erasures(key, place_of(old.share.public())));
+        }
+        let mut sealed = [0; 32];
+        if let Some(share) = &share {
+            let label = share_label(key, place);
+            let record = VAULT.seal_share(&label, share).unwrap();
+            sealed = sealed_digest(&record);
+            rows.push(Change::Seal { label, record });
+        }
+        let at_ms = now.wall_ms;
+        let active = SharingRecord::Active { key, place, at_ms, sealed, lineage: digest };
+        rows.push(append_sharing_record(&active));
+        if keyring.is_unsettled() {
+            rows.push(append_sharing_record(&SharingRecord::Blind { before_ms: now.witnessed_ms }));
+        }
+        let (lineage, share) = (Box::new(lineage), share.map(Box::new));
+        (Self { kind: KeyChangeKind::Activation { lineage, share }, now }, rows.into())
+    }
+
+    /// Confirms the restored keys that these attestations suffice for; `None` if there are none.
+    pub(crate) fn confirmation(
+        keyring: &Keyring,
+        attestations: &[RestoreAttestation],
+        now: Now,
+    ) -> Option<(Self, Effects)> {
+        let (outcome, effects) = keyring.evaluate_attestations(attestations, now);
+        let kind = KeyChangeKind::Confirmation(outcome.confirmed);
+        (!effects.is_empty()).then_some((Self { kind, now }, effects))
+    }
+
+    pub(crate) fn apply(self, state: &mut State) {
+        state.settle(self.now.witnessed_ms);
+        match self.kind {
+            KeyChangeKind::Activation { lineage, share } => {
+                let (key, place) = (*lineage.key_id().as_bytes(), place_of(lineage.active()));
+                let share = share.map(|share| *share);
+                if state.keyring.contains_key(&key) {
+                    state.keyring.activate(&key, *lineage, (place, self.now.wall_ms), share);
+                } else if let Some(share) = share {
+                    state.keyring.insert(key, known_key(*lineage, self.now), share);
+                }
+            }
+            KeyChangeKind::Confirmation(keys) => {
+                keys.iter().for_each(|key| state.keyring.confirm(key));
+            }
+        }
+    }
+}
+
+fn known_key(lineage: Lineage, now: Now) -> KnownKey {
+    let request = *lineage.key_id().as_bytes();
+    KnownKey::new(KEY_NAME.to_owned(), request, Default::default(), lineage, now.wall_ms)
+}

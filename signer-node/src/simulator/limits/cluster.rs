@@ -1,0 +1,331 @@
+//! The nodes of the limits model, and the calls that a coordinator can make to them. Every node is
+//! the real state, and its writes are durable at once.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use quorate_core::frost::Commitment;
+use quorate_core::lineage::Lineage;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_policy::records::Origin;
+use quorate_proto::link::{Voucher, Waiver};
+use rand_chacha::ChaCha20Rng;
+use tonic::codegen::Bytes;
+
+use super::keys::{DealtSharing, cluster_identities};
+use super::policy::{Limit, METERS, Request};
+use crate::clock::{Now, Reading};
+use crate::engine::identity::NodeIdentity;
+use crate::engine::state::governance::decision::Decision;
+use crate::engine::state::keyring::known_key::{place_of, sharing_of};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::engine::state::limits::ledger::row::LedgerRow;
+use crate::engine::state::limits::proofs::Refund;
+use crate::simulator::calls::{KEY_NAME, PaymentCall};
+use crate::simulator::key_change::KeyChange;
+use crate::simulator::row_store::Rows;
+use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading, key_rows};
+use crate::simulator::treasury::{CLUSTER, NOW, first_decision};
+
+/// The number of nodes, the cluster's threshold and the limit.
+type ClusterParameters = (usize, u16, Limit);
+
+/// The identities of a cluster, and its first policy.
+type Genesis = (Vec<Arc<NodeIdentity>>, Rc<Decision>);
+
+thread_local! {
+    static GENESES: RefCell<BTreeMap<ClusterParameters, Genesis>> = RefCell::default();
+}
+
+fn genesis((nodes, threshold, limit): ClusterParameters) -> Genesis {
+    let create = || {
+        let identities = cluster_identities(nodes, threshold);
+        let policy = limit.policy(None, &Vec::from_iter(0..nodes), NOW);
+        let decision = first_decision(&identities[0].cluster, &policy, NOW);
+        (identities, Rc::new(decision))
+    };
+    GENESES
+        .with_borrow_mut(|all| all.entry((nodes, threshold, limit)).or_insert_with(create).clone())
+}
+
+struct Node {
+    real: StateNode,
+    /// Offset of its clock ahead of the true time.
+    ahead_ms: u64,
+    /// Its decisions on policies, which replication brings back after a restore.
+    decisions: Vec<Rc<Decision>>,
+}
+
+pub(super) struct Cluster {
+    /// The true time.
+    pub(super) now_ms: u64,
+    pub(super) limit: Limit,
+    /// The sharings of each key, by epoch.
+    pub(super) sharings: Vec<Vec<Rc<DealtSharing>>>,
+    nodes: Vec<Node>,
+    meters: [Meter; METERS],
+    /// The source of nonces.
+    rng: ChaCha20Rng,
+    /// The number of signature shares released, which identifies their packages.
+    released: u64,
+}
+
+impl Cluster {
+    /// Starts one node per clock offset, all of them quota holders. `keys` lists the members and
+    /// the threshold of each key.
+    pub(super) fn new(
+        clock_offsets: &[u64],
+        (threshold, limit): (u16, Limit),
+        keys: &[(&[usize], u16)],
+        rng: ChaCha20Rng,
+    ) -> Self {
+        let (identities, decision) = genesis((clock_offsets.len(), threshold, limit));
+        let node = |(local, ahead_ms): (&Arc<NodeIdentity>, &u64)| {
+            let mut real =
+                StateNode::start(local, Rows::default(), correct_reading(NOW + ahead_ms));
+            real.apply_decision(&decision);
+            Node { real, ahead_ms: *ahead_ms, decisions: vec![Rc::clone(&decision)] }
+        };
+        let mut cluster = Self {
+            now_ms: NOW,
+            limit,
+            sharings: vec![Vec::new(); keys.len()],
+            nodes: identities.iter().zip(clock_offsets).map(node).collect(),
+            meters: limit.meters(),
+            rng,
+            released: 0,
+        };
+        for (key, (members, threshold)) in keys.iter().enumerate() {
+            cluster.activate(key, *threshold, members);
+        }
+        cluster
+    }
+
+    pub(super) fn active(&self, key: usize) -> Rc<DealtSharing> {
+        Rc::clone(self.sharings[key].last().unwrap())
+    }
+
+    const fn reading(&self, node: &Node) -> Reading {
+        correct_reading(self.now_ms + node.ahead_ms)
+    }
+
+    /// Returns a node and the time by its clock.
+    fn node(&mut self, node: usize) -> (&mut StateNode, Now) {
+        let reading = self.reading(&self.nodes[node]);
+        let real = &mut self.nodes[node].real;
+        let now = real.now(reading).expect("a correct clock is trusted");
+        (real, now)
+    }
+
+    /// Advances the time. Then every node drops expired requests and archives their spending.
+    pub(super) fn wait(&mut self, ms: u64) {
+        self.now_ms += ms;
+        for node in 0..self.nodes.len() {
+            let (real, now) = self.node(node);
+            real.expire(now);
+            let ledger = real.state.limits.ledger();
+            let finished = ledger.finished(usize::MAX);
+            let changed = ledger.archive().with(&finished, now.witnessed_ms).unwrap();
+            let effects = real.state.limits.archive(finished.len(), changed);
+            real.commit(effects);
+            real.state.limits.mark_archived();
+        }
+    }
+
+    /// Gives a key its next sharing. Every node that knows the key, or receives a share, learns it.
+    pub(super) fn activate(&mut self, key: usize, threshold: u16, members: &[usize]) {
+        let sharing = DealtSharing::of(key, threshold, self.sharings[key].len() as u32, members);
+        for node in 0..self.nodes.len() {
+            let ((real, now), share) = (self.node(node), sharing.share(node));
+            let keyring = &real.state.keyring;
+            let is_new = !keyring.contains_key(sharing.public.key_id().as_bytes());
+            if share.is_some() || !is_new {
+                let lineage = Lineage::new(sharing.public.clone(), share.is_some());
+                let (change, rows) = KeyChange::activation(keyring, (lineage, share), is_new, now);
+                real.commit(rows);
+                change.apply(&mut real.state);
+            }
+        }
+        self.sharings[key].push(sharing);
+    }
+
+    /// Installs a policy that names these quota holders.
+    pub(super) fn set_quota_holders(&mut self, holders: &[usize]) {
+        let newest = self.nodes[0].real.state.governance.book().newest().unwrap();
+        let previous: (u64, PolicyHash) = (newest.document().version(), *newest.hash());
+        let policy = self.limit.policy(Some(previous), holders, self.now_ms);
+        for node in 0..self.nodes.len() {
+            let (real, now) = self.node(node);
+            let decision =
+                real.install_policy(&policy, Origin::Coordinator, now).expect("a valid policy");
+            self.nodes[node].decisions.push(Rc::new(decision));
+        }
+    }
+
+    pub(super) fn restart(&mut self, node: usize) {
+        let reading = self.reading(&self.nodes[node]);
+        self.nodes[node].real.restart(reading);
+    }
+
+    /// Replaces a node's store with a backup of its active shares, and has its peers confirm them.
+    pub(super) fn restore(&mut self, node: usize) {
+        let (reading, mut rows) = (self.reading(&self.nodes[node]), Rows::default());
+        let shares = (0..self.sharings.len()).filter_map(|key| self.active(key).share(node));
+        for share in shares {
+            let (key, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
+            let mut changes = key_rows(KEY_NAME, &share, reading.wall_ms);
+            let restored = SharingRecord::Restored { key, place, at_ms: reading.wall_ms };
+            changes.push(append_sharing_record(&restored));
+            rows.commit(changes, None).unwrap();
+        }
+        let Node { real, decisions, .. } = &mut self.nodes[node];
+        *real = StateNode::start(&real.local, rows, reading);
+        decisions.iter().for_each(|decision| real.apply_decision(decision));
+        let (about, challenge) = (real.local.node, real.state.keyring.challenge());
+        let peers = self.nodes.iter().filter(|peer| peer.real.local.node != about);
+        let attest = |peer: &Node| peer.real.state.keyring.attest(*about.as_bytes(), challenge);
+        let attestations: Vec<_> = peers.map(attest).collect();
+        let (real, now) = self.node(node);
+        if let Some((change, rows)) =
+            KeyChange::confirmation(&real.state.keyring, &attestations, now)
+        {
+            real.commit(rows);
+            change.apply(&mut real.state);
+        }
+    }
+
+    /// Returns a node's remaining quota for a request on each limit counter.
+    pub(super) fn remaining_quota(&mut self, node: usize, request: &Request) -> [Part; METERS] {
+        let (meters, limit) = (self.meters.clone(), self.limit.amount);
+        let (real, now) = self.node(node);
+        meters.map(|meter| real.remaining_quota(&request.digest, &meter, limit, now))
+    }
+
+    /// Asks a node to reserve these amounts and prove it. A node that does not know the key takes
+    /// its record from `shown`.
+    pub(super) fn reserve(
+        &mut self,
+        node: usize,
+        request: &Request,
+        shown: &DealtSharing,
+        parts: [Part; METERS],
+    ) -> Option<Bytes> {
+        let parts = self.meters.iter().cloned().zip(parts).collect();
+        let (real, now) = self.node(node);
+        let call = call_for(request, shown);
+        let (proof, effects) = real.reserve_for_signers(&call, &shown.record, &parts, now).ok()?;
+        real.commit(effects);
+        Some(proof.encode().into())
+    }
+
+    /// Returns a hostile node's proof that it has reserved an unlimited amount.
+    pub(super) fn false_proof(&self, node: usize, request: &Request) -> Bytes {
+        let (local, sharing) = (&self.nodes[node].real.local, self.active(request.payment.key));
+        let mut parts = self.meters.each_ref().map(|meter| (meter.digest(), Part::ENDLESS));
+        parts.sort_unstable();
+        let mut proof = Voucher {
+            intent: request.digest,
+            node_id: *local.node.as_bytes(),
+            key_id: request.intent.intent().key_id,
+            sharing: place_of(&sharing.public),
+            given_ms: self.now_ms,
+            parts: parts.to_vec(),
+            signature: [0; 64],
+        };
+        proof.signature = local.identity.sign(&proof.digest(CLUSTER));
+        proof.encode().into()
+    }
+
+    /// Asks a node for a nonce commitment.
+    pub(super) fn commitment(&mut self, node: usize, sharing: &DealtSharing) -> Option<Commitment> {
+        let boot_ms = self.reading(&self.nodes[node]).boot_ms;
+        let StateNode { local, state, .. } = &self.nodes[node].real;
+        let key_id = sharing.public.key_id();
+        let key = state.keyring.signing_share(key_id.as_bytes(), sharing.epoch(), None).ok()?;
+        let (count, rng) = ((1, usize::MAX), (&mut self.rng, 0));
+        let envelopes = key.commitments(&local.identity, &local.boot, boot_ms, count, rng).unwrap();
+        key.own_commitment(&envelopes[0])
+    }
+
+    /// Asks a node for a signature share, and returns whether it may release one. One invalid proof
+    /// would fail the call, so the node is shown those that it accepts.
+    pub(super) fn sign(
+        &mut self,
+        node: usize,
+        request: &Request,
+        (sharing, commitment): (&DealtSharing, &Commitment),
+        proofs: &[Bytes],
+    ) -> bool {
+        let boot_ms = self.reading(&self.nodes[node]).boot_ms;
+        let mut package = [0; 32];
+        package[..8].copy_from_slice(&self.released.to_be_bytes());
+        let ((real, now), call) = (self.node(node), call_for(request, sharing));
+        let Ok(key) = real.share_for(&call) else {
+            return false;
+        };
+        let public = key.share.public();
+        let opened = proofs.chunks(1).flat_map(|one| real.open_proofs(&call, public, one, now));
+        let proofs: Vec<Voucher> = opened.flatten().collect();
+        let Ok(authorization) = real.authorize(&call, public, LimitRole::Signer(&proofs), now)
+        else {
+            return false;
+        };
+        if key.take(commitment, boot_ms, 0).is_none() {
+            return false;
+        }
+        let (approved, effects) =
+            real.state.reserve(authorization, Some(package), None, Vec::new());
+        real.commit(effects);
+        let is_released = real.state.check_unchanged(&approved, &key, now).is_ok();
+        self.released += 1;
+        is_released
+    }
+
+    /// Asks a node to commit not to sign a request, and returns whether it does.
+    pub(super) fn waive(&mut self, node: usize, request: &Request) -> bool {
+        let (real, now) = self.node(node);
+        let expires_ms = request.intent.intent().expires_ms;
+        let row = LedgerRow::Waived { intent: request.digest, expires_ms };
+        let Ok(effects) = real.state.begin_waiver(&request.intent, &row, now, &UNLIMITED) else {
+            return false;
+        };
+        real.commit(effects);
+        real.state.limits.record(&row);
+        true
+    }
+
+    /// Returns the non-signing commitment of a node that has waived the request, or is hostile. A
+    /// node signs it for any sharing that the caller names.
+    pub(super) fn waiver(&self, node: usize, request: &Request, epoch: u32) -> Bytes {
+        let local = &self.nodes[node].real.local;
+        let mut waiver = Waiver {
+            intent: request.digest,
+            node_id: *local.node.as_bytes(),
+            key_id: request.intent.intent().key_id,
+            sharing: (epoch, 0),
+            signature: [0; 64],
+        };
+        waiver.signature = local.identity.sign(&waiver.digest(CLUSTER));
+        waiver.encode().into()
+    }
+
+    /// Asks a node for a refund, and returns whether it grants one.
+    pub(super) fn refund(&mut self, node: usize, request: &Request, waivers: &[Bytes]) -> bool {
+        let (real, now) = self.node(node);
+        let Ok(Refund::Granted(effects)) = real.state.limits.refund(request.digest, waivers, now)
+        else {
+            return false;
+        };
+        real.commit(effects);
+        true
+    }
+}
+
+fn call_for<'a>(request: &'a Request, sharing: &DealtSharing) -> PaymentCall<'a> {
+    PaymentCall { intent: &request.intent, approvals: &[], sharing: sharing_of(&sharing.public) }
+}

@@ -1,0 +1,100 @@
+//! The keys of the limits model. A trusted dealer stands in for key generations and reshares.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+
+use quorate_core::group::Secp256k1;
+use quorate_core::id::{Attempt, Epoch, KeyId, PartyIndex, Purpose, SharingId};
+use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage, PublicPoints};
+use quorate_core::polynomial::SecretPolynomial;
+use quorate_core::secret::SecretScalar;
+use quorate_core::testing::{Committee, rng};
+use quorate_proto::v1;
+
+use crate::engine::identity::NodeIdentity;
+use crate::simulator::calls::key_record;
+use crate::simulator::state_node::identities;
+use crate::simulator::treasury::cluster_file;
+
+/// The largest number of nodes.
+const MAX_NODES: u16 = 4;
+
+/// Returns the identities of a cluster. A node has the same key in every cluster.
+pub(super) fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {
+    static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(MAX_NODES, 0));
+    identities(&cluster_file(threshold), &COMMITTEE.identities[..nodes])
+}
+
+pub(super) const fn key_id(key: usize) -> KeyId {
+    KeyId::from_bytes([key as u8 + 1; 32])
+}
+
+/// One sharing of a key.
+pub(super) struct DealtSharing {
+    pub(super) members: Vec<usize>,
+    pub(super) public: PublicKeyPackage,
+    /// The record for nodes that do not know the key.
+    pub(super) record: v1::KeyRecord,
+    polynomial: SecretPolynomial<Secp256k1>,
+}
+
+/// The key, threshold, epoch and members of a sharing.
+type SharingParameters = (usize, u16, u32, Vec<usize>);
+
+thread_local! {
+    static SHARINGS: RefCell<BTreeMap<SharingParameters, Rc<DealtSharing>>> = RefCell::default();
+}
+
+impl DealtSharing {
+    /// Returns the sharing with these parameters, dealing it on first use.
+    pub(super) fn of(key: usize, threshold: u16, epoch: u32, members: &[usize]) -> Rc<Self> {
+        let mut members = members.to_vec();
+        members.sort_unstable();
+        SHARINGS.with_borrow_mut(|sharings| {
+            let entry = sharings.entry((key, threshold, epoch, members.clone()));
+            Rc::clone(entry.or_insert_with(|| Rc::new(Self::deal(key, threshold, epoch, members))))
+        })
+    }
+
+    fn deal(key: usize, threshold: u16, epoch: u32, members: Vec<usize>) -> Self {
+        static NODES: LazyLock<Vec<Arc<NodeIdentity>>> =
+            LazyLock::new(|| cluster_identities(MAX_NODES.into(), 2));
+        let mut rng = rng(key as u64);
+        let secret = SecretScalar::<Secp256k1>::random(&mut rng);
+        let polynomial = SecretPolynomial::with_constant(&secret, threshold, &mut rng);
+        let indices = (1..=members.len() as u16).map(|index| PartyIndex::new(index).unwrap());
+        let verifying = indices.clone().map(|index| (index, polynomial.evaluate(index).mul_base()));
+        let points =
+            PublicPoints { group_key: secret.mul_base(), verifying_shares: verifying.collect() };
+        let facts = KeyFacts {
+            key_id: key_id(key),
+            sharing: SharingId::from_bytes([epoch as u8 + 1; 32]),
+            purpose: Purpose::Bip340,
+            epoch: Epoch(epoch),
+            attempt: Attempt(0),
+            threshold,
+            chain_code: [7; 32],
+        };
+        let nodes = indices.zip(members.iter().map(|member| NODES[*member].node));
+        let public = PublicKeyPackage::new(facts, nodes.collect(), points).unwrap();
+        let record = key_record(&public, &NODES[..threshold.into()]);
+        Self { members, public, record, polynomial }
+    }
+
+    pub(super) const fn threshold(&self) -> u16 {
+        self.public.params().threshold()
+    }
+
+    pub(super) const fn epoch(&self) -> u32 {
+        self.public.epoch().0
+    }
+
+    /// Returns a node's share; `None` if it is not a member.
+    pub(super) fn share(&self, node: usize) -> Option<KeyShare> {
+        let position = self.members.iter().position(|member| *member == node)?;
+        let index = PartyIndex::new(position as u16 + 1).unwrap();
+        Some(KeyShare::new(self.public.clone(), index, self.polynomial.evaluate(index)).unwrap())
+    }
+}

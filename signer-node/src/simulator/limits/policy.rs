@@ -1,0 +1,108 @@
+//! The policy of the limits model, and requests under it. Two Bitcoin wallets share one rolling
+//! limit per destination, so a request can ask a different amount of each limit counter.
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::{Asset, Chain, Network};
+use quorate_policy::document::PolicyHash;
+use quorate_policy::governance::SignedDocument;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::ledger::ScopeKey;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::time::Period;
+
+use super::keys::key_id;
+use crate::simulator::treasury::{self, CLUSTER, INITIATOR, bitcoin_address};
+
+const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
+/// The number of wallets, each with its own key.
+const WALLETS: usize = 2;
+/// The number of limit counters.
+pub(super) const METERS: usize = 2;
+
+/// The rolling limit of every destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Limit {
+    pub(super) amount: u64,
+    pub(super) window_ms: u64,
+}
+
+impl Limit {
+    pub(super) fn meters(self) -> [Meter; METERS] {
+        core::array::from_fn(|number| {
+            let (to, asset) = (bitcoin_address(number as u8), Some(Asset::Native));
+            let scope = ScopeKey::Destination { chain: CHAIN, to, asset };
+            Meter::new(&scope, Period::from_ms(self.window_ms), Counted::Amounts)
+        })
+    }
+
+    /// Signs the policy version that follows `previous` and names these quota holders. Changes take
+    /// effect without a delay.
+    pub(super) fn policy(
+        self,
+        previous: Option<(u64, PolicyHash)>,
+        holders: &[usize],
+        now_ms: u64,
+    ) -> SignedDocument {
+        let mut text = treasury::preamble(previous, "0s");
+        let holders: Vec<usize> = holders.iter().map(|node| node + 1).collect();
+        text += &format!("[ledger]\nnodes = {holders:?}\n");
+        for key in 0..WALLETS {
+            text += &treasury::wallet(&format!("w{key}"), &key_id(key), &CHAIN.to_string(), 5_000);
+        }
+        let (max, minutes) = (self.amount, self.window_ms / 60_000);
+        text += &format!(
+            r#"[[rule]]
+id = "pay"
+effect = "allow"
+match = {{ wallet = ["w0", "w1"], to = "any", initiator = ["{INITIATOR}"] }}
+limits = [{{ scope = "destination", window = "{minutes}m", asset = "native", max = "{max}" }}]
+"#
+        );
+        treasury::sign_policy(text, previous.map_or(1, |(version, _)| version + 1), now_ms)
+    }
+}
+
+/// The contents of a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Payment {
+    /// Unique among the requests of a run.
+    pub(super) number: u64,
+    /// Identifies the output that is spent. Payments that share it are mutually exclusive on chain.
+    pub(super) input: u64,
+    pub(super) key: usize,
+    /// The amount on each limit counter. At least one is positive.
+    pub(super) amounts: [u64; METERS],
+}
+
+/// A signed request.
+pub(super) struct Request {
+    pub(super) payment: Payment,
+    pub(super) intent: SignedIntent,
+    pub(super) digest: [u8; 32],
+}
+
+impl Request {
+    pub(super) fn new(
+        payment: Payment,
+        public: &PublicKeyPackage,
+        (created_ms, expires_ms): (u64, u64),
+    ) -> Self {
+        let outputs = (0..).zip(payment.amounts).filter(|(_, amount)| *amount > 0);
+        let outputs: Vec<(u8, u64)> = outputs.collect();
+        // The fee makes versions with equal amounts differ.
+        let fee = 1_000 + payment.number;
+        let intent = treasury::sign_intent(Intent {
+            cluster_id: CLUSTER.to_owned(),
+            key_id: *public.key_id().as_bytes(),
+            wallet: format!("w{}", payment.key),
+            chain: CHAIN.to_string(),
+            raw_tx: treasury::bitcoin(public, payment.input, &outputs, fee),
+            initiator: INITIATOR.to_owned(),
+            idempotency_key: format!("payout {}", payment.number),
+            created_ms,
+            expires_ms,
+            note: String::new(),
+        });
+        Self { payment, digest: intent.digest(), intent }
+    }
+}
