@@ -32,7 +32,6 @@ pub(crate) mod mutant;
 mod network;
 mod node;
 mod pregenerated;
-mod quota;
 mod records;
 mod row_store;
 mod schedule;
@@ -108,10 +107,10 @@ fn first_broken(
 }
 
 /// Like [`first_broken`], but also sums the counters of all schedules.
-fn play_all(seeds: &[u64], bug: Bug) -> (Counters, Option<(u64, String)>) {
+fn play_all(seeds: &[u64]) -> (Counters, Option<(u64, String)>) {
     let total = Mutex::new(Counters::default());
     let broken = first_broken(seeds, |seed| {
-        let (counters, broken) = play(seed, bug);
+        let (counters, broken) = play(seed, Bug::None);
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
         total.add(&counters);
         broken
@@ -189,7 +188,7 @@ fn every_schedule_satisfies_the_invariants() {
     }
     let seeds = seeds(REGRESSION_SEEDS, SCHEDULES);
     let begin = Instant::now();
-    let (counters, broken) = play_all(&seeds, Bug::None);
+    let (counters, broken) = play_all(&seeds);
     if let Some((seed, broken)) = broken {
         fail("every_schedule", seed, &broken);
     }
@@ -199,6 +198,7 @@ fn every_schedule_satisfies_the_invariants() {
         seeds.last().copied().unwrap_or_default(),
         begin.elapsed().as_secs_f64()
     ));
+    counters.assert_all_occurred();
 }
 
 /// Schedules are deterministic, so a failing seed can be replayed event by event.
@@ -218,10 +218,10 @@ fn every_broken_rule_is_found() {
     if number("QUORATE_SIM_SEED").is_some() {
         return;
     }
-    let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
     for bug in Bug::ALL {
-        let (_, broken) = play_all(&seeds, bug);
-        let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} was not detected"));
-        show(&format!("simulator: {bug:?} is found by schedule {seed}: {what}"));
+        assert_detected_by(&format!("{bug:?}"), bug.detecting_seed(), |seed| Report {
+            broken: play(seed, bug).1,
+            trace: Vec::new(),
+        });
     }
 }

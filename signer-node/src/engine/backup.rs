@@ -113,7 +113,7 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
 }
 
 /// The active sharing of every key that this node has a share of.
-fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
+pub(crate) fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
     let (known, keys) = load_keys(contents, vault)?;
     let held = keys.into_iter().filter_map(|(key_id, key)| {
         let known = known.get(&key_id)?;
@@ -208,7 +208,7 @@ pub fn restore_without(
 
 /// Builds the rows of one key as the node would have written them, plus a marker that it was
 /// restored.
-fn restored(
+pub(crate) fn restored(
     vault: &Vault,
     node: &NodeId,
     held: &Held,

@@ -1,4 +1,5 @@
-//! Deliberate node bugs that test the checks, each with the violation that it must cause.
+//! Deliberate node bugs that test the checks, each with the violation that it must cause. Bugs in
+//! decisions are mutants of the real state; those in ceremonies and write ordering are in `node`.
 
 use quorate_core::lineage::Refusal;
 
@@ -90,6 +91,11 @@ impl Bug {
             Self::ProvesBeforeSync => &["proved a larger reservation than its disk holds"],
             Self::JoinsAgain => &["is blamed by"],
         }
+    }
+
+    /// Returns the seed of a schedule that detects the bug.
+    pub(crate) const fn detecting_seed(self) -> u64 {
+        1
     }
 
     /// Adjusts a schedule to trigger this bug, where few random schedules would.

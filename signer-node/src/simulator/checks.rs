@@ -354,7 +354,7 @@ impl Checks {
         if !kind.may_be_signed() {
             return Err(format!("node {from} signed {request}, which is {kind:?}"));
         }
-        if !disk.has(Table::Ledger, &released.row) {
+        if limits::ledger_rows(disk).all(|row| row.key() != released.row) {
             return Err(format!("node {from} signed {request} without a ledger row on its disk"));
         }
         // Only the highest certified sharing on the node's disk signs.

@@ -9,12 +9,17 @@ use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::roster::{Member, Roster};
 
+use crate::engine::identity::NodeIdentity;
 use crate::simulator::seeded_rng::SeededRng;
+use crate::simulator::state_node;
+use crate::simulator::treasury::cluster_file;
 
 /// All nodes that may ever be members of the key.
 pub(crate) struct Cluster {
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) nodes: Vec<NodeId>,
+    /// The identities as the real state sees them, with the cluster file.
+    pub(crate) locals: Vec<Arc<NodeIdentity>>,
     /// The cluster threshold, for decisions that do not concern a single key.
     pub(crate) threshold: u16,
     exchange: [u8; 32],
@@ -35,6 +40,7 @@ impl Cluster {
         }
         Self {
             nodes: identities.iter().map(|key| key.public().node_id()).collect(),
+            locals: state_node::identities(&cluster_file(threshold), &identities),
             identities,
             threshold,
             exchange: ExchangeKey::generate(&mut rng).public(),

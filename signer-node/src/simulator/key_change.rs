@@ -1,5 +1,6 @@
 //! The results of the modelled ceremonies, as rows and changes of the real keyring.
 
+use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::Lineage;
 
@@ -11,7 +12,9 @@ use crate::engine::state::State;
 use crate::engine::state::effects::Effects;
 use crate::engine::state::keyring::Keyring;
 use crate::engine::state::keyring::known_key::{KnownKey, place_of};
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::engine::state::keyring::record::{
+    SharingPosition, SharingRecord, append_sharing_record,
+};
 use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::store::Change;
 
@@ -72,6 +75,14 @@ impl KeyChange {
         let (outcome, effects) = keyring.evaluate_attestations(attestations, now);
         let kind = KeyChangeKind::Confirmation(outcome.confirmed);
         (!effects.is_empty()).then_some((Self { kind, now }, effects))
+    }
+
+    /// Returns the position of the sharing that this activates for a key, if any.
+    pub(crate) fn activates(&self, key: &KeyId) -> Option<SharingPosition> {
+        let KeyChangeKind::Activation { lineage, .. } = &self.kind else {
+            return None;
+        };
+        (lineage.key_id() == *key).then(|| place_of(lineage.active()))
     }
 
     pub(crate) fn apply(self, state: &mut State) {

@@ -12,7 +12,7 @@ use quorate_core::lineage::Lineage;
 use quorate_core::reshare::{Certificate, Prepared, Request};
 
 type Memo<T> = RefCell<HashMap<Vec<u8>, T>>;
-type Row = ([u8; 32], bool, Lineage);
+type Row = ([u8; 32], Lineage);
 
 /// A request for a reshare, and its digest.
 pub(crate) type DecodedRequest = (Request, [u8; 32]);
@@ -85,15 +85,13 @@ pub(crate) fn package(bytes: &[u8]) -> Option<PublicKeyPackage> {
     MEMOS.with(|memos| of(&memos.packages, bytes, || PublicKeyPackage::decode(bytes).ok()))
 }
 
-/// Decodes a lineage row: the key generation request, whether peers must still confirm it, and the
-/// lineage.
+/// Decodes a lineage row: the key generation request and the lineage.
 pub(crate) fn lineage(row: &[u8]) -> Rc<Row> {
     MEMOS.with(|memos| {
         of(&memos.lineages, row, || {
-            let (request, rest) = row.split_first_chunk().expect("a request");
-            let (flag, bytes) = rest.split_first().expect("a flag");
+            let (request, bytes) = row.split_first_chunk().expect("a request");
             let lineage = Lineage::decode(bytes).expect("a stored row decodes");
-            Rc::new((*request, *flag == 1, lineage))
+            Rc::new((*request, lineage))
         })
     })
 }

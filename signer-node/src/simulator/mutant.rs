@@ -17,6 +17,7 @@ pub(crate) use super::bug::Bug;
 pub(crate) use super::idempotency::rule::Rule as IdempotencyRule;
 pub(crate) use super::limits::rule::Rule as LimitRule;
 pub(crate) use super::records::rule::Rule as GovernanceRule;
+pub(crate) use super::treasury::permissive_policy;
 
 /// A broken rule of one of the models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

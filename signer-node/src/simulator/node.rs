@@ -1,18 +1,16 @@
-//! A model of a signer node, without sockets, on a disk and a clock that the schedule controls.
+//! A signer node without sockets, on a disk and a clock that the schedule controls.
 //!
-//! Key generation, signing, policy evaluation and the write-before-send rule are the real code of
-//! `mpc-core` and `policy`. This module calls them in the same order as the engine of
-//! `signer-node`, but does not use that engine.
+//! Verdicts, reservations and the choice of the signing share are those of the real state, which is
+//! loaded from the disk at every start. The ceremonies around it, and the order of writing and
+//! sending, are a model that calls `mpc-core` as the engine does.
 
 mod generate;
-mod ledger;
+mod keyring;
 mod pairs;
 pub(crate) mod reshare;
 pub(crate) mod restore;
 mod sign;
-mod vouch;
 
-pub(crate) use ledger::booked;
 pub(crate) use sign::signing_request;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,7 +18,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::dkg::{self, DkgOutput};
-use quorate_core::frost::Pool;
 use quorate_core::id::{Attempt, Epoch, KeyId, NodeId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
@@ -28,15 +25,19 @@ use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::{Output as Reshared, Session as ReshareSession};
 use quorate_core::session::{Effects, Held, Inbound, Outbound, Recipient, Session as _, Step};
 use quorate_core::{Error, Fault};
-use quorate_policy::keepers::Keepers;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
+use crate::clock::Now;
+use crate::engine::state::effects::Effects as StateEffects;
+use crate::engine::state::governance::decision::Decision;
+use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::simulator::bug::Bug;
 use crate::simulator::cluster::Cluster;
-use crate::simulator::disk::{Answer, Change, Disk, DiskImage, Ticket};
-use crate::simulator::quota::QuotaState;
-use crate::simulator::treasury::Treasury;
+use crate::simulator::disk::{Answer, Change, Disk, DiskImage, Ticket, Transaction};
+use crate::simulator::key_change::KeyChange;
+use crate::simulator::state_node::{StateNode, correct_reading};
+use crate::simulator::treasury::GENESIS_MS;
 use crate::simulator::wire::{Address, Body, NewKey, RunKind, RunName};
 
 /// Time limit of a protocol round.
@@ -92,7 +93,8 @@ pub(crate) struct Released {
 pub(crate) struct Context<'a> {
     /// The true time; a node's own clock differs from it.
     pub(crate) now_ms: u64,
-    pub(crate) treasury: Option<&'a Treasury>,
+    /// The decision that puts the policy into force, once there is one.
+    pub(crate) policy: Option<&'a Decision>,
     /// Digests of approved reshares, with their approval times.
     pub(crate) orders: &'a BTreeMap<[u8; 32], u64>,
     pub(crate) out: &'a mut Vec<NodeEffect>,
@@ -117,7 +119,7 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     /// Offset of its clock ahead of the true time.
     ahead_ms: u64,
-    /// Its clock reading at the last input.
+    /// Its clock reading at the last start or input; 0 before the first start.
     now_ms: u64,
     /// The time of its last disk loss, by its own clock.
     lost_ms: u64,
@@ -128,6 +130,7 @@ pub(crate) struct Node {
 
 /// The volatile state of a running node.
 pub(crate) struct Memory {
+    real: StateNode,
     boot: [u8; 16],
     rng: ChaCha20Rng,
     /// The random number generator for nonces.
@@ -137,43 +140,31 @@ pub(crate) struct Memory {
     keys: BTreeMap<KeyId, Key>,
     /// This node's parts of certificates, by request.
     parts: BTreeMap<[u8; 32], Vec<u8>>,
-    ledger: ledger::Ledger,
-    released: BTreeSet<Vec<u8>>,
-    seen: BTreeMap<[u8; 32], u64>,
     waiting: BTreeMap<Ticket, AfterSync>,
+    /// Changes of the keyring whose rows are not durable yet.
+    key_changes: BTreeMap<Ticket, KeyChange>,
+    /// The last attestation of each peer since this start.
+    attestations: BTreeMap<usize, RestoreAttestation>,
     /// Number of times that peers were asked to confirm restored keys.
     asked: u32,
     /// The time of the next pulse; 0 if none is scheduled.
     wakes_ms: u64,
 }
 
-/// A key at this node.
+/// A key as the modelled ceremonies know it.
 pub(crate) struct Key {
     /// The key generation request; zero at a node that did not take part in it.
     request: [u8; 32],
     lineage: Lineage,
-    /// The share of the active sharing, once that is durable.
+    /// The share that this node deals: that of the active sharing, once that is durable.
     share: Option<Arc<KeyShare>>,
-    pool: Pool,
     /// This node's parts of certificates that are still incomplete here, by request digest.
     prepared: BTreeMap<[u8; 32], (Sharing, Vec<u8>)>,
-    /// The key was restored from a backup, and peers have not confirmed it.
-    unconfirmed: bool,
-    /// The sharing that each peer reports as active.
-    said: BTreeMap<NodeId, Sharing>,
 }
 
 impl Key {
     fn new(request: [u8; 32], lineage: Lineage, share: Option<Arc<KeyShare>>) -> Self {
-        Self {
-            request,
-            lineage,
-            share,
-            pool: Pool::new(),
-            prepared: BTreeMap::new(),
-            unconfirmed: false,
-            said: BTreeMap::new(),
-        }
+        Self { request, lineage, share, prepared: BTreeMap::new() }
     }
 }
 
@@ -212,7 +203,9 @@ enum AfterSync {
     Reshare(RunName, Box<Held<Effects<Reshared>>>),
     Certified([u8; 32], Box<Held<Effects<DkgOutput>>>),
     Moved(Box<Held<Effects<KeyId>>>),
-    Release(sign::Waiting, Box<Held<Effects<sign::Ready>>>),
+    Release(Box<sign::PendingShare>),
+    /// Forget the announcement of this request if the write failed.
+    Announced([u8; 32]),
     /// Send this message to the coordinator.
     Tell(Box<Body>),
     Nothing,
@@ -249,7 +242,7 @@ impl Node {
     }
 
     /// Starts the process, loading all state from the disk.
-    pub(crate) fn start(&mut self, mut rng: ChaCha20Rng) {
+    pub(crate) fn start(&mut self, mut rng: ChaCha20Rng, now_ms: u64) {
         let mut boot = [0; 16];
         rand_core::Rng::fill_bytes(&mut rng, &mut boot);
         let mut seed = [0; 32];
@@ -257,8 +250,16 @@ impl Node {
         if self.bug == Bug::RepeatsNonces {
             seed = *self.id.as_bytes();
         }
+        let is_first = self.now_ms == 0;
+        self.now_ms = now_ms + self.ahead_ms;
+        let reading = correct_reading(if is_first { GENESIS_MS } else { self.now_ms });
+        let rows = self.disk.state_rows();
+        let real = StateNode::start(&self.cluster.locals[self.place], rows.clone(), reading);
+        // The rows that a start writes are durable before it continues.
+        rows.clone_from(&real.store.lock());
         let image = self.disk.synced();
         let mut memory = Memory {
+            real,
             boot,
             rng,
             nonces: ChaCha20Rng::from_seed(seed),
@@ -266,15 +267,13 @@ impl Node {
             early: VecDeque::new(),
             keys: generate::load(image),
             parts: BTreeMap::new(),
-            ledger: ledger::Ledger::new(self.keeper()),
-            released: BTreeSet::new(),
-            seen: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            key_changes: BTreeMap::new(),
+            attestations: BTreeMap::new(),
             asked: 0,
             wakes_ms: 0,
         };
-        ledger::load(image, &mut memory);
-        reshare::load(image, &mut memory, self.bug);
+        reshare::load(image, &mut memory);
         self.memory = Some(memory);
     }
 
@@ -284,26 +283,10 @@ impl Node {
         self.bug == Bug::TrustsBackups
     }
 
-    /// Returns the initial quota state. All nodes are quota holders. A node that lost its disk does
-    /// not know its reservations in the windows that include the loss.
-    fn keeper(&self) -> QuotaState {
-        let mut keepers = Keepers::default();
-        keepers.change(0, (0..self.cluster.nodes.len() as u16).collect());
-        QuotaState {
-            number: self.place as u16,
-            keepers,
-            history_start_ms: match self.bug {
-                Bug::ForgetsWindows | Bug::TrustsBackups => 0,
-                _ => self.lost_ms,
-            },
-            ..QuotaState::default()
-        }
-    }
-
-    /// Replaces a lost disk with one that has these contents.
-    pub(crate) fn replace_disk(&mut self, content: DiskImage, now_ms: u64) {
-        self.disk.restore(content);
+    /// Replaces a lost disk with one that is restored from this backup.
+    pub(crate) fn replace_disk(&mut self, backup: DiskImage, now_ms: u64) {
         self.lost_ms = now_ms + self.ahead_ms;
+        self.disk.restore(restore::restored(backup, &self.id, self.lost_ms));
     }
 
     /// Kills the process, discarding its volatile state.
@@ -314,6 +297,7 @@ impl Node {
     /// Handles a message. The node must be running.
     pub(crate) fn receive(&mut self, from: Address, body: Body, context: &mut Context<'_>) {
         self.now_ms = self.clock(context);
+        self.install_policy(context);
         match body {
             Body::Peer { run, envelope } => {
                 if let Address::Node(from) = from {
@@ -323,7 +307,7 @@ impl Node {
             Body::NewKey(order) => self.on_new_key(order, context),
             Body::Certify { request, parts } => self.on_certify(request, &parts, context),
             Body::Query => self.on_query(context),
-            Body::Announce(intent) => self.on_announce(&intent, context),
+            Body::Announce(intent) => self.on_announce(&intent),
             Body::Prepare { key, digest } => self.on_prepare(key, digest, context),
             Body::Sign(call) => self.on_sign(&call, context),
             Body::QuotaQuery(digest) => self.on_quota_query(digest, context),
@@ -337,9 +321,9 @@ impl Node {
                     self.on_attest(from, key, challenge, context);
                 }
             }
-            Body::Attested { key, challenge, sharing } => {
+            Body::Attested { challenge, attestation } => {
                 if let Address::Node(from) = from {
-                    self.on_attested(from, (key, challenge), sharing, context);
+                    self.on_attested(from, challenge, attestation, context);
                 }
             }
             Body::Activate { key, certificate } => self.on_activate(key, &certificate, context),
@@ -357,9 +341,20 @@ impl Node {
         self.keep_awake(context);
     }
 
+    /// Puts the policy into force if this node lacks it. Its replication is not simulated.
+    fn install_policy(&mut self, context: &Context<'_>) {
+        let real = &mut self.memory.as_mut().expect("a running node").real;
+        let book = real.state.governance.book();
+        if let Some(decision) = context.policy.filter(|_| book.newest().is_none()) {
+            self.disk.state_rows().commit(decision.rows(book), Some(real.clock.mark())).unwrap();
+            real.apply_decision(decision);
+        }
+    }
+
     /// Handles completed disk writes.
     pub(crate) fn on_synced(&mut self, done: Vec<(Ticket, Answer)>, context: &mut Context<'_>) {
         self.now_ms = self.clock(context);
+        self.update_state(&done);
         for (ticket, answer) in done {
             let Some(then) = self.memory().waiting.remove(&ticket) else {
                 continue;
@@ -395,12 +390,17 @@ impl Node {
                     }
                 }
                 AfterSync::Tell(body) => {
-                    if matches!(answer, Answer::Durable(_)) {
+                    if answer.is_durable() {
                         context.tell(*body);
                     }
                 }
-                AfterSync::Release(waiting, held) => {
-                    self.on_debited(waiting, released(answer, *held), context);
+                AfterSync::Release(pending) => {
+                    self.on_debited(*pending, answer.is_durable(), context);
+                }
+                AfterSync::Announced(digest) => {
+                    if !answer.is_durable() {
+                        self.memory().real.state.requests.forget(&digest);
+                    }
                 }
             }
         }
@@ -454,6 +454,14 @@ impl Node {
         self.memory.as_mut().expect("a running node")
     }
 
+    /// Returns the real state and the time by its clock.
+    fn real(&mut self) -> (&mut StateNode, Now) {
+        let reading = correct_reading(self.now_ms);
+        let real = &mut self.memory().real;
+        let now = real.now(reading).expect("a correct clock is trusted");
+        (real, now)
+    }
+
     fn keep_awake(&mut self, context: &mut Context<'_>) {
         let now = self.now_ms;
         let memory = self.memory();
@@ -468,14 +476,34 @@ impl Node {
         }
     }
 
+    /// Queues the rows of a ceremony. If they activate a sharing, the same transaction holds the
+    /// rows of the keyring.
     fn submit(
         &mut self,
-        changes: Vec<Change>,
+        ceremonies: Vec<Change>,
         write: Option<quorate_core::session::Write>,
         then: AfterSync,
     ) {
-        let ticket = self.disk.submit(changes, write);
+        let (change, rows) = self.activation_in(&ceremonies).unzip();
+        let ticket = self.queue((ceremonies, rows.unwrap_or_default()), write, then);
+        self.memory().key_changes.extend(change.map(|change| (ticket, change)));
+    }
+
+    /// Queues rows of the real state.
+    fn commit(&mut self, rows: StateEffects, then: AfterSync) -> Ticket {
+        self.queue((Vec::new(), rows), None, then)
+    }
+
+    fn queue(
+        &mut self,
+        (ceremonies, rows): (Vec<Change>, StateEffects),
+        write: Option<quorate_core::session::Write>,
+        then: AfterSync,
+    ) -> Ticket {
+        let (state, mark) = (rows.into_rows(), self.memory().real.clock.mark());
+        let ticket = self.disk.submit(Transaction { ceremonies, state, mark }, write);
         self.memory().waiting.insert(ticket, then);
+        ticket
     }
 
     fn on_peer(&mut self, from: usize, run: RunName, bytes: Vec<u8>, context: &mut Context<'_>) {

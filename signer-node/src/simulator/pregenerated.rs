@@ -13,8 +13,10 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::session::WriteKind;
 use quorate_core::testing::Simulator;
 
+use crate::simulator::calls::KEY_NAME;
 use crate::simulator::disk::{DiskImage, Table};
-use crate::simulator::treasury::Treasury;
+use crate::simulator::state_node::key_rows;
+use crate::simulator::treasury::{GENESIS_MS, Treasury};
 
 /// A key and its members' disk contents.
 pub(crate) struct PregeneratedKey {
@@ -61,6 +63,9 @@ fn make(purpose: Purpose, threshold: u16, parties: u16) -> PregeneratedKey {
                 _ => disk.put(Table::Replay, &stored.bytes, &[]),
             }
         }
+        disk.state
+            .commit(key_rows(KEY_NAME, &simulator.output(index).share, GENESIS_MS), None)
+            .unwrap();
         disks.push(disk);
     }
     let package = simulator.output(1).share.public().clone();

@@ -28,6 +28,9 @@ use crate::simulator::seeded_rng::SeededRng;
 /// The start time of every schedule: 2026-12-01T00:00:00Z.
 pub(crate) const NOW: u64 = 1_796_083_200_000;
 const MINUTE: u64 = 60_000;
+/// The time at which the nodes first started and the policy was signed. A store that is created
+/// during a schedule is therefore clearly younger than the policy.
+pub(crate) const GENESIS_MS: u64 = NOW - 24 * 60 * MINUTE;
 /// The unit that amounts are drawn in.
 pub(crate) const COIN: u64 = 1_000_000_000;
 /// The window of the limit.
@@ -65,12 +68,9 @@ fn key(name: &str) -> SigningKey {
     SigningKey::from_bytes(&seed)
 }
 
-/// The policy in force, and a builder of requests under it.
+/// The signed policy, and a builder of requests under it.
 pub(crate) struct Treasury {
-    installed: Installed,
-    hash: PolicyHash,
-    /// A policy that allows everything, for nodes with a deliberate bug.
-    lax: Installed,
+    policy: SignedDocument,
 }
 
 /// Chain parameters for a key purpose: name, allowed and unlisted destinations, units per coin, and
@@ -152,21 +152,12 @@ pub(crate) struct Request {
 impl Treasury {
     /// Creates the signed policy for one key.
     pub(crate) fn new(key_id: &KeyId, purpose: Purpose) -> Self {
-        let strict = document(key_id, purpose, TAIL);
-        let installed = put_in_force(&strict);
-        Self {
-            hash: *installed.hash(),
-            installed,
-            lax: put_in_force(&document(key_id, purpose, LAX)),
-        }
+        Self { policy: sign_policy(document(key_id, purpose, TAIL), 1, GENESIS_MS) }
     }
 
-    pub(crate) const fn lax(&self) -> &Installed {
-        &self.lax
-    }
-
-    pub(crate) const fn installed(&self) -> &Installed {
-        &self.installed
+    /// Returns the decision that puts the policy into force in a cluster.
+    pub(crate) fn decision(&self, cluster: &ClusterFile) -> GovernanceDecision {
+        first_decision(cluster, &self.policy, GENESIS_MS)
     }
 
     /// Builds a random request of this kind for the key at this time.
@@ -236,7 +227,7 @@ impl Treasury {
         let decoded =
             transaction::decode(chain, &intent.raw_tx, &PackageKeys(package), &[]).unwrap();
         let lines = summary_lines(intent, &decoded.rendering);
-        let hash = *self.hash.as_bytes();
+        let hash = *PolicyHash::of(&self.policy.document).as_bytes();
         let approval = Approval::new(common(name, now_ms), intent, hash, Decision::Approve, lines);
         SignedStatement::sign(&Statement::Approval(approval), &key(name)).unwrap()
     }
@@ -249,11 +240,11 @@ pub(crate) fn meter() -> Meter {
     Meter::new(&scope, Period::from_ms(WINDOW), Counted::Amounts)
 }
 
-/// Signs a policy document as the governors and installs it.
-fn put_in_force(text: &str) -> Installed {
-    let signed = sign_policy(text.to_owned(), 1, NOW - MINUTE);
-    install(None, &cluster_file(2), &signed, NOW - MINUTE)
-        .unwrap_or_else(|error| panic!("{error}\n{text}"))
+/// Returns a policy that allows every payment with a key. It is leaked, so that a mutant can put it
+/// in the place of the policy in force.
+pub(crate) fn permissive_policy(public: &PublicKeyPackage) -> &'static Installed {
+    let signed = sign_policy(document(&public.key_id(), public.purpose(), LAX), 1, GENESIS_MS);
+    Box::leak(Box::new(install(None, &cluster_file(2), &signed, GENESIS_MS).unwrap()))
 }
 
 /// Signs a policy document as the governors.

@@ -5,6 +5,9 @@ use quorate_core::lineage::Sharing;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::part::Part;
 use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1;
+
+use crate::engine::state::keyring::restore::RestoreAttestation;
 
 /// A sender or recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,8 +67,9 @@ pub(crate) struct SignCall {
 /// A request to reserve part of a payment, so that others can sign it.
 #[derive(Clone, Debug)]
 pub(crate) struct ReserveCall {
-    /// The key's public package, for nodes without a share.
-    pub(crate) package: Vec<u8>,
+    /// The key's record, for nodes that do not know the key.
+    pub(crate) record: v1::KeyRecord,
+    pub(crate) sharing: Sharing,
     pub(crate) intent: SignedIntent,
     pub(crate) approvals: Vec<SignedStatement>,
     pub(crate) part: Part,
@@ -100,11 +104,11 @@ pub(crate) enum Body {
     ReshareParts { key: KeyId, sharing: Sharing, parts: Vec<Vec<u8>> },
     /// To a node, from any party: the certificate of a sharing.
     Activate { key: KeyId, certificate: Vec<u8> },
-    /// Between nodes: a restored node asks for the key's active sharing. The challenge identifies
-    /// its boot.
-    Attest { key: KeyId, challenge: [u8; 16] },
-    /// Between nodes: the sender's active sharing.
-    Attested { key: KeyId, challenge: [u8; 16], sharing: Sharing },
+    /// Between nodes: a restored node asks for the active sharings. The challenge identifies its
+    /// boot.
+    Attest { key: KeyId, challenge: [u8; 32] },
+    /// Between nodes: the sender's active sharings.
+    Attested { challenge: [u8; 32], attestation: RestoreAttestation },
 
     /// To the coordinator: this node's part of the certificate of a reshare.
     ResharePart { digest: [u8; 32], part: Vec<u8> },
@@ -174,9 +178,7 @@ impl Body {
             }
             Self::Activate { .. } => "activate".to_owned(),
             Self::Attest { .. } => "attest".to_owned(),
-            Self::Attested { sharing, .. } => {
-                format!("attested {}.{}", sharing.epoch.0, sharing.attempt.0)
-            }
+            Self::Attested { .. } => "attested".to_owned(),
             Self::ResharePart { digest, .. } => format!("part for reshare {}", short(digest)),
             Self::Standing { place, .. } => format!("active sharing {place:?}"),
             Self::Part { request, .. } => format!("part for {}", short(request)),

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quorate_core::id::KeyId;
-
+use crate::engine::state::governance::decision::Decision;
 use crate::simulator::bug::Bug;
 use crate::simulator::checks::{Checks, Violation};
 use crate::simulator::cluster::Cluster;
@@ -14,6 +13,7 @@ use crate::simulator::counters::Counters;
 use crate::simulator::disk::DiskImage;
 use crate::simulator::memo;
 use crate::simulator::misbehaviour::Misbehaviour;
+use crate::simulator::mutant::MutantGuard;
 use crate::simulator::network::{Network, NetworkFaults};
 use crate::simulator::node::{self, Node, NodeEffect, NodeEvent};
 use crate::simulator::pregenerated;
@@ -75,7 +75,8 @@ pub(crate) struct World {
     coordinator_life: u64,
     coordinator_is_up: bool,
     network: Network,
-    treasury: Option<(KeyId, Rc<Treasury>)>,
+    /// The policy, once there is a key, and the decision that puts it into force.
+    treasury: Option<(Rc<Treasury>, Decision)>,
     /// Approved reshares, with their approval times.
     orders: BTreeMap<[u8; 32], u64>,
     backups: BTreeMap<usize, DiskImage>,
@@ -88,6 +89,7 @@ impl World {
     /// Runs the schedule of a seed.
     pub(crate) fn play(seed: u64, bug: Bug, wants_trace: bool) -> Report {
         memo::forget();
+        let _mutant = MutantGuard::new(Some(bug));
         let mut world = Self::new(seed, bug, wants_trace);
         let broken = world.run().err();
         if let Some(broken) = &broken {
@@ -140,7 +142,7 @@ impl World {
             }
             world.checks.adopt(made.request, &schedule.members, &made.parts);
             world.coordinator.adopt(made.request, &schedule.members, &made.package, &made.parts);
-            world.treasury = Some((made.package.key_id(), Rc::clone(&made.treasury)));
+            world.set_policy(Rc::clone(&made.treasury));
         }
         for node in 0..world.nodes.len() {
             world.start(node);
@@ -289,7 +291,7 @@ impl World {
         if !self.checks.may_lose(node, &disks) {
             return Ok(());
         }
-        if instead == DiskImage::default() {
+        if instead.has_no_keys() {
             self.checks.counters.lost_disks += 1;
             self.note(|| format!("node {node} loses its disk"));
         } else {
@@ -314,7 +316,7 @@ impl World {
     }
 
     fn ask(&mut self, kind: RequestKind) {
-        let Some((_, treasury)) = self.treasury.clone() else {
+        let Some((treasury, _)) = &self.treasury else {
             return;
         };
         let package = self.coordinator.first_key().expect("a key with a policy");
@@ -448,7 +450,7 @@ impl World {
         let mut out = Vec::new();
         let mut context = node::Context {
             now_ms: self.now_ms,
-            treasury: self.treasury.as_ref().map(|(_, treasury)| &**treasury),
+            policy: self.treasury.as_ref().map(|(_, decision)| decision),
             orders: &self.orders,
             out: &mut out,
         };
@@ -530,7 +532,7 @@ impl World {
         self.lives[place] += 1;
         self.fates[place] = WriteOutcome::Synced;
         let rng = self.dice.fork();
-        self.nodes[place].start(rng);
+        self.nodes[place].start(rng, self.now_ms);
         self.after(1, Event::Pulse(place, self.lives[place]));
     }
 
@@ -594,8 +596,13 @@ impl World {
             return;
         };
         let key = package.key_id();
-        self.treasury = Some((key, Rc::new(Treasury::new(&key, package.purpose()))));
+        self.set_policy(Rc::new(Treasury::new(&key, package.purpose())));
         self.note(|| format!("the policy for key {} is in force", short(key.as_bytes())));
+    }
+
+    fn set_policy(&mut self, treasury: Rc<Treasury>) {
+        let decision = treasury.decision(&self.cluster.locals[0].cluster);
+        self.treasury = Some((treasury, decision));
     }
 
     fn faults(&mut self) {

@@ -34,7 +34,7 @@ use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
 use crate::failure::{Cause, Refusal};
 #[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
+use crate::simulator::mutant::{Bug, LimitRule, broken, permissive_policy};
 use crate::store::Change;
 
 /// Maximum number of statements or acknowledgements in one call.
@@ -270,13 +270,20 @@ impl State {
         }
         let lost_ms = self.limits.ledger().lost_ms();
         #[cfg(test)]
-        let lost_ms = if broken(LimitRule::ForgottenCommitments) { 0 } else { lost_ms };
+        let lost_ms = if broken(LimitRule::ForgottenCommitments) || broken(Bug::TrustsBackups) {
+            0
+        } else {
+            lost_ms
+        };
         if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
             let message = "the request predates this node's restore from a backup, and may have been withdrawn here";
             let hint = "other nodes may sign it, or may have signed it already";
             return Err(Refusal::new(FailureCode::Denied, message, hint));
         }
         let active = self.governance.active(&now)?;
+        #[cfg(test)]
+        let active =
+            if broken(Bug::SignsWithoutVerdict) { permissive_policy(public) } else { active };
         let keys = PackageKeys(public).remembering(&self.decoded);
         match evaluate(active, &keys, signed, approvals, facts) {
             Verdict::Approved(approved) => Ok(approved),
@@ -331,6 +338,10 @@ impl State {
         }
         if approved.intent().expires_ms <= now.wall_ms {
             return Err(Refusal::denied("the intent expired meanwhile"));
+        }
+        #[cfg(test)]
+        if broken(Bug::SignsWithoutVerdict) {
+            return Ok(());
         }
         if self.governance.active(&now)?.hash() != approved.policy() {
             return Err(Refusal::stale("another policy came into force meanwhile"));

@@ -29,7 +29,7 @@ use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 #[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
+use crate::simulator::mutant::{Bug, LimitRule, broken};
 
 /// The keys that this node knows, and its active shares.
 pub(crate) struct Keyring {
@@ -147,6 +147,10 @@ impl Keyring {
         (at, at_ms): (SharingPosition, u64),
         share: Option<KeyShare>,
     ) {
+        #[cfg(test)]
+        if broken(Bug::KeepsOldShare) && self.shares.contains_key(key) {
+            return;
+        }
         match share {
             Some(share) => self.shares.insert(*key, Arc::new(ActiveShare::new(share))),
             None => self.shares.remove(key),
@@ -176,7 +180,10 @@ impl Keyring {
         let refuse = |code, message: &str, hint: &str| {
             Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
         };
-        if held.unconfirmed {
+        let unconfirmed = held.unconfirmed;
+        #[cfg(test)]
+        let unconfirmed = unconfirmed && !broken(Bug::TrustsBackups);
+        if unconfirmed {
             return refuse(
                 FailureCode::CatchingUp,
                 "the share was restored from a backup and no peer has confirmed it",

@@ -9,10 +9,11 @@ use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
 use super::{Checks, Violation};
+use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::simulator::disk::DiskImage;
-use crate::simulator::node::booked;
 use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, meter};
 use crate::simulator::wire::short;
+use crate::store::Table;
 
 /// Denominator of the minimum fraction of a payment that honest nodes reserve. Every threshold
 /// divides it.
@@ -42,6 +43,20 @@ fn is_recent(at_ms: u64, now_ms: u64) -> bool {
     at_ms > window_start(now_ms, Period::from_ms(WINDOW - LIFETIME))
 }
 
+/// Returns the ledger rows on a disk, oldest first.
+pub(super) fn ledger_rows(disk: &DiskImage) -> impl Iterator<Item = LedgerRow> {
+    let rows = disk.state.rows(Table::Ledger).into_iter();
+    rows.map(|row| LedgerRow::decode(&row.body).expect("a stored row decodes"))
+}
+
+/// Returns a request's reservation as stored on a disk.
+fn booked(disk: &DiskImage, digest: &[u8; 32]) -> Part {
+    match ledger_rows(disk).filter(|row| row.intent() == digest).last() {
+        Some(LedgerRow::Booked(reservation)) => reservation.booking().part(&meter()),
+        _ => Part::ZERO,
+    }
+}
+
 impl Checks {
     /// Checks a reservation proof against the sender's disk.
     pub(super) fn on_voucher(
@@ -53,7 +68,7 @@ impl Checks {
     ) -> Result<(), Violation> {
         self.counters.vouchers += 1;
         let voucher = Voucher::decode(voucher).expect("an honest node's proof decodes");
-        if voucher.part(&meter().digest()) > booked(disk, digest, &meter()) {
+        if voucher.part(&meter().digest()) > booked(disk, digest) {
             return Err(format!("node {from} proved a larger reservation than its disk holds"));
         }
         self.on_booked(from, digest, disk, now_ms)
@@ -69,7 +84,7 @@ impl Checks {
         now_ms: u64,
     ) -> Result<(), Violation> {
         self.counters.checks += 1;
-        let part = booked(disk, digest, &meter());
+        let part = booked(disk, digest);
         let lost = self.limits.lost.get(&from);
         if !part.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
             return Err(format!(

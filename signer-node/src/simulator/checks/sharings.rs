@@ -137,7 +137,7 @@ impl Checks {
                 continue;
             }
             let stored = memo::lineage(row);
-            let lineage = stored.2.clone();
+            let lineage = stored.1.clone();
             if let Some((_, before)) = known.get(&key)
                 && before.sharing().place() > lineage.sharing().place()
             {
@@ -196,7 +196,7 @@ impl Checks {
             .rows(Table::Lineage)
             .filter(|(_, row)| row.starts_with(request))
             .map(|(_, row)| memo::lineage(row));
-        rows.any(|row| row.2.sharing().place() > ORIGIN) || self.sharings.is_excused(node, request)
+        rows.any(|row| row.1.sharing().place() > ORIGIN) || self.sharings.is_excused(node, request)
     }
 
     /// Checks that every quorum can sign with the newest sharing for which an honest node holds a

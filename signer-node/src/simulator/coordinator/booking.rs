@@ -3,12 +3,15 @@
 //! proofs to the signers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use quorate_core::lineage::Sharing;
 use quorate_policy::amount::Amount;
 use quorate_policy::division::{Quorum, Rooms, divide};
 use quorate_policy::part::Part;
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
+use crate::simulator::calls::key_record;
 use crate::simulator::wire::{Body, ReserveCall};
 
 /// Time to wait for all nodes to report their remaining quota.
@@ -137,10 +140,12 @@ impl Coordinator {
         let parts = division.parts.into_iter().flatten().flatten();
         let parts: BTreeMap<usize, Part> = parts.map(|(node, part)| (node.into(), part)).collect();
         let signers = division.signers.into_iter().map(usize::from);
-        let record = package.encode();
+        let confirming = members.iter().map(|node| Arc::clone(&self.cluster.locals[*node]));
+        let record = key_record(package, &Vec::from_iter(confirming.take(threshold.into())));
         for (node, part) in &parts {
             let call = ReserveCall {
-                package: record.clone(),
+                record: record.clone(),
+                sharing: Sharing::of(package),
                 intent: request.intent.clone(),
                 approvals: request.approvals.clone(),
                 part: *part,

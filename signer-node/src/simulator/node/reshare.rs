@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::Error;
-use quorate_core::frost::Pool;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
@@ -29,13 +28,9 @@ pub(crate) fn row_of(key: &KeyId, sharing: &Sharing) -> Vec<u8> {
     row
 }
 
-/// Encodes a lineage row: the key generation request, whether peers must still confirm it, and the
-/// lineage.
-pub(crate) fn encode_lineage(key: &Key) -> Vec<u8> {
-    let mut row = key.request.to_vec();
-    row.push(u8::from(key.unconfirmed));
-    row.extend(key.lineage.encode());
-    row
+/// Encodes a lineage row: the key generation request and the lineage.
+pub(super) fn encode_lineage(request: &[u8], lineage: &Lineage) -> Vec<u8> {
+    [request, &lineage.encode()].concat()
 }
 
 /// Reads the prepared state of a sharing from a disk.
@@ -94,6 +89,7 @@ impl Node {
         let now = self.clock(context);
         let (identity, pairs) = (Arc::clone(&self.identity), self.pairs.statuses(&me));
         let memory = self.memory.as_mut().expect("a running node");
+        let is_unconfirmed = memory.is_unconfirmed(&key_id);
         let key = memory.keys.get_mut(&key_id).expect("inserted above");
         if let Some((sharing, part)) = key.prepared.get(&name.request) {
             let row = row_of(&key_id, sharing);
@@ -110,7 +106,7 @@ impl Node {
         }
         let share = match (&key.share, request.is_dealer(&me)) {
             (_, false) => None,
-            (Some(share), true) if !key.unconfirmed => Some(Arc::clone(share)),
+            (Some(share), true) if !is_unconfirmed => Some(Arc::clone(share)),
             _ => return Err("no share to deal".to_owned()),
         };
         let members: Vec<usize> = self.cluster.places(request.participants()).into_iter().collect();
@@ -168,7 +164,7 @@ impl Node {
         self.memory().keys.get_mut(key)
     }
 
-    /// Applies a certificate in memory; after an activation the old share no longer signs. Returns
+    /// Applies a certificate in memory; after an activation the old share is no longer dealt. Returns
     /// the changes that make this durable.
     fn learn(&mut self, certificate: Certificate) -> Result<Vec<Change>, Refusal> {
         let (me, bug) = (self.id, self.bug);
@@ -184,13 +180,9 @@ impl Node {
             Learned::Noted => return Ok(vec![key.change()]),
             Learned::Known | Learned::Behind => return Ok(Vec::new()),
         };
-        if bug != Bug::KeepsOldShare {
-            key.share = None;
-            key.pool = Pool::new();
-        }
+        key.share = None;
         let now_active = key.lineage.sharing().place();
         key.prepared.retain(|_, (sharing, _)| sharing.place() > now_active);
-        key.unconfirmed = false;
         let mut changes = vec![key.change()];
         for old in &activation.erase {
             if old.place() == (quorate_core::id::Epoch(0), quorate_core::id::Attempt(0)) {
@@ -209,17 +201,14 @@ impl Node {
         };
         let image = self.disk.synced();
         let stored = image.get(Table::Lineage, key_id.as_bytes()).map(memo::lineage);
-        let is_newest = stored.is_some_and(|stored| stored.2.sharing() == key.lineage.sharing());
-        let keeps = self.bug == Bug::KeepsOldShare && key.share.is_some();
+        let is_newest = stored.is_some_and(|stored| stored.1.sharing() == key.lineage.sharing());
         if is_newest
-            && !keeps
             && key
                 .share
                 .as_ref()
                 .is_none_or(|share| Sharing::of(share.public()) != key.lineage.sharing())
         {
             key.share = active_share(image, &key.lineage);
-            key.pool = Pool::new();
             let now = key.lineage.sharing();
             let holds = if key.share.is_some() { "" } else { ", without a share" };
             context.say(format!("{now} of key {} is active{holds}", short(key_id.as_bytes())));
@@ -244,6 +233,7 @@ impl Node {
 
     /// Reports the active sharing to the coordinator.
     pub(super) fn report_sharing(&mut self, key_id: KeyId, context: &mut Context<'_>) {
+        let is_unconfirmed = self.memory().is_unconfirmed(&key_id);
         let Some(key) = self.memory().keys.get(&key_id) else {
             context.tell(Body::Standing {
                 key: key_id,
@@ -257,7 +247,7 @@ impl Node {
         context.tell(Body::Standing {
             key: key_id,
             place: Some((now.epoch.0, now.attempt.0)),
-            holds: key.lineage.holds_active() && !key.unconfirmed,
+            holds: key.lineage.holds_active() && !is_unconfirmed,
             certificate: key.lineage.chain().last().map(Certificate::encode).unwrap_or_default(),
         });
     }
@@ -339,14 +329,13 @@ impl Key {
         let base = self.lineage.base().clone();
         self.lineage = Lineage::adopt(base, chain, me).expect("a part of its own history");
         self.share = None;
-        self.pool = Pool::new();
         vec![self.change()]
     }
 
     /// Returns the change that stores the lineage.
     pub(super) fn change(&self) -> Change {
         let key = self.lineage.key_id().as_bytes().to_vec();
-        Change::Put(Table::Lineage, key, encode_lineage(self))
+        Change::Put(Table::Lineage, key, encode_lineage(&self.request, &self.lineage))
     }
 }
 
@@ -362,17 +351,15 @@ impl ProtocolOutput for Output {
 }
 
 /// Loads the keys that have a stored lineage.
-pub(super) fn load(image: &DiskImage, memory: &mut Memory, bug: Bug) {
+pub(super) fn load(image: &DiskImage, memory: &mut Memory) {
     for (key_id, row) in image.rows(Table::Lineage) {
         let key_id = KeyId::from_bytes(key_id.try_into().expect("32 bytes"));
-        let (request, unconfirmed, lineage) = (*memo::lineage(row)).clone();
+        let (request, lineage) = (*memo::lineage(row)).clone();
         let first = memory.keys.remove(&key_id).and_then(|key| key.share);
         let is_first = lineage.chain().is_empty();
         let share = if is_first { first } else { active_share(image, &lineage) };
         let share = share.filter(|_| lineage.holds_active());
-        let mut key = Key::new(request, lineage, share);
-        key.unconfirmed = unconfirmed && bug != Bug::TrustsBackups;
-        memory.keys.insert(key_id, key);
+        memory.keys.insert(key_id, Key::new(request, lineage, share));
     }
     for (row, bytes) in image.rows(Table::Shares) {
         let prepared = memo::prepared(bytes);

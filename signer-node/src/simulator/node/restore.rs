@@ -4,20 +4,24 @@
 //! reservations and first-seen times, so for one full window a restored node reserves nothing and
 //! signs only what others have reserved.
 
-use std::collections::BTreeSet;
-
-use quorate_core::id::KeyId;
+use quorate_core::id::{KeyId, NodeId};
 use quorate_core::lineage::Sharing;
 
-use super::reshare::row_of;
+use super::reshare::{encode_lineage, row_of};
 use super::{AfterSync, Context, Memory, Node, NodeEffect};
+use crate::engine::backup;
+use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::simulator::disk::{DiskImage, Table};
+use crate::simulator::key_change::KeyChange;
 use crate::simulator::memo;
+use crate::simulator::state_node::VAULT;
 use crate::simulator::wire::{Address, Body};
 
-/// Returns the disk contents that restoring a backup of this disk would produce.
+/// Returns a backup of a disk. The rows of the real state are copied in full; [`restored`] selects
+/// among them.
 pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
     let mut image = DiskImage::default();
+    image.state.clone_from(&disk.state);
     for (request, bytes) in disk.rows(Table::Pending) {
         let Some(certificate) = disk.get(Table::Certified, request) else {
             continue;
@@ -27,21 +31,18 @@ pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
         let key = pending.key_id();
         let is_active = disk
             .get(Table::Lineage, key.as_bytes())
-            .is_none_or(|row| memo::lineage(row).2.chain().is_empty());
+            .is_none_or(|row| memo::lineage(row).1.chain().is_empty());
         if !is_active {
             continue;
         }
         let share = memo::generated_share(bytes, certificate);
         let lineage = quorate_core::lineage::Lineage::new(share.public().clone(), true);
-        let mut row = request.to_vec();
-        row.push(1);
-        row.extend(lineage.encode());
         image.put(Table::Pending, request, bytes);
         image.put(Table::Certified, request, certificate);
-        image.put(Table::Lineage, key.as_bytes(), &row);
+        image.put(Table::Lineage, key.as_bytes(), &encode_lineage(request, &lineage));
     }
     for (key, row) in disk.rows(Table::Lineage) {
-        let (request, _, mut lineage) = (*memo::lineage(row)).clone();
+        let (request, mut lineage) = (*memo::lineage(row)).clone();
         let active = lineage.sharing();
         if lineage.chain().is_empty() || !lineage.holds_active() {
             continue;
@@ -54,10 +55,18 @@ pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
             continue;
         };
         image.put(Table::Shares, &name, share);
-        let mut row = request.to_vec();
-        row.push(1);
-        row.extend(lineage.encode());
-        image.put(Table::Lineage, key, &row);
+        image.put(Table::Lineage, key, &encode_lineage(&request, &lineage));
+    }
+    image
+}
+
+/// Returns the disk contents that restoring a backup produces. The rows of the real state come from
+/// the engine's backup and restore.
+pub(super) fn restored(mut image: DiskImage, node: &NodeId, now_ms: u64) -> DiskImage {
+    let contents = core::mem::take(&mut image.state).contents();
+    for held in backup::active(&contents, &VAULT).expect("the keys load") {
+        let rows = backup::restored(&VAULT, node, &held, now_ms).expect("a valid backup");
+        image.state.commit(rows, None).unwrap();
     }
     image
 }
@@ -65,80 +74,73 @@ pub(crate) fn backup(disk: &DiskImage) -> DiskImage {
 impl Node {
     /// Asks peers to confirm each unconfirmed key.
     pub(super) fn ask_peers(&mut self, context: &mut Context<'_>) {
-        let cluster = std::rc::Rc::clone(&self.cluster);
         self.memory().asked += 1;
-        let (me, memory) = (self.place, self.memory.as_ref().expect("a running node"));
-        for (id, key) in memory.keys.iter().filter(|(_, key)| key.unconfirmed) {
-            for peer in
-                cluster.members_of(key.lineage.active()).into_iter().filter(|peer| *peer != me)
-            {
-                let body = Body::Attest { key: *id, challenge: memory.boot };
-                context.out.push(NodeEffect::Send(Address::Node(peer), body));
+        let keyring = &self.memory.as_ref().expect("a running node").real.state.keyring;
+        for known in keyring.values().filter(|known| known.unconfirmed) {
+            let members = self.cluster.members_of(known.lineage.active());
+            for peer in members.into_iter().filter(|peer| *peer != self.place) {
+                let (key, challenge) = (known.lineage.key_id(), keyring.challenge());
+                context
+                    .out
+                    .push(NodeEffect::Send(Address::Node(peer), Body::Attest { key, challenge }));
             }
         }
     }
 
-    /// Reports this node's active sharing and its certificates to a restored peer.
+    /// Sends a restored peer this node's active sharings, and the certificates of one key.
     pub(super) fn on_attest(
         &mut self,
         from: usize,
         key: KeyId,
-        challenge: [u8; 16],
+        challenge: [u8; 32],
         context: &mut Context<'_>,
     ) {
-        let Some(known) = self.memory().keys.get(&key).filter(|key| !key.unconfirmed) else {
+        let about = *self.cluster.nodes[from].as_bytes();
+        let memory = self.memory();
+        let Some(known) = memory.keys.get(&key) else {
             return;
         };
-        let body = Body::Attested { key, challenge, sharing: known.lineage.sharing() };
-        let ahead = known
-            .lineage
-            .chain()
-            .iter()
-            .map(|certificate| Body::Activate { key, certificate: certificate.encode() });
-        for body in std::iter::once(body).chain(ahead) {
+        let attestation = memory.real.state.keyring.attest(about, challenge);
+        let certificates = known.lineage.chain().iter();
+        let certificates =
+            certificates.map(|one| Body::Activate { key, certificate: one.encode() });
+        for body in std::iter::once(Body::Attested { challenge, attestation }).chain(certificates) {
             context.out.push(NodeEffect::Send(Address::Node(from), body));
         }
     }
 
-    /// Handles a peer's report. A threshold of other members, or all of them if there are fewer,
-    /// must report the same sharing. A claim of a higher sharing proves nothing; the certificate
-    /// sent with it does.
+    /// Stores the confirmation of the restored keys for which enough peers have now attested.
     pub(super) fn on_attested(
         &mut self,
         from: usize,
-        (key_id, challenge): (KeyId, [u8; 16]),
-        sharing: Sharing,
+        challenge: [u8; 32],
+        attestation: RestoreAttestation,
         context: &mut Context<'_>,
     ) {
-        let peer = self.cluster.nodes[from];
         let memory = self.memory();
-        if challenge != memory.boot {
+        if challenge != memory.real.state.keyring.challenge() {
             return;
         }
-        let Some(key) = memory.keys.get_mut(&key_id).filter(|key| key.unconfirmed) else {
-            return;
-        };
-        let active = key.lineage.active();
-        key.said.insert(peer, sharing);
-        let own = Sharing::of(active);
-        let agree = |said: &(&quorate_core::id::NodeId, &Sharing)| {
-            *said.1 == own && active.index_of(said.0).is_some()
-        };
-        let agreeing: BTreeSet<_> = key.said.iter().filter(agree).map(|(node, _)| *node).collect();
-        let needed = usize::from(active.params().threshold()).min(active.nodes().len() - 1);
-        if agreeing.len() < needed {
-            return;
+        memory.attestations.insert(from, attestation);
+        let attestations: Vec<_> = memory.attestations.values().cloned().collect();
+        let (real, now) = self.real();
+        if let Some((change, rows)) =
+            KeyChange::confirmation(&real.state.keyring, &attestations, now)
+        {
+            context.say("peers have confirmed the restored sharing");
+            let ticket = self.commit(rows, AfterSync::Nothing);
+            self.memory().key_changes.insert(ticket, change);
         }
-        key.unconfirmed = false;
-        let changes = vec![key.change()];
-        context.say("peers have confirmed the restored sharing");
-        self.submit(changes, None, AfterSync::Nothing);
     }
 }
 
 impl Memory {
     /// Returns whether any key still needs confirmation by peers.
     pub(super) fn is_catching_up(&self) -> bool {
-        self.keys.values().any(|key| key.unconfirmed)
+        self.real.state.keyring.values().any(|known| known.unconfirmed)
+    }
+
+    pub(super) fn is_unconfirmed(&self, key: &KeyId) -> bool {
+        self.real.state.keyring.get(key.as_bytes()).is_some_and(|known| known.unconfirmed)
     }
 }

@@ -1,69 +1,42 @@
-//! Signing at a node: a request is evaluated and debited before its signature share is released.
+//! Signing and reservations at a node. The real state decides; a share or a proof is sent once its
+//! rows are durable.
 
-use std::cell::Cell;
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::frost::{self, Nonces, Package, SigningRequest, Tweak, wire};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{Attempt, KeyId, Purpose, RequestId};
-use quorate_core::keys::{KeyShare, PublicKeyPackage};
-use quorate_core::lineage::Sharing;
-use quorate_core::session::{Effects, Ready as Split, Step, Write, WriteKind};
-use quorate_core::transcript::body_digest;
-use quorate_policy::evaluate::{Approved, Facts, Fraction, Verdict, evaluate};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::statement::SignedStatement;
 use quorate_policy::transaction;
-use quorate_proto::convert::wallet_keys::PackageKeys;
-use zeroize::Zeroizing;
+use quorate_proto::convert::reshare::sharing_to_wire;
+use quorate_proto::v1::FailureCode;
+use tonic::codegen::Bytes;
 
-use super::ledger::{self, Entry, Role, View};
 use super::{AfterSync, Context, Node, NodeEffect, NodeEvent, Released};
+use crate::engine::active_share::ActiveShare;
+use crate::engine::state::effects::Effects;
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::engine::state::limits::ledger::row::share_key;
+use crate::failure::Refusal;
+use crate::release::package_digest;
 use crate::simulator::bug::Bug;
-use crate::simulator::disk::{Change, Table};
-use crate::simulator::wire::{Body, SignCall};
+use crate::simulator::calls::PaymentCall;
+use crate::simulator::cluster::Cluster;
+use crate::simulator::state_node::UNLIMITED;
+use crate::simulator::treasury::{LIMIT, meter};
+use crate::simulator::wire::{Body, ReserveCall, SignCall};
 
-/// Identifies the signing call that a debit belongs to.
-#[derive(Clone, Copy)]
-pub(super) struct Waiting {
-    digest: [u8; 32],
-    attempt: u32,
-}
-
-/// An authorised and debited signature share, not yet released.
-pub(super) struct Ready {
+/// An authorised and debited signature share whose rows are being written.
+pub(super) struct PendingShare {
     approved: Box<Approved>,
     nonces: Nonces,
-    share: Arc<KeyShare>,
+    key: Arc<ActiveShare>,
     package: Package,
-    row: Vec<u8>,
     attempt: u32,
-}
-
-/// A request to evaluate, either for signing or for a reservation proof.
-pub(super) struct PolicyQuery<'a> {
-    pub(super) intent: &'a SignedIntent,
-    pub(super) approvals: &'a [SignedStatement],
-    pub(super) public: &'a PublicKeyPackage,
-    pub(super) role: Role<'a>,
-}
-
-/// The reason for refusing a call.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Refusal {
-    pub(super) why: String,
-    /// Retrying will not help.
-    is_final: bool,
-    /// The call would succeed if other nodes had reserved more of the request.
-    pub(super) lacks_quota: bool,
-}
-
-impl From<&str> for Refusal {
-    fn from(why: &str) -> Self {
-        Self { why: why.to_owned(), ..Self::default() }
-    }
 }
 
 /// Builds the FROST signing request for a task of an approved intent.
@@ -77,254 +50,171 @@ pub(crate) fn signing_request(purpose: Purpose, task: &transaction::Task) -> Sig
     request.unwrap().with_path(path)
 }
 
-/// Returns the digest of a signing package, including its commitments.
-fn package_digest(package: &Package) -> [u8; 32] {
-    let mut bytes = package.key_id().as_bytes().to_vec();
-    bytes.extend(package.epoch().0.to_be_bytes());
-    bytes.extend(package.request().message());
-    for index in package.signers().keys() {
-        bytes.extend(index.get().to_be_bytes());
-        bytes.extend(package.commitment(*index).unwrap().encode());
-    }
-    body_digest(&bytes)
-}
-
 impl Node {
-    pub(super) fn on_announce(&mut self, intent: &SignedIntent, context: &mut Context<'_>) {
-        let (digest, now) = (intent.digest(), self.clock(context));
-        if self.memory().seen.contains_key(&digest) {
-            return;
+    pub(super) fn on_announce(&mut self, intent: &SignedIntent) {
+        let (real, now) = self.real();
+        let admitted = real.state.admit(intent, now, &UNLIMITED).ok();
+        if let Some((seen, rows)) = admitted.filter(|(_, rows)| !rows.is_empty()) {
+            self.commit(rows, AfterSync::Announced(seen.intent));
         }
-        self.memory().seen.insert(digest, now);
-        let row = Change::Append(Table::Seen, digest.to_vec(), now.to_be_bytes().to_vec());
-        self.submit(vec![row], None, AfterSync::Nothing);
     }
 
-    pub(super) fn on_prepare(
-        &mut self,
-        key_id: KeyId,
-        digest: [u8; 32],
-        context: &mut Context<'_>,
-    ) {
-        let (identity, me) = (Arc::clone(&self.identity), self.memory());
-        let Some(key) = me.keys.get_mut(&key_id) else {
-            return;
-        };
-        let Some(share) = key.share.as_ref().filter(|_| !key.unconfirmed) else {
-            return;
-        };
-        if share.public().purpose().needs_pairs() {
-            return;
+    pub(super) fn on_prepare(&mut self, key: KeyId, digest: [u8; 32], context: &mut Context<'_>) {
+        let (boot_ms, memory) = (self.now_ms, self.memory());
+        let (local, keyring) = (&memory.real.local, &memory.real.state.keyring);
+        let epoch = keyring.get(key.as_bytes()).map_or(0, |known| known.lineage.active().epoch().0);
+        if let Ok(share) = keyring.signing_share(key.as_bytes(), epoch, None) {
+            let (count, rng) = ((1, usize::MAX), (&mut memory.nonces, 0));
+            let list = share.commitments(&local.identity, &memory.boot, boot_ms, count, rng);
+            context.tell(Body::Commitments { key, digest, list: list.expect("fresh nonces") });
         }
-        let made = key.pool.generate(share, 1, &mut me.nonces).expect("fresh nonces");
-        let public = share.public();
-        let list = made
-            .iter()
-            .map(|one| wire::seal_commitment(&identity, public, &me.boot, one))
-            .collect();
-        context.tell(Body::Commitments { key: key_id, digest, list });
+    }
+
+    /// Reports the remaining quota for a request.
+    pub(super) fn on_quota_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
+        let (real, now) = self.real();
+        let room = real.remaining_quota(&digest, &meter(), LIMIT, now);
+        context.tell(Body::Room { digest, room });
+    }
+
+    pub(super) fn on_vouch(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
+        let (digest, sharing) = (call.intent.digest(), sharing_to_wire(call.sharing));
+        let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
+        let (real, now) = self.real();
+        match real.reserve_for_signers(&payment, &call.record, &[(meter(), call.part)].into(), now)
+        {
+            Ok((proof, rows)) => {
+                let body = Body::Voucher { digest, voucher: proof.encode() };
+                if self.bug == Bug::ProvesBeforeSync {
+                    context.tell(body);
+                    self.commit(rows, AfterSync::Nothing);
+                } else {
+                    self.commit(rows, AfterSync::Tell(Box::new(body)));
+                }
+            }
+            // Report the remaining quota, so that the coordinator can use other nodes.
+            Err(refusal) if lacks_quota(&refusal) => self.on_quota_query(digest, context),
+            Err(refusal) => context.say(format!("reservation refused: {refusal}")),
+        }
     }
 
     pub(super) fn on_sign(&mut self, call: &SignCall, context: &mut Context<'_>) {
-        if let Err(refusal) = self.decide(call, context) {
-            if matches!(refusal.why.as_str(), "need-cert" | "stale") {
-                self.report_sharing(call.key, context);
+        match self.decide(call) {
+            Ok((pending, rows)) if self.bug == Bug::SignsBeforeSync => {
+                self.commit(rows, AfterSync::Nothing);
+                self.on_debited(pending, true, context);
             }
-            context.tell(Body::Refused {
-                digest: call.intent.digest(),
-                attempt: call.attempt,
-                is_final: refusal.is_final,
-                lacks_quota: refusal.lacks_quota,
-                why: refusal.why,
-            });
+            Ok((pending, rows)) => {
+                self.commit(rows, AfterSync::Release(Box::new(pending)));
+            }
+            Err(refusal) => {
+                let code = refusal.code();
+                if matches!(code, FailureCode::NeedCertificate | FailureCode::StaleSharing) {
+                    self.report_sharing(call.key, context);
+                }
+                context.tell(refused(call.intent.digest(), call.attempt, &refusal));
+            }
         }
     }
 
-    /// Evaluates a request against the policy and returns the ledger entry to reserve for it.
-    pub(super) fn judge(
-        &mut self,
-        question: &PolicyQuery<'_>,
-        context: &Context<'_>,
-    ) -> Result<(Box<Approved>, Entry), Refusal> {
-        let (now_ms, bug, cluster) = (self.clock(context), self.bug, Rc::clone(&self.cluster));
-        let treasury = context.treasury.ok_or("no policy")?;
-        let memory = self.memory();
-        let digest = question.intent.digest();
-        let threshold = question.public.params().threshold();
-        let view = View {
-            ledger: &memory.ledger,
-            digest,
-            now_ms,
-            threshold,
-            highest: threshold.max(cluster.threshold),
-            role: question.role,
-            bug,
-            lacks_quota: Cell::new(false),
-        };
-        let facts = Facts {
-            now_ms,
-            first_seen_ms: memory.seen.get(&digest).copied(),
-            frozen: false,
-            ledger: &view,
-            share_of_limit: Fraction::WHOLE,
-        };
-        let document = match bug {
-            Bug::SignsWithoutVerdict => treasury.lax(),
-            _ => treasury.installed(),
-        };
-        let keys = PackageKeys(question.public);
-        let verdict = evaluate(document, &keys, question.intent, question.approvals, &facts);
-        let (why, is_alone) = match verdict {
-            Verdict::Approved(approved) => {
-                let entry = view.entry(approved.raw_digest(), approved.metered());
-                return Ok((approved, entry));
-            }
-            Verdict::Denied(denied) => (denied.reasons[0].to_string(), denied.reasons.len() == 1),
-            Verdict::Needs(_) => ("approvals are missing".to_owned(), false),
-        };
-        let lacks_quota = is_alone && view.lacks_quota.get();
-        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_quota, lacks_quota })
+    /// Authorises a share, spends its nonces and debits it.
+    fn decide(&mut self, call: &SignCall) -> Result<(PendingShare, Effects), Refusal> {
+        let (cluster, boot_ms) = (Rc::clone(&self.cluster), self.now_ms);
+        let sharing = sharing_to_wire(call.sharing);
+        let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
+        let (real, now) = self.real();
+        let key = real.share_for(&payment)?;
+        let public = key.share.public();
+        let proofs: Vec<Bytes> = call.vouchers.iter().cloned().map(Bytes::from).collect();
+        let proofs = real.open_proofs(&payment, public, &proofs, now)?;
+        let authorization = real.authorize(&payment, public, LimitRole::Signer(&proofs), now)?;
+        let package = open_package(&cluster, public, &authorization.approved, &call.commitments)?;
+        let digest = package_digest(0, &package);
+        if real.state.limits.ledger().released(authorization.approved.digest(), &digest) {
+            return Err(Refusal::stale("share already released"));
+        }
+        let own = package.commitment(key.share.index());
+        let nonces = own.and_then(|commitment| key.take(&commitment, boot_ms, 0));
+        let nonces = nonces.ok_or_else(|| Refusal::stale("nonces not found"))?;
+        let (approved, rows) = real.state.reserve(authorization, Some(digest), None, Vec::new());
+        Ok((PendingShare { approved, nonces, key, package, attempt: call.attempt }, rows))
     }
 
-    fn decide(&mut self, call: &SignCall, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let now = self.clock(context);
-        let (cluster, bug, me) = (Rc::clone(&self.cluster), self.bug, self.id);
-        let memory = self.memory();
-        let key = memory.keys.get(&call.key).ok_or("no such key")?;
-        let active = key.lineage.sharing();
-        if call.sharing.place() > active.place() {
-            return Err("need-cert".into());
-        }
-        if call.sharing != active && bug != Bug::KeepsOldShare {
-            return Err("stale".into());
-        }
-        let share = key.share.as_ref().ok_or("no share")?;
-        if key.unconfirmed {
-            return Err("catching up".into());
-        }
-        let share = Arc::clone(share);
-        let public = share.public();
-        let vouchers = self.open_vouchers(call, now)?;
-        let question = PolicyQuery {
-            intent: &call.intent,
-            approvals: &call.approvals,
-            public,
-            role: Role::Signer(&vouchers),
-        };
-        let (approved, entry) = self.judge(&question, context)?;
-        let digest = *approved.digest();
-        let package = open_package(&cluster, public, &approved, &call.commitments);
-        let package = package.map_err(|why| Refusal::from(why.as_str()))?;
-        let name = package_digest(&package);
-        let row = ledger::row_key(&digest, &name);
-        let memory = self.memory();
-        if memory.released.contains(&row) {
-            return Err("share already released".into());
-        }
-        let index = public.index_of(&me).ok_or("not a member")?;
-        let own = package.commitment(index).ok_or("not a signer")?;
-        let key = memory.keys.get_mut(&call.key).ok_or("no such key")?;
-        let nonces = key.pool.take(&own).ok_or("nonces not found")?;
-        let body = ledger::encode(&entry);
-        let ready = Ready {
-            approved,
-            nonces,
-            share: Arc::clone(&share),
-            package,
-            row: row.clone(),
-            attempt: call.attempt,
-        };
-        let mut changes = vec![Change::Append(Table::Ledger, row.clone(), body.clone())];
-        if bug != Bug::ForgetsDebits {
-            memory.ledger.record(digest, entry);
-        }
-        memory.released.insert(row);
-        if let btree_map::Entry::Vacant(place) = memory.seen.entry(digest) {
-            place.insert(now);
-            let seen = now.to_be_bytes().to_vec();
-            changes.push(Change::Append(Table::Seen, digest.to_vec(), seen));
-        }
-        let write = Write::new(WriteKind::Entry, Zeroizing::new(body));
-        let effects = Effects { send: Vec::new(), output: Some(ready) };
-        if let Split::AfterWrite(write, held) = Step::after(write, effects).split() {
-            let waiting = Waiting { digest, attempt: call.attempt };
-            if bug == Bug::SignsBeforeSync {
-                let effects = held.release(write.stored()).expect("the write's own commit token");
-                self.submit(changes, None, AfterSync::Nothing);
-                self.on_debited(waiting, Ok(effects), context);
-            } else {
-                let then = AfterSync::Release(waiting, Box::new(held));
-                self.submit(changes, Some(write), then);
-            }
-        }
-        Ok(())
-    }
-
-    /// Releases the signature share once its debit is durable.
+    /// Releases the signature share if its debit is durable.
     pub(super) fn on_debited(
         &mut self,
-        waiting: Waiting,
-        outcome: Result<Effects<Ready>, String>,
+        pending: PendingShare,
+        is_durable: bool,
         context: &mut Context<'_>,
     ) {
-        let Waiting { digest, attempt } = waiting;
-        let result = outcome.and_then(|effects| {
-            let ready = effects.output.ok_or("nothing to release")?;
-            self.release(ready, context)
-        });
+        let (digest, attempt) = (*pending.approved.digest(), pending.attempt);
+        let result = if is_durable {
+            self.release(pending, context)
+        } else {
+            Err(Refusal::unavailable("the write failed", "free space on this node"))
+        };
         context.tell(match result {
             Ok(envelope) => Body::Share { digest, attempt, envelope },
-            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_quota: false, why },
+            Err(refusal) => refused(digest, attempt, &refusal),
         });
     }
 
-    fn release(&mut self, ready: Ready, context: &mut Context<'_>) -> Result<Vec<u8>, String> {
-        let approved = ready.approved;
-        let bug = self.bug;
-        let key = self.memory().keys.get(&ready.package.key_id());
-        let is_active =
-            key.is_some_and(|key| key.lineage.sharing() == Sharing::of(ready.share.public()));
-        if !is_active && bug != Bug::KeepsOldShare {
-            return Err("the active sharing changed during the write".to_owned());
-        }
-        if approved.intent().expires_ms <= self.clock(context) {
-            return Err("the request expired during the write".to_owned());
-        }
-        let package = &ready.package;
-        let index = ready.share.index();
-        let note = Released {
+    fn release(
+        &mut self,
+        pending: PendingShare,
+        context: &mut Context<'_>,
+    ) -> Result<Vec<u8>, Refusal> {
+        let PendingShare { approved, nonces, key, package, attempt } = pending;
+        let (real, now) = self.real();
+        real.state.check_unchanged(&approved, &key, now)?;
+        let (digest, public) = (*approved.digest(), key.share.public());
+        let share = frost::sign(nonces, &key.share, &package).map_err(Refusal::internal)?;
+        let package_digest = package_digest(0, &package);
+        context.out.push(NodeEffect::NodeEvent(NodeEvent::Released(Released {
             key: package.key_id(),
-            digest: *approved.digest(),
-            row: ready.row,
-            package: package_digest(package),
-            commitment: package.commitment(index).unwrap().encode(),
+            digest,
+            row: share_key(&digest, &package_digest),
+            package: package_digest,
+            commitment: package.commitment(key.share.index()).unwrap().encode(),
             signers: package.signers().values().copied().collect(),
             epoch: package.epoch().0,
-            attempt: ready.share.public().attempt().0,
-            threshold: ready.share.public().params().threshold().into(),
-        };
-        let share = frost::sign(ready.nonces, &ready.share, package);
-        let share = share.map_err(|error| error.to_string())?;
-        context.out.push(NodeEffect::NodeEvent(NodeEvent::Released(note)));
-        let request = RequestId::from_bytes(*approved.digest());
-        wire::seal_share(&self.identity, package, request, Attempt(ready.attempt), &share)
-            .map_err(|error| error.to_string())
+            attempt: public.attempt().0,
+            threshold: public.params().threshold().into(),
+        })));
+        let request = RequestId::from_bytes(digest);
+        wire::seal_share(&self.identity, &package, request, Attempt(attempt), &share)
+            .map_err(Refusal::internal)
     }
 }
 
+/// Returns whether a call would succeed if other nodes had reserved more of the request. A limit
+/// per transaction has the same code, but no quota.
+fn lacks_quota(refusal: &Refusal) -> bool {
+    refusal.code() == FailureCode::Limit
+        && refusal.0.reasons.iter().all(|why| why.contains("quota"))
+}
+
+fn refused(digest: [u8; 32], attempt: u32, refusal: &Refusal) -> Body {
+    use FailureCode::{Conflict, Denied, Limit, NotYet};
+    let lacks_quota = lacks_quota(refusal);
+    let is_final = !lacks_quota && matches!(refusal.code(), Conflict | Denied | Limit | NotYet);
+    let why = format!("{refusal} {:?}", refusal.0.reasons);
+    Body::Refused { digest, attempt, why, is_final, lacks_quota }
+}
+
 fn open_package(
-    cluster: &crate::simulator::cluster::Cluster,
+    cluster: &Cluster,
     public: &PublicKeyPackage,
     approved: &Approved,
     envelopes: &[Vec<u8>],
-) -> Result<Package, String> {
+) -> Result<Package, Refusal> {
     let roster = cluster.roster_of(public);
     let mut commitments = BTreeMap::new();
     for bytes in envelopes {
         let opened = wire::open_commitment(&roster, public, bytes);
-        let opened = opened.map_err(|error| error.to_string())?;
+        let opened = opened.map_err(Refusal::malformed)?;
         commitments.insert(opened.index, opened.commitment);
     }
     let request = signing_request(public.purpose(), &approved.tasks()[0]);
-    Package::new(public, commitments, &request).map_err(|error| error.to_string())
+    Package::new(public, commitments, &request).map_err(Refusal::malformed)
 }

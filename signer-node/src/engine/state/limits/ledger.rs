@@ -23,7 +23,7 @@ use self::archive::Archive;
 use self::row::{LedgerRow, Reservation, Vouched};
 use crate::engine::state::effects::Lookup;
 #[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
+use crate::simulator::mutant::{Bug, LimitRule, broken};
 use crate::store::{Change, StoreError, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
@@ -167,6 +167,10 @@ impl Ledger {
             self.held.insert(*name, held);
         }
         self.by_expiry.insert((entry.expires_ms, entry.intent));
+        #[cfg(test)]
+        if broken(Bug::ForgetsDebits) && entry.package.is_some() {
+            return;
+        }
         self.bookings.book(entry.intent, entry.version, entry.booking());
     }
 
@@ -216,7 +220,10 @@ impl Ledger {
     /// Returns the time before which all spending is unknown.
     pub(crate) fn unknown_before_ms(&self) -> u64 {
         #[cfg(test)]
-        if broken(LimitRule::NoQuotaAfterRestore) {
+        if broken(LimitRule::NoQuotaAfterRestore)
+            || broken(Bug::ForgetsWindows)
+            || broken(Bug::TrustsBackups)
+        {
             return 0;
         }
         self.lost_ms.max(self.late_ms)

@@ -19,7 +19,7 @@ use quorate_proto::link::Voucher;
 use super::Ledger;
 use crate::clock::Now;
 #[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
+use crate::simulator::mutant::{Bug, LimitRule, broken};
 
 /// This node's role in a request.
 #[derive(Clone, Debug)]
@@ -103,6 +103,16 @@ impl LimitCheck<'_> {
     pub(crate) fn part(&self, asked: &Metered) -> Part {
         let before = self.ledger.bookings.booking(&self.intent);
         let before = before.map_or(Part::ZERO, |booking| booking.part(&asked.meter));
+        #[cfg(test)]
+        if broken(Bug::SignsUnreserved) {
+            let start = window_start(self.now.witnessed_ms, asked.meter.window());
+            let needed = self.needed(asked);
+            return self
+                .fits(asked, needed, &self.intent, start)
+                .err()
+                .unwrap_or(needed)
+                .max(before);
+        }
         self.needed(asked).max(before)
     }
 
