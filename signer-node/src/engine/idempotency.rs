@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 
-use crate::codec::{Reader, Writer};
+use crate::codec::Reader;
 use crate::engine::dialer::Dialer;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::governance::replication::RECORDS;
-use crate::engine::state::requests::idempotency::decode_binding;
-use crate::engine::state::requests::sync::{KEY_PAGE, encode_key_query, merge_keys};
+use crate::engine::state::requests::sync::{
+    KeyPage, encode_key_page, encode_key_query, merge_keys,
+};
 use crate::failure::Refusal;
 use crate::store::Table;
 
@@ -60,41 +60,24 @@ impl IdempotencySync {
         let mut reader = Reader::new("question for names", message);
         let from = reader.u16().map_err(Refusal::malformed)?;
         reader.finish().map_err(Refusal::malformed)?;
-        let (page, next) = self.state.store().page(Table::Names, from)?;
-        let names = page.iter().filter_map(|(name, body)| {
-            let (request, _) = decode_binding(body).ok()?;
-            (name.len() == request.len()).then(|| [name.as_slice(), &request].concat())
-        });
-        let names: Vec<Vec<u8>> = names.collect();
+        let page = self.state.store().page(Table::Names, from)?;
         let knows = {
             let mut state = self.state.lock();
             let now = state.now()?;
             state.knows_all_keys(now)
         };
-        let answer = Writer::new()
-            .u8(RECORDS)
-            .u8(KEY_PAGE)
-            .u8(knows.into())
-            .u16(next.unwrap_or_default())
-            .list(&names)
-            .finish();
-        self.peers.send_to_peer(&to, &answer);
+        self.peers.send_to_peer(&to, &encode_key_page(page, knows));
         Ok(())
     }
 
     /// Stores a page of a peer's idempotency keys, and requests the next until the last.
     async fn receive_page(&self, from: NodeId, message: Vec<u8>) -> Result<(), Refusal> {
-        let mut reader = Reader::new("names", &message);
-        let (knows, next) = (reader.u8(), reader.u16());
-        let (knows, next) =
-            (knows.map_err(Refusal::malformed)? == 1, next.map_err(Refusal::malformed)?);
-        let names = reader.list().map_err(Refusal::malformed)?;
-        reader.finish().map_err(Refusal::malformed)?;
+        let KeyPage { knows, next, names } =
+            KeyPage::decode(&message).map_err(Refusal::malformed)?;
         let Some(number) = self.local.roster.index(&from).map(|index| index.get()) else {
             return Ok(());
         };
-        let asked = self.state.lock().requests.next_bucket(number);
-        if asked.is_none_or(|asked| next != 0 && next <= asked) {
+        if !self.state.lock().requests.expects_page(number, next) {
             return Ok(());
         }
         let new = merge_keys(names, self.state.store())?;

@@ -15,20 +15,20 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_core::id::NodeId;
-use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Role, Testimony};
+use quorate_policy::records::{Book, RecordError, RecordId, Role, Testimony};
 use quorate_proto::channel::nested::MAX_MESSAGE;
-use quorate_proto::convert::records::{record_names, testimonies};
+use quorate_proto::convert::records::record_names;
 use quorate_proto::v1::{Records, RecordsQuery};
-use tonic::codegen::Bytes;
 
 use super::GovernanceService;
 use crate::engine::dialer::Dialer;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::governance::decision::{Decision, RecordSource};
+use crate::engine::state::governance::batch::{decode_batch, evaluate_batch};
+use crate::engine::state::governance::decision::RecordSource;
 use crate::engine::state::governance::replication::{
-    MAX_RECORDS, QUERY, RECORDS, RECORDS_ANSWER, SUMMARY, Unaccepted,
+    QUERY, RECORDS, RECORDS_ANSWER, SUMMARY, Unaccepted,
 };
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
@@ -39,12 +39,6 @@ const MAX_ANSWER_BYTES: usize = 7 << 19;
 /// Maximum size of a response to a peer, in bytes. A larger policy must come through a coordinator
 /// or an operator.
 const MAX_PEER_ANSWER_BYTES: usize = MAX_MESSAGE - 64;
-
-/// Bytes of a response reserved for other nodes' attestations.
-const ATTESTATION_BYTES: usize = 256 << 10;
-
-/// Framing overhead of each item in a response, in bytes.
-const FRAMING: usize = 8;
 
 /// Exchanges governance records with peers and coordinators.
 pub(crate) struct Replication {
@@ -85,38 +79,9 @@ impl Replication {
         let have: BTreeSet<RecordId> = have.into_iter().collect();
         let mut state = self.state.lock();
         let now = state.now()?;
-        let (own, book) =
-            (state.governance.attestation(&self.local, now), state.governance.shared());
-        let others = state.governance.peer_attestations();
+        let offer = state.governance.offer(&self.local, now);
         drop(state);
-        let mut missing: Vec<(&Moment, &Record)> = book
-            .records()
-            .filter(|(id, ..)| !have.contains(id) && own.mentions(id))
-            .map(|(_, record, at)| (at, record))
-            .collect();
-        // Oldest first, because later records depend on earlier ones.
-        missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
-        let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
-        let mut said: Vec<Bytes> = Vec::new();
-        for one in core::iter::once(&own).chain(&others) {
-            let one = one.encode();
-            let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
-            // Omitted nodes send their own attestations.
-            if said.is_empty() || rest >= for_records {
-                left = rest;
-                said.push(one.into());
-            }
-        }
-        let mut records = Vec::new();
-        for (_, record) in missing {
-            let record = quorate_proto::v1::Record::from(record);
-            let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) else {
-                continue;
-            };
-            left = rest;
-            records.push(record);
-        }
-        Ok(Records { records, testimonies: said })
+        Ok(offer.response(&have, room))
     }
 
     /// Accepts the records that enough nodes attest. Returns those that it refused.
@@ -129,32 +94,14 @@ impl Replication {
     }
 
     async fn replicate(&self, call: &Records, role: Role) -> Result<Unaccepted, Refusal> {
-        let local = &self.local;
-        let mut said = testimonies(call, &local.cluster);
-        said.remove(&local.index.get());
-        let shown = call.records.iter().take(MAX_RECORDS);
-        let shown = shown.filter_map(|record| match Record::try_from(record) {
-            Ok(record) => Some(record),
-            Err(failure) => {
-                tracing::warn!(reason = failure.message, "ignoring a malformed governance record");
-                None
-            }
-        });
-        let shown: Vec<Record> = shown.collect();
+        let (shown, said) = decode_batch(&self.local, call);
         let attestations: Vec<Testimony> = {
             let mut state = self.state.lock();
             let now = state.now()?;
             state.governance.merge_attestations(said, role, now)
         };
-        let evaluate = move |book: &Book, now| {
-            let result = book.replicate(shown.iter().cloned(), &attestations, role, now);
-            let (book, accepted) = (result.book, result.accepted);
-            let unaccepted = Unaccepted {
-                refused: result.refused.into_iter().collect(),
-                deferred: result.deferred,
-            };
-            Ok((Decision { book, accepted }, (unaccepted, result.disagreements)))
-        };
+        let evaluate =
+            move |book: &Book, now| Ok(evaluate_batch(book, &shown, &attestations, role, now));
         let (unaccepted, disagreements) =
             self.governance.decide(RecordSource::Replicated, evaluate).await?;
         for (record, error) in &unaccepted.refused {

@@ -1,5 +1,6 @@
 //! The node's governance state: the policy in force, freezes and suspended credentials.
 
+pub(crate) mod batch;
 pub(crate) mod decision;
 pub(crate) mod freezes;
 pub(crate) mod load;

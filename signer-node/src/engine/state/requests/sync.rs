@@ -7,13 +7,13 @@ use quorate_core::id::NodeId;
 use super::Requests;
 use super::idempotency::{COPIED, NO_REQUEST, decode_binding, encode_binding};
 use crate::clock::Now;
-use crate::codec::Writer;
+use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::state::effects::{Effects, Lookup};
 use crate::engine::state::governance::Governance;
 use crate::engine::state::governance::replication::RECORDS;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
-use crate::store::{Change, Table};
+use crate::store::{Change, Page, Table};
 
 pub(crate) const KEY_QUERY: u8 = 4;
 
@@ -61,6 +61,42 @@ fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSe
 /// Encodes the query for a peer's idempotency keys from a bucket on.
 pub(crate) fn encode_key_query(from: u16) -> Vec<u8> {
     Writer::new().u8(RECORDS).u8(KEY_QUERY).u16(from).finish()
+}
+
+/// Encodes a page of stored idempotency keys for a peer. `knows` is set if this node knows all keys.
+pub(crate) fn encode_key_page((rows, next): Page, knows: bool) -> Vec<u8> {
+    let names = rows.iter().filter_map(|(name, body)| {
+        let (request, _) = decode_binding(body).ok()?;
+        (name.len() == request.len()).then(|| [name.as_slice(), &request].concat())
+    });
+    let names: Vec<Vec<u8>> = names.collect();
+    Writer::new()
+        .u8(RECORDS)
+        .u8(KEY_PAGE)
+        .u8(knows.into())
+        .u16(next.unwrap_or_default())
+        .list(&names)
+        .finish()
+}
+
+/// A page of a peer's idempotency keys.
+pub(crate) struct KeyPage<'a> {
+    /// Set if the peer knows all keys itself.
+    pub(crate) knows: bool,
+    /// The bucket at which the next page starts; zero on the last page.
+    pub(crate) next: u16,
+    /// Each key, followed by its request.
+    pub(crate) names: Vec<&'a [u8]>,
+}
+
+impl<'a> KeyPage<'a> {
+    /// Decodes a message without the two bytes of its kind.
+    pub(crate) fn decode(message: &'a [u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("names", message);
+        let page = Self { knows: reader.u8()? == 1, next: reader.u16()?, names: reader.list()? };
+        reader.finish()?;
+        Ok(page)
+    }
 }
 
 /// Returns the rows that add a peer's idempotency keys to this node's. A key that the two bind to
@@ -125,6 +161,12 @@ impl Requests {
     pub(crate) fn next_bucket(&self, node: u16) -> Option<u16> {
         let source = self.sync.sources.get(&node)?;
         (!source.is_complete).then_some(source.next)
+    }
+
+    /// Returns whether a node has keys outstanding, and its page makes progress. `next` is zero on
+    /// its last page.
+    pub(crate) fn expects_page(&self, node: u16, next: u16) -> bool {
+        self.next_bucket(node).is_some_and(|asked| next == 0 || next > asked)
     }
 
     /// Notes that a node's page is durable. `next` is zero after its last page.
