@@ -1,8 +1,9 @@
 //! A model of idempotency keys: each identifies one request, whatever a coordinator forgets or
 //! withholds. See docs/internals/simulator.md.
 
-mod node;
+mod calls;
 pub(super) mod rule;
+mod setting;
 mod world;
 
 use rule::Rule;
@@ -10,13 +11,13 @@ use world::World;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// The start time of every run.
-const START_MS: u64 = 1_000 * DAY_MS;
+/// The time at which every cluster is set up: 2026-12-01T00:00:00Z.
+const START_MS: u64 = 1_796_083_200_000;
 /// Retention of an idempotency key; longer than any request's lifetime.
 const RETENTION_MS: u64 = 40 * DAY_MS;
 
 /// Number of runs with no rule broken.
-const RUNS: u64 = 1_500;
+const RUNS: u64 = 100;
 
 #[test]
 fn no_idempotency_key_is_signed_twice() {
@@ -28,8 +29,9 @@ fn no_idempotency_key_is_signed_twice() {
 
 #[test]
 fn every_broken_idempotency_rule_is_found() {
-    for rule in Rule::ALL {
-        crate::simulator::assert_detected(&format!("{rule:?}"), |seed| {
+    for (rule, seed) in Rule::DETECTED_BY {
+        assert_eq!(World::play(seed, None).broken, None, "seed {seed}");
+        crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });
     }

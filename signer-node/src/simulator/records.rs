@@ -1,10 +1,12 @@
 //! A model of governance records and their replication. See docs/internals/simulator.md.
 
+mod calls;
 mod checks;
 mod end;
 mod facts;
-mod governors;
-mod node;
+pub(super) mod governors;
+mod host;
+mod keys;
 pub(super) mod rule;
 mod world;
 
@@ -34,8 +36,8 @@ fn governance_actions_hold_at_every_node() {
 
 #[test]
 fn every_broken_rule_of_records_is_found() {
-    for rule in Rule::ALL {
-        crate::simulator::assert_detected(&format!("{rule:?}"), |seed| {
+    for (rule, seed) in Rule::DETECTED_BY {
+        crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });
     }

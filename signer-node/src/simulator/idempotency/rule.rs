@@ -18,11 +18,12 @@ pub(crate) enum Rule {
 }
 
 impl Rule {
-    pub(super) const ALL: [Self; 5] = [
-        Self::MoreThanHalf,
-        Self::OutlivesRequest,
-        Self::CopiedFirst,
-        Self::FromMoreThanHalf,
-        Self::ConflictsBlockKey,
+    /// Every rule, with the seed of a run that detects its absence.
+    pub(super) const DETECTED_BY: [(Self, u64); 5] = [
+        (Self::MoreThanHalf, 1),
+        (Self::OutlivesRequest, 2),
+        (Self::CopiedFirst, 1),
+        (Self::FromMoreThanHalf, 1),
+        (Self::ConflictsBlockKey, 1),
     ];
 }

@@ -3,85 +3,86 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::node::{Node, Request};
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::records::Origin;
+use tonic::codegen::Bytes;
+
 use super::rule::Rule;
-use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS};
+use super::setting::{Fixture, LOOSEN_MS};
+use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS, calls};
+use crate::clock::Now;
+use crate::engine::state::requests::idempotency::sign_acknowledgement;
+use crate::engine::state::requests::intents::SeenIntent;
 use crate::simulator::Report;
+use crate::simulator::mutant::MutantGuard;
+use crate::simulator::row_store::Rows;
 use crate::simulator::seeded_rng::SeededRng;
+use crate::simulator::state_node::{StateNode, correct_reading};
 
 /// Steps per run.
 const MOVES: usize = 120;
 /// Number of recent requests that the coordinator keeps using.
 const KEPT: usize = 6;
+/// Number of distinct idempotency keys.
+const KEYS: u64 = 3;
 
-/// The cluster configuration of a run.
-#[derive(Debug)]
-struct Setting {
-    /// Number of nodes; all hold key shares.
-    nodes: u16,
-    /// The signing threshold.
-    threshold: usize,
-    /// Number of initial quota holders, counted from the first node.
-    keepers: u16,
-    /// Number of nodes that collude with the coordinator.
-    hostile: usize,
-    /// The policy occasionally replaces one quota holder, and all nodes learn of it at once.
-    renames: bool,
-    /// Nodes lose their stores.
-    losses: bool,
+/// A request, as the invariant sees it.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    /// Its idempotency key.
+    key: u64,
+    /// Distinguishes requests with the same idempotency key.
+    number: u64,
+    created_ms: u64,
 }
 
-const USUAL: Setting =
-    Setting { nodes: 3, threshold: 2, keepers: 3, hostile: 0, renames: false, losses: true };
-
-static SETTINGS: [Setting; 5] = [
-    USUAL,
-    Setting { nodes: 4, keepers: 4, ..USUAL },
-    // Two majorities have two nodes in common here, so one node may be malicious.
-    Setting { nodes: 4, keepers: 4, hostile: 1, losses: false, ..USUAL },
-    Setting { nodes: 4, renames: true, losses: false, ..USUAL },
-    Setting { nodes: 5, threshold: 3, renames: true, losses: false, ..USUAL },
-];
+/// A request that the coordinator holds.
+struct OpenRequest {
+    request: Request,
+    signed: SignedIntent,
+    /// The first-seen acknowledgements that each node has issued, in either form.
+    acknowledgements: BTreeSet<(u16, Bytes)>,
+}
 
 pub(super) struct World {
     dice: SeededRng,
-    setting: &'static Setting,
+    fixture: &'static Fixture,
     now_ms: u64,
-    nodes: Vec<Node>,
+    nodes: Vec<StateNode>,
     hostile: BTreeSet<u16>,
     /// The quota holders that the policy names.
-    keepers: BTreeSet<u16>,
-    requests: Vec<Request>,
-    made: u64,
-    /// The nodes that have acknowledged each request's idempotency key.
-    receipts: BTreeMap<u64, BTreeSet<u16>>,
-    signed: Vec<Request>,
+    holders: BTreeSet<u16>,
+    open: Vec<OpenRequest>,
+    created: u64,
+    signed: BTreeMap<u64, Request>,
     trace: Vec<String>,
 }
 
 impl World {
     /// Performs one run. The seed also selects the setting.
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
-        let setting = &SETTINGS[seed as usize % SETTINGS.len()];
-        let mut world = Self::new(SeededRng::new(seed), setting, broken);
+        let mut world = Self::new(SeededRng::new(seed), Fixture::of(seed));
+        let _mutant = MutantGuard::new(broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
+        if broken.is_none() {
+            world.end();
+        }
         Report { broken, trace: world.trace }
     }
 
-    fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
-        let everybody: Vec<u16> = (1..=setting.nodes).collect();
-        let keepers: BTreeSet<u16> = (1..=setting.keepers).collect();
-        let nodes = everybody.iter().map(|node| Node::new(*node, &keepers, broken));
+    fn new(mut dice: SeededRng, fixture: &'static Fixture) -> Self {
+        let everybody: Vec<u16> = (1..=fixture.setting.nodes).collect();
         Self {
-            nodes: nodes.collect(),
-            hostile: dice.some(&everybody, setting.hostile).into_iter().collect(),
-            setting,
-            now_ms: START_MS,
-            keepers,
-            requests: Vec::new(),
-            made: 0,
-            receipts: BTreeMap::new(),
-            signed: Vec::new(),
+            nodes: fixture.identities.iter().map(|local| fixture.start(local)).collect(),
+            hostile: dice.some(&everybody, fixture.setting.hostile).into_iter().collect(),
+            fixture,
+            // A store that is created within minutes of the first policy counts as an original one.
+            now_ms: START_MS + HOUR_MS,
+            holders: (1..=fixture.setting.holders).collect(),
+            open: Vec::new(),
+            created: 0,
+            signed: BTreeMap::new(),
             trace: Vec::new(),
             dice,
         }
@@ -92,129 +93,205 @@ impl World {
         self.trace.push(format!("{hours} h: {what}"));
     }
 
-    fn node(&mut self, number: u16) -> &mut Node {
-        &mut self.nodes[usize::from(number) - 1]
+    fn everybody(&self) -> Vec<u16> {
+        (1..=self.fixture.setting.nodes).collect()
+    }
+
+    /// Returns a node and its time.
+    fn node(&mut self, number: u16) -> (&mut StateNode, Now) {
+        let node = &mut self.nodes[usize::from(number) - 1];
+        let now = node.now(correct_reading(self.now_ms)).expect("its clock is right");
+        (node, now)
     }
 
     fn step(&mut self) -> Result<(), String> {
-        let node = self.dice.between(1, self.setting.nodes.into()) as u16;
-        match self.dice.below(100) {
-            0..12 => self.ask(),
-            12..36 => self.announce(node),
-            36..70 => return self.sign(),
-            70..76 => self.wait(),
-            76..80 => self.rename(),
-            80..84 => self.lose(node),
-            _ => self.copy(node),
+        self.now_ms += 1_000;
+        let node = self.dice.between(1, self.fixture.setting.nodes.into()) as u16;
+        let request = (!self.open.is_empty()).then(|| self.dice.place(self.open.len()));
+        match (self.dice.below(100), request) {
+            (0..12, _) | (_, None) => {
+                let key = self.dice.below(KEYS);
+                self.create(key);
+            }
+            (12..36, Some(request)) => self.announce(node, request),
+            (36..68, Some(request)) => return self.sign(request),
+            (68..73, _) => self.wait(),
+            (73..74, _) => self.restart(node),
+            (74..78, _) => self.replace_holder(),
+            (78..82, _) => self.lose(node),
+            _ => self.copy_page(),
         }
         Ok(())
     }
 
-    /// Creates a request, often with a reused idempotency key.
-    fn ask(&mut self) {
-        self.made += 1;
+    /// Asserts that the cluster still signs: every quota holder completes its copy of the keys, and
+    /// a request with a new key passes.
+    fn end(&mut self) {
+        for _ in 0..MOVES {
+            self.copy_page();
+        }
+        self.create(KEYS);
+        let request = self.open.len() - 1;
+        for node in self.everybody() {
+            self.announce(node, request);
+        }
+        self.sign(request).unwrap();
+        let trace = &self.trace;
+        assert!(self.signed.contains_key(&self.created), "a new request is refused: {trace:#?}");
+    }
+
+    /// Creates a request. Hostile nodes acknowledge it at once.
+    fn create(&mut self, key: u64) {
+        self.created += 1;
+        let (number, created_ms) = (self.created, self.now_ms);
         let life_ms = *self.dice.pick(&[HOUR_MS, DAY_MS, 30 * DAY_MS]);
-        self.requests.push(Request {
-            name: self.dice.below(3),
-            number: self.made,
-            made_ms: self.now_ms,
-            expires_ms: self.now_ms + life_ms,
+        let signed = self.fixture.payment(number, key, created_ms, life_ms);
+        let seen = SeenIntent {
+            intent: signed.digest(),
+            first_seen_ms: created_ms,
+            witnessed_ms: created_ms,
+            expires_ms: created_ms + life_ms,
+            name: [0; 32],
+        };
+        let acknowledgements = self.hostile.iter().map(|node| {
+            let local = &self.fixture.identities[usize::from(*node) - 1];
+            (*node, sign_acknowledgement(local, &seen, true))
         });
-        if self.requests.len() > KEPT {
-            self.requests.remove(0);
+        let request = Request { key, number, created_ms };
+        self.open.push(OpenRequest {
+            request,
+            signed,
+            acknowledgements: acknowledgements.collect(),
+        });
+        if self.open.len() > KEPT {
+            self.open.remove(0);
         }
     }
 
-    fn announce(&mut self, node: u16) {
-        if self.requests.is_empty() {
-            return;
-        }
-        let (request, now_ms) = (*self.dice.pick(&self.requests), self.now_ms);
-        let me = self.node(node);
-        if me.note(&request, now_ms) && me.knows_names(now_ms) {
-            self.receipts.entry(request.number).or_default().insert(node);
-            self.say(&format!("{node} acknowledges {request:?}"));
+    fn announce(&mut self, number: u16, index: usize) {
+        let (request, signed) = (self.open[index].request, self.open[index].signed.clone());
+        let (node, now) = self.node(number);
+        if let Ok(acknowledgement) = node.announce(&signed, now) {
+            self.open[index].acknowledgements.insert((number, acknowledgement));
+            self.say(&format!("{number} acknowledges {request:?}"));
         }
     }
 
-    /// Asks the signers in turn, showing them every acknowledgement.
-    fn sign(&mut self) -> Result<(), String> {
-        if self.requests.is_empty() {
-            return Ok(());
-        }
-        let (request, now_ms) = (*self.dice.pick(&self.requests), self.now_ms);
-        let everybody: Vec<u16> = (1..=self.setting.nodes).collect();
-        let signers = self.dice.some(&everybody, self.setting.threshold);
-        let signers: BTreeSet<u16> = signers.into_iter().collect();
-        let mut noted = self.receipts.get(&request.number).cloned();
-        let noted = noted.get_or_insert_default();
-        noted.extend(&self.hostile);
+    /// Asks random signers in turn, showing them every acknowledgement.
+    fn sign(&mut self, index: usize) -> Result<(), String> {
+        let (fixture, open) = (self.fixture, &self.open[index]);
+        let (request, signed) = (open.request, open.signed.clone());
+        let (by, receipts): (Vec<u16>, Vec<Bytes>) = open.acknowledgements.iter().cloned().unzip();
+        let signers = self.dice.some(&self.everybody(), fixture.setting.threshold.into());
+        let id = |node: &u16| fixture.identities[usize::from(*node) - 1].node;
+        let ids: Vec<NodeId> = signers.iter().map(id).collect();
         for signer in &signers {
-            let is_given = self.hostile.contains(signer)
-                || self.node(*signer).sign(&request, noted, &signers, now_ms);
-            if !is_given {
+            if self.hostile.contains(signer) {
+                continue;
+            }
+            let (node, now) = self.node(*signer);
+            if let Err(refusal) =
+                calls::sign(node, (&signed, &fixture.public), &receipts, &ids, now)
+            {
+                self.say(&format!("{signer} refuses {request:?}: {refusal}"));
                 return Ok(());
             }
         }
-        self.say(&format!("{signers:?} sign {request:?}, acknowledged by {noted:?}"));
-        let mut others = self.signed.iter();
-        let other = others.find(|other| {
-            other.name == request.name
+        self.say(&format!("{signers:?} sign {request:?}, acknowledged by {by:?}"));
+        let other = self.signed.values().find(|other| {
+            other.key == request.key
                 && other.number != request.number
-                && now_ms < other.made_ms + RETENTION_MS
+                && self.now_ms < other.created_ms + RETENTION_MS
         });
         if let Some(other) = other {
             return Err(format!("{other:?} and {request:?} are signed"));
         }
-        self.signed.push(request);
+        self.signed.insert(request.number, request);
         Ok(())
     }
 
     fn wait(&mut self) {
         let times = [HOUR_MS, DAY_MS, 10 * DAY_MS, RETENTION_MS - DAY_MS];
         self.now_ms += *self.dice.pick(&times);
+        for number in self.everybody() {
+            let (node, now) = self.node(number);
+            node.expire(now);
+        }
+    }
+
+    fn restart(&mut self, number: u16) {
+        let (node, now) = self.node(number);
+        node.restart(correct_reading(now.wall_ms));
+        self.say(&format!("{number} restarts"));
     }
 
     /// Replaces one quota holder, once the previous newcomer has copied the keys.
-    fn rename(&mut self) {
-        if !self.setting.renames || !self.all_know() {
+    fn replace_holder(&mut self) {
+        if !self.fixture.setting.replacements || !self.holders_know_all_keys() {
             return;
         }
-        let everybody: Vec<u16> = (1..=self.setting.nodes).collect();
-        let two = self.dice.some(&everybody, 2);
-        if self.keepers.contains(&two[0]) && !self.keepers.contains(&two[1]) {
-            self.keepers.remove(&two[0]);
-            self.keepers.insert(two[1]);
-            for node in &mut self.nodes {
-                node.follow(&self.keepers, self.now_ms);
+        let (holders, others): (Vec<u16>, Vec<u16>) =
+            self.everybody().into_iter().partition(|node| self.holders.contains(node));
+        self.holders.remove(self.dice.pick(&holders));
+        self.holders.insert(*self.dice.pick(&others));
+        let newest = self.nodes[0].state.governance.book().newest().expect("a policy");
+        let previous = (newest.document().version(), *newest.hash());
+        let signed = self.fixture.policy(Some(previous), &self.holders, self.now_ms);
+        let (first, now) = self.node(1);
+        let decision = first.install_policy(&signed, Origin::Coordinator, now).unwrap();
+        for number in 2..=self.fixture.setting.nodes {
+            self.node(number).0.apply_decision(&decision);
+        }
+        self.now_ms += LOOSEN_MS;
+        self.say(&format!("the quota holders are now {:?}", self.holders));
+    }
+
+    /// Ignores the broken rule, so that it cannot admit faults that no correct cluster survives.
+    fn holders_know_all_keys(&mut self) -> bool {
+        let _intact = MutantGuard::new(None::<Rule>);
+        self.holders.clone().into_iter().all(|number| {
+            let (node, now) = self.node(number);
+            node.state.knows_all_keys(now)
+        })
+    }
+
+    /// Loses one store at a time: keys that a majority has lost cannot be recovered. The node gets
+    /// the policy back from its peers.
+    fn lose(&mut self, number: u16) {
+        if !self.fixture.setting.losses || !self.holders_know_all_keys() {
+            return;
+        }
+        let (node, now) = self.node(number);
+        *node = StateNode::start(&node.local, Rows::default(), correct_reading(now.wall_ms));
+        for peer in self.everybody().into_iter().filter(|peer| *peer != number) {
+            let (peer, now) = self.node(peer);
+            let records = peer.records_for(&BTreeSet::new(), now);
+            let (node, now) = self.node(number);
+            node.accept_records(&records, now).unwrap();
+            if node.state.governance.active(&now).is_ok() {
+                break;
             }
-            self.say(&format!("the quota holders are now {:?}", self.keepers));
         }
+        self.say(&format!("{number} has lost its store"));
     }
 
-    fn all_know(&self) -> bool {
-        let mut nodes = self.nodes.iter();
-        nodes.all(|node| node.knows_names(self.now_ms))
-    }
-
-    /// Loses one store at a time: keys that a majority has lost cannot be recovered.
-    fn lose(&mut self, node: u16) {
-        let now_ms = self.now_ms;
-        if self.setting.losses && self.all_know() {
-            self.node(node).restore(now_ms);
-            self.say(&format!("{node} has lost its store"));
+    /// Delivers one page of idempotency keys, if any node asks for one.
+    fn copy_page(&mut self) {
+        let mut queries = Vec::new();
+        for number in self.everybody() {
+            let (node, now) = self.node(number);
+            let asked = node.state.plan_key_sync(now).into_iter().flatten();
+            let peer = |id| node.local.roster.index(&id).expect("a node of the cluster").get();
+            queries.extend(asked.map(|(id, bucket)| (number, peer(id), bucket)));
         }
-    }
-
-    fn copy(&mut self, node: u16) {
-        let now_ms = self.now_ms;
-        let asked: Vec<u16> = self.node(node).asks(now_ms).into_iter().collect();
-        if asked.is_empty() {
+        if queries.is_empty() {
             return;
         }
-        let from = *self.dice.pick(&asked);
-        let told = self.node(from).tell(now_ms);
-        self.node(node).hear(from, told, now_ms);
-        self.say(&format!("{node} copies idempotency keys from {from}"));
+        let (number, from, bucket) = *self.dice.pick(&queries);
+        let (source, now) = self.node(from);
+        let page = calls::key_page(source, bucket, now);
+        let (node, now) = self.node(number);
+        calls::receive_key_page(node, from, &page, now);
+        self.say(&format!("{number} copies idempotency keys from {from}, from bucket {bucket} on"));
     }
 }

@@ -2,33 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::governance::Phase;
-use quorate_policy::records::{Moment, RecordId};
+use quorate_policy::records::RecordId;
 
 use super::SKEW_MS;
 use super::facts::{Facts, RecordContent};
 use super::governors::{LOOSEN_MS, RESUME_MS};
-use super::node::Node;
+use crate::clock::Now;
+use crate::simulator::state_node::StateNode;
 
 /// Returns the policy in force at a node.
-pub(super) fn policy(node: &Node, now: &Moment) -> Option<RecordId> {
-    let policy = node.book().in_force(now)?;
+pub(super) fn policy(node: &StateNode, now: Now) -> Option<RecordId> {
+    let policy = node.state.governance.active(&now).ok()?;
     Some(RecordId::from_bytes(*policy.hash().as_bytes()))
 }
 
 /// Checks all invariants at an honest node. `known` holds every record that it has ever had.
 pub(super) fn check(
     facts: &Facts,
-    node: &Node,
+    node: &StateNode,
     known: &BTreeSet<RecordId>,
-    now: &Moment,
+    now: Now,
     now_ms: u64,
 ) -> Result<(), String> {
-    let number = node.number;
+    let (number, governance) = (node.number(), &node.state.governance);
     let over = |evaluated_ms: Option<u64>, wait_ms: u64| {
         evaluated_ms.is_some_and(|evaluated_ms| evaluated_ms + wait_ms <= now_ms + SKEW_MS)
     };
-    for (id, record, at) in node.book().records() {
+    for (id, record, at) in governance.book().records() {
         let evaluated_ms = facts.0[id].evaluated_ms;
         let is_early = evaluated_ms.is_none_or(|evaluated_ms| at.wall_ms + SKEW_MS < evaluated_ms);
         if is_early && !record.only_stops() {
@@ -47,9 +47,9 @@ pub(super) fn check(
             ));
         }
     }
-    let standing = node.book().standing(now);
+    let standing = governance.book().standing(&now.into());
     for id in known {
-        if !node.book().follows(id) {
+        if !governance.book().follows(id) {
             return Err(format!("node {number} no longer follows {id}"));
         }
         let fact = &facts.0[id];
@@ -62,7 +62,7 @@ pub(super) fn check(
                 }
             }
             RecordContent::Suspend(holder) => {
-                let Some(policy) = node.book().in_force(now) else {
+                let Ok(policy) = governance.active(&now) else {
                     continue;
                 };
                 let counts = policy.document().credential(holder, "laptop").is_some();
@@ -73,13 +73,15 @@ pub(super) fn check(
                     ));
                 }
             }
-            RecordContent::Retire(key) if !node.retired().contains(&[key; 32]) => {
-                return Err(format!("node {number} signs with key {key}, which was retired there"));
+            RecordContent::Retire(key)
+                if node.state.keyring.signing_share(&key, 0, None).is_ok() =>
+            {
+                return Err(format!("node {number} signs with the key that {id} retires"));
             }
             _ => {}
         }
     }
-    if !standing.is_empty() && node.book().phase(now) == Phase::Running {
+    if !standing.is_empty() && !governance.frozen(now) {
         return Err(format!("node {number} is running despite an active freeze"));
     }
     Ok(())

@@ -16,14 +16,14 @@ impl World {
         self.say("all faults stop");
         for node in core::mem::take(&mut self.asleep) {
             let now_ms = self.now_ms;
-            self.node(node).restart(now_ms, true);
+            self.host(node).restart(now_ms, true);
         }
         self.older.clear();
         self.check_clocks_trusted()?;
         let told = self.required_actions();
         self.exchange()?;
         for node in self.honest() {
-            let book = self.node(node).book();
+            let book = self.host(node).book();
             if book.newest().is_none() {
                 return Err(format!("node {node} never receives a policy"));
             }
@@ -42,8 +42,8 @@ impl World {
         }
         for node in self.wrong_for_long.clone() {
             let now_ms = self.now_ms;
-            if self.node(node).now(now_ms).is_none() {
-                self.node(node).settle(now_ms);
+            if self.host(node).now(now_ms).is_none() {
+                self.host(node).settle(now_ms);
             }
         }
         for _ in 0..5 {
@@ -51,7 +51,7 @@ impl World {
         }
         let now_ms = self.now_ms;
         let honest = self.honest();
-        let waits = honest.iter().find(|node| self.node(**node).now(now_ms).is_none());
+        let waits = honest.iter().find(|node| self.host(**node).now(now_ms).is_none());
         waits.map_or(Ok(()), |node| Err(format!("node {node} does not trust its correct clock")))
     }
 
@@ -63,7 +63,7 @@ impl World {
         let suspended = self.facts.suspended();
         let honest = self.honest();
         let told = self.facts.0.iter().filter(|(id, fact)| {
-            let knows = |node: &&u16| self.nodes[usize::from(**node) - 1].book().follows(id);
+            let knows = |node: &&u16| self.hosts[usize::from(**node) - 1].book().follows(id);
             let count = honest.iter().filter(knows).count();
             let stops = fact.record.only_stops();
             let is_suspended = fact.by.iter().any(|name| suspended.contains(name));
@@ -99,8 +99,8 @@ impl World {
         let now_ms = self.now_ms;
         let mut followed: BTreeMap<RecordId, usize> = BTreeMap::new();
         for node in self.honest() {
-            let now = self.node(node).moment(now_ms).expect("its clock is right");
-            let policy = checks::policy(self.node(node), &now).expect("the node has a policy");
+            let now = self.host(node).now(now_ms).expect("its clock is right");
+            let policy = checks::policy(&self.host(node).node, now).expect("the node has a policy");
             *followed.entry(policy).or_default() += 1;
         }
         let most = followed.into_iter().max_by_key(|(_, count)| *count);
@@ -152,9 +152,9 @@ impl World {
             let now_ms = self.now_ms;
             let mut standing = BTreeSet::new();
             for node in honest {
-                let now = self.node(*node).moment(now_ms);
+                let now = self.host(*node).now(now_ms);
                 let now = now.expect("its clock is right");
-                let freezes = self.node(*node).book().standing(&now);
+                let freezes = self.host(*node).book().standing(&now.into());
                 standing.extend(freezes.iter().map(|one| one.record));
             }
             if standing.is_empty() {

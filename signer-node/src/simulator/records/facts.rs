@@ -16,8 +16,8 @@ pub(super) enum RecordContent {
     Suspend(&'static str),
     /// The freezes that it lifts; `None` lifts all earlier ones.
     Resume(Option<BTreeSet<RecordId>>),
-    /// The retired key.
-    Retire(u8),
+    /// The id of the retired key.
+    Retire([u8; 32]),
 }
 
 #[derive(Clone, Debug)]

@@ -1,5 +1,7 @@
 //! The governors of the model and the records that they sign.
 
+use std::sync::LazyLock;
+
 use ed25519_dalek::SigningKey;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
 use quorate_policy::credential::CredentialKey;
@@ -14,9 +16,9 @@ use quorate_policy::statement::{
 
 use super::{HOUR_MS, LIFE_MS};
 
-const CLUSTER: &str = "c-01";
+pub(crate) const CLUSTER: &str = "c-01";
 /// Any one governor can freeze and tighten; any two can unfreeze and loosen.
-pub(super) const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
+pub(crate) const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
 /// The only credential holder who is not a governor.
 pub(super) const APPROVER: &str = "alice";
 
@@ -31,14 +33,27 @@ pub(super) const LOOSEN_MS: u64 = 48 * HOUR_MS;
 /// Delay before an unfreeze takes effect.
 pub(super) const RESUME_MS: u64 = 4 * HOUR_MS;
 
-fn key(name: &str) -> SigningKey {
+/// The policy's entries for the governors and the approver.
+pub(crate) static PEOPLE: LazyLock<String> = LazyLock::new(|| {
+    let entry = |(name, group): (&str, &str)| {
+        format!(
+            "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
+            hex::encode(key(name).verifying_key().to_bytes())
+        )
+    };
+    let governors = GOVERNORS.map(|name| (name, "security"));
+    governors.into_iter().chain([(APPROVER, "treasury")]).map(entry).collect()
+});
+
+/// Returns the signing key of a person or machine.
+pub(crate) fn key(name: &str) -> SigningKey {
     let mut seed = [b'.'; 32];
     seed[..name.len()].copy_from_slice(name.as_bytes());
     SigningKey::from_bytes(&seed)
 }
 
 /// Returns a cluster file with this threshold and no reachable nodes.
-pub(super) fn cluster(threshold: u16) -> ClusterFile {
+pub(crate) fn cluster(threshold: u16) -> ClusterFile {
     let governor = |name: &str| Governor {
         person: PersonId::parse(name).unwrap(),
         credential: CredentialId::parse("laptop").unwrap(),
@@ -82,13 +97,7 @@ impl Draft {
             self.version,
             reinstates.join(", ")
         );
-        let people = GOVERNORS.map(|name| (name, "security"));
-        for (name, group) in people.into_iter().chain([(APPROVER, "treasury")]) {
-            text.push_str(&format!(
-                "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
-                hex::encode(key(name).verifying_key().to_bytes())
-            ));
-        }
+        text.push_str(&PEOPLE);
         text.push_str(&format!(
             "[[wallet]]\nid = \"hot\"\nkey_id = \"{}\"\nchain = \"solana:devnet\"\nkinds = [\"transfer\"]\nmax_fee = \"5000\"\n\
              [[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot\" }}\nlimits = [{{ scope = \"tx\", asset = \"native\", max = \"{}\" }}]\nrequire = [{{ group = \"treasury\", min = 1 }}]\n",
@@ -100,20 +109,26 @@ impl Draft {
 
     /// Signs the draft with these governors' keys.
     pub(super) fn sign(&self, names: &[&str], now_ms: u64) -> Record {
-        let text = self.text();
-        let consent = |name: &&str| {
-            sign(&Statement::Policy(PolicyConsent {
-                common: common(name, self.version, now_ms),
-                policy_id: "treasury".to_owned(),
-                version: self.version,
-                policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
-            }))
-        };
-        Record::Policy(SignedDocument {
-            signatures: names.iter().map(consent).collect(),
-            document: text.into_bytes(),
-        })
+        Record::Policy(sign_policy(self.text(), self.version, names, now_ms))
     }
+}
+
+/// Signs a version of the policy `treasury` with these governors' keys.
+pub(crate) fn sign_policy(
+    text: String,
+    version: u64,
+    names: &[&str],
+    now_ms: u64,
+) -> SignedDocument {
+    let consent = |name: &&str| {
+        sign(&Statement::Policy(PolicyConsent {
+            common: common(name, version, now_ms),
+            policy_id: "treasury".to_owned(),
+            version,
+            policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
+        }))
+    };
+    SignedDocument { signatures: names.iter().map(consent).collect(), document: text.into_bytes() }
 }
 
 fn common(name: &str, nonce: u64, now_ms: u64) -> Common {
@@ -165,21 +180,10 @@ pub(super) fn resume(by: &[&str], freezes: &[RecordId], nonce: u64, now_ms: u64)
 }
 
 /// Signs the retirement of a key.
-pub(super) fn retire(key: u8, by: &[&str], nonce: u64, now_ms: u64) -> Record {
+pub(super) fn retire(key: &KeyRef, by: &[&str], nonce: u64, now_ms: u64) -> Record {
     let mut request = [8; 32];
     request[..8].copy_from_slice(&nonce.to_be_bytes());
-    let matter = Retirement {
-        request,
-        key: KeyRef {
-            key: [key; 32],
-            name: format!("key-{key}"),
-            scheme: "ed25519".to_owned(),
-            epoch: 0,
-            attempt: 0,
-            sharing: [key; 32],
-        },
-        reason: "not needed any more".to_owned(),
-    };
+    let matter = Retirement { request, key: key.clone(), reason: "not needed any more".to_owned() };
     let statement = |name: &&str| {
         sign(&Statement::Retire(Retire {
             common: common(name, nonce, now_ms),

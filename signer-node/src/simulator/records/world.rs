@@ -3,16 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::records::{Moment, Origin, Record, RecordId, Testimony};
+use prost::Message as _;
+use quorate_policy::records::{Origin, Record, RecordId, Testimony};
+use quorate_policy::statement::StatementKind;
+use quorate_proto::convert::records::record_names;
+use quorate_proto::v1::{Records, RecordsQuery};
 use quorate_proto::versions::{GREETING, RECORDS, Versions};
+use tonic::codegen::Bytes;
 
 use super::checks;
 use super::facts::{Facts, RecordContent};
 use super::governors::{self, APPROVER, Draft, GOVERNORS};
-use super::node::{Host, Node, ReplicationBatch};
+use super::host::Host;
+use super::keys::ClusterKeys;
 use super::rule::Rule;
 use super::{DAY_MS, HOUR_MS, LIFE_MS, MINUTE_MS, START_MS};
+use crate::clock::Now;
+use crate::engine::state::governance::replication::Unaccepted;
 use crate::simulator::Report;
+use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
 
 /// Steps per run.
@@ -22,14 +31,15 @@ const MOVES: usize = 50;
 #[derive(Debug, Default)]
 struct Coordinator {
     records: BTreeMap<RecordId, Record>,
-    said: Vec<Testimony>,
+    attestations: Vec<Bytes>,
 }
 
 pub(super) struct World {
     dice: SeededRng,
     pub(super) now_ms: u64,
     pub(super) threshold: usize,
-    pub(super) nodes: Vec<Node>,
+    cluster: &'static ClusterKeys,
+    pub(super) hosts: Vec<Host>,
     /// Malicious nodes; fewer than the threshold.
     hostile: BTreeSet<u16>,
     pub(super) asleep: BTreeSet<u16>,
@@ -49,32 +59,27 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
-        let mut world = Self::new(SeededRng::new(seed), broken);
+        let _mutant = MutantGuard::new(broken);
+        let mut world = Self::new(SeededRng::new(seed));
         let found = (0..MOVES).find_map(|_| world.step().err());
         Report { broken: found.or_else(|| world.end().err()), trace: world.trace }
     }
 
-    fn new(mut dice: SeededRng, broken: Option<Rule>) -> Self {
+    fn new(mut dice: SeededRng) -> Self {
         let count = dice.between(3, 4) as u16;
-        let threshold = count / 2 + 1;
-        let cluster = governors::cluster(threshold);
+        let cluster = ClusterKeys::of(count);
+        let threshold = cluster.threshold;
         let everybody: Vec<u16> = (1..=count).collect();
         let liars = dice.below(threshold.into()) as usize;
         let hostile = dice.some(&everybody, liars).into_iter().collect();
         let older = dice.below(2) as usize;
         let older = dice.some(&everybody, older).into_iter().collect();
-        let mut node = |number: &u16| {
-            let host = Host {
-                ahead_ms: dice.below(2 * MINUTE_MS).cast_signed(),
-                started_ms: START_MS - DAY_MS,
-                starts: 1,
-            };
-            Node::new(*number, &cluster, host, START_MS, broken)
-        };
-        let nodes = everybody.iter().map(&mut node).collect();
+        let host = |index| Host::new(cluster, index, dice.below(2 * MINUTE_MS).cast_signed());
+        let hosts = (0..count.into()).map(host).collect();
         let mut world = Self {
             threshold: threshold.into(),
-            nodes,
+            cluster,
+            hosts,
             hostile,
             older,
             asleep: BTreeSet::new(),
@@ -103,17 +108,17 @@ impl World {
         self.trace.push(format!("{hours} h: {what}"));
     }
 
-    pub(super) fn node(&mut self, number: u16) -> &mut Node {
-        &mut self.nodes[usize::from(number) - 1]
+    pub(super) fn host(&mut self, number: u16) -> &mut Host {
+        &mut self.hosts[usize::from(number) - 1]
     }
 
     pub(super) fn honest(&self) -> Vec<u16> {
-        let all = self.nodes.iter().map(|node| node.number);
+        let all = self.hosts.iter().map(|host| host.node.number());
         all.filter(|node| !self.hostile.contains(node)).collect()
     }
 
     pub(super) fn awake(&self) -> Vec<u16> {
-        let all = self.nodes.iter().map(|node| node.number);
+        let all = self.hosts.iter().map(|host| host.node.number());
         all.filter(|node| !self.asleep.contains(node)).collect()
     }
 
@@ -148,13 +153,13 @@ impl World {
             if self.asleep.contains(&number) {
                 continue;
             }
-            let Some(now) = self.node(number).moment(now_ms) else {
+            let Some(now) = self.host(number).now(now_ms) else {
                 continue;
             };
-            let node = &self.nodes[usize::from(number) - 1];
+            let host = &self.hosts[usize::from(number) - 1];
             let known = self.known.entry(number).or_default();
-            known.extend(node.book().records().map(|(id, ..)| *id));
-            checks::check(&self.facts, node, known, &now, now_ms)?;
+            known.extend(host.book().records().map(|(id, ..)| *id));
+            checks::check(&self.facts, &host.node, known, now, now_ms)?;
         }
         Ok(())
     }
@@ -172,7 +177,7 @@ impl World {
     fn decide(&mut self) {
         let now_ms = self.now_ms;
         let node = *self.dice.pick(&self.honest());
-        let Some(now) = self.node(node).moment(now_ms) else {
+        let Some(now) = self.host(node).now(now_ms) else {
             return;
         };
         let two = self.dice.some(&GOVERNORS, 2);
@@ -180,14 +185,14 @@ impl World {
         self.signed += 1;
         match self.dice.below(11) {
             0..4 => {
-                self.write_policy(node, &now, &two);
+                self.write_policy(node, now, &two);
             }
             4..6 => {
                 let record = governors::freeze(one[0], nonce, now_ms);
                 self.publish(RecordContent::Freeze, &one, record);
             }
             6..9 => {
-                let standing = self.node(node).book().standing(&now);
+                let standing = self.host(node).book().standing(&now.into());
                 let mut freezes: Vec<RecordId> = standing.iter().map(|one| one.record).collect();
                 if freezes.is_empty() {
                     return;
@@ -200,9 +205,9 @@ impl World {
                 self.publish(RecordContent::Resume(named), &two, record);
             }
             9 => {
-                let key = self.dice.below(4) as u8;
+                let key = self.dice.pick(&self.cluster.keys);
                 let record = governors::retire(key, &two, nonce, now_ms);
-                self.publish(RecordContent::Retire(key), &two, record);
+                self.publish(RecordContent::Retire(key.key), &two, record);
             }
             _ => {
                 let holder = if self.dice.chance(700) { APPROVER } else { two[1] };
@@ -213,12 +218,13 @@ impl World {
     }
 
     /// Signs the successor of the policy that a node follows.
-    fn write_policy(&mut self, node: u16, now: &Moment, by: &[&'static str]) -> Option<Record> {
-        let before = checks::policy(self.node(node), now)?;
+    fn write_policy(&mut self, node: u16, now: Now, by: &[&'static str]) -> Option<Record> {
+        let before = checks::policy(&self.host(node).node, now)?;
         let (last, ..) = self.facts.chain(before).next()?;
         let (version, most) = (last.version + 1, last.most);
         let loosens = self.dice.chance(500);
-        let suspended = self.node(node).book().suspended(now);
+        let now = now.into();
+        let suspended = self.host(node).book().suspended(&now);
         let suspended: Vec<RecordId> = suspended.map(|one| one.record).collect();
         let draft = Draft {
             number: self.signed,
@@ -240,11 +246,11 @@ impl World {
     /// Has a node evaluate a new policy, then makes its clock wrong.
     fn submit_policy_then_skew_clock(&mut self, node: u16) {
         let now_ms = self.now_ms;
-        let Some(now) = self.node(node).moment(now_ms) else {
+        let Some(now) = self.host(node).now(now_ms) else {
             return;
         };
         self.signed += 1;
-        if let Some(record) = self.write_policy(node, &now, &GOVERNORS[..2]) {
+        if let Some(record) = self.write_policy(node, now, &GOVERNORS[..2]) {
             self.hand_in(node, &record);
             if self.wrong.is_none() {
                 self.set_clock(node);
@@ -274,10 +280,23 @@ impl World {
 
     pub(super) fn submit(&mut self, node: u16, record: &Record, origin: Origin) {
         let (now_ms, id) = (self.now_ms, record.id());
-        if self.node(node).book().contains(&id) || !self.node(node).judge(record, origin, now_ms) {
+        let Some(now) = self.host(node).now(now_ms) else {
+            return;
+        };
+        if self.host(node).book().contains(&id) {
             return;
         }
-        let book = self.node(node).book();
+        // A retirement has a call of its own, but is also accepted as a governance action.
+        let outcome = if record.kind() == StatementKind::Retire && self.dice.chance(700) {
+            self.host(node).node.retire(record, now)
+        } else {
+            self.host(node).node.submit(record, origin, now)
+        };
+        if let Err(refusal) = outcome {
+            self.say(&format!("node {node} refuses {id}: {refusal}"));
+            return;
+        }
+        let book = self.host(node).book();
         let at_ms = book.records().find(|(one, ..)| **one == id).map(|(.., at)| at.wall_ms);
         if let Some(at_ms) = at_ms.filter(|_| !self.hostile.contains(&node)) {
             self.facts.judged(&id, at_ms.min(now_ms));
@@ -289,16 +308,18 @@ impl World {
     /// collected.
     fn relay(&mut self, from: u16) {
         let which = self.dice.place(2);
-        let shown = self.shown_by(from, &[]);
-        let Coordinator { records, said } = &mut self.coordinators[which];
-        records.extend(shown.records.into_iter().map(|one| (one.id(), one)));
-        said.extend(shown.said);
-        let (records, said): (Vec<Record>, _) = (records.values().cloned().collect(), said.clone());
+        let shown = self.shown_by(from, &BTreeSet::new());
+        let Coordinator { records, attestations } = &mut self.coordinators[which];
+        let shown_records = shown.records.iter().map(|one| Record::try_from(one).unwrap());
+        records.extend(shown_records.map(|one| (one.id(), one)));
+        attestations.extend(shown.testimonies);
+        let (records, attestations) =
+            (records.values().map(Into::into).collect(), attestations.clone());
         let awake = self.awake();
         let to = *self.dice.pick(&awake);
         if self.supports_records(to) {
-            let (records, said) = (self.some_of(records), self.some_of(said));
-            self.take(to, ReplicationBatch { records, said });
+            let (records, testimonies) = (self.some_of(records), self.some_of(attestations));
+            self.receive(to, &Records { records, testimonies });
         }
     }
 
@@ -320,59 +341,90 @@ impl World {
         Versions::OURS.common(theirs).is_ok_and(|common| common >= RECORDS)
     }
 
-    /// Returns the data that a node sends. A malicious node has every signed record and attests
-    /// arbitrary times.
-    fn shown_by(&mut self, node: u16, have: &[RecordId]) -> ReplicationBatch {
-        let now_ms = self.now_ms;
+    /// Returns the data that a node sends to a party that has the records in `have`.
+    fn shown_by(&mut self, node: u16, have: &BTreeSet<RecordId>) -> Records {
         // An attestation made while the clock is ahead would mask the node's later ones.
-        let is_wrong = self.wrong.is_some_and(|(wrong, _)| wrong == node);
-        if is_wrong || !self.supports_records(node) {
-            return ReplicationBatch::default();
+        if self.has_wrong_clock(node) || !self.supports_records(node) {
+            return Records::default();
         }
-        let mut shown = self.node(node).show(have, now_ms);
-        if self.hostile.contains(&node) {
-            // It may pose as a node of an earlier release, whose attestations have no marker.
-            let mut entries = shown.said.first().map(|own| own.entries.clone()).unwrap_or_default();
-            if self.dice.chance(300) {
-                entries.clear();
-            }
-            for (id, fact) in &self.facts.0 {
-                let times = [0, fact.signed_ms, fact.signed_ms + LIFE_MS, now_ms, u64::MAX];
-                if self.dice.chance(800) {
-                    entries.insert(*id, *self.dice.pick(&times));
-                }
-            }
-            shown.records = self.facts.0.values().map(|fact| fact.record.clone()).collect();
-            shown.said =
-                vec![Testimony { node, said_ms: now_ms + DAY_MS, entries, signature: [0; 64] }];
+        let now_ms = self.now_ms;
+        match self.host(node).now(now_ms) {
+            Some(now) if self.hostile.contains(&node) => self.forged_by(node, now),
+            Some(now) => self.host(node).node.records_for(have, now),
+            None => Records::default(),
         }
-        shown
     }
 
-    fn take(&mut self, node: u16, shown: ReplicationBatch) {
+    /// Returns the data that a malicious node sends: every signed record, and an attestation of
+    /// arbitrary times.
+    fn forged_by(&mut self, node: u16, now: Now) -> Records {
+        let now_ms = self.now_ms;
+        let mut entries = self.host(node).book().attestation(&now.into());
+        // It may pose as a node of an earlier release, whose attestations have no marker.
+        if self.dice.chance(300) {
+            entries.clear();
+        }
+        for (id, fact) in &self.facts.0 {
+            let times = [0, fact.signed_ms, fact.signed_ms + LIFE_MS, now_ms, u64::MAX];
+            if self.dice.chance(800) {
+                entries.insert(*id, *self.dice.pick(&times));
+            }
+        }
+        let said_ms = if self.dice.chance(100) { now_ms + DAY_MS } else { now_ms };
+        let mut attestation = Testimony { node, said_ms, entries, signature: [0; 64] };
+        let identity = &self.host(node).node.local.identity;
+        attestation.signature = identity.sign(&attestation.digest(governors::CLUSTER));
+        Records {
+            records: self.facts.0.values().map(|fact| (&fact.record).into()).collect(),
+            testimonies: vec![attestation.encode().into()],
+        }
+    }
+
+    fn has_wrong_clock(&self, node: u16) -> bool {
+        self.wrong.is_some_and(|(wrong, _)| wrong == node)
+    }
+
+    /// Has a node evaluate replicated records. Returns those that it did not accept.
+    fn receive(&mut self, node: u16, shown: &Records) -> Option<Unaccepted> {
         let now_ms = self.now_ms;
         // A record learned while the clock is wrong would get a wrong time.
-        if self.wrong.is_some_and(|(wrong, _)| wrong == node) {
-            return;
+        if self.has_wrong_clock(node) {
+            return None;
         }
-        let before = self.node(node).book().records().count();
-        self.node(node).take(shown, now_ms);
-        let after = self.node(node).book().records().count();
-        if before != after {
-            self.say(&format!("node {node} learns {} records", after - before));
+        let host = self.host(node);
+        let (now, before) = (host.now(now_ms)?, host.book().records().count());
+        let outcome = host.node.accept_records(shown, now);
+        let learned = host.book().records().count() - before;
+        if learned > 0 {
+            self.say(&format!("node {node} learns {learned} records"));
         }
+        outcome.inspect_err(|refusal| self.say(&format!("node {node} fails: {refusal}"))).ok()
     }
 
     // Nodes' actions.
 
-    /// Replicates from `other` to `one` in a peer session.
+    /// Replicates from `other` to `one` in a peer session, if their summaries differ.
     pub(super) fn meet(&mut self, one: u16, other: u16) {
         if one == other || !self.supports_records(one) || !self.supports_records(other) {
             return;
         }
-        let have: Vec<RecordId> = self.node(one).book().records().map(|(id, ..)| *id).collect();
-        let shown = self.shown_by(other, &have);
-        self.take(one, shown);
+        let (now_ms, is_hostile) = (self.now_ms, self.hostile.contains(&other));
+        let source = self.host(other);
+        let (peer, now) = (source.node.local.node, source.now(now_ms));
+        let summary = if is_hostile { [0; 32] } else { source.node.state.governance.digest(now) };
+        let host = self.host(one);
+        let now = host.now(now_ms);
+        let governance = &mut host.node.state.governance;
+        // The periodic comparison lets the cache of refused records expire.
+        governance.peers_to_compare(host.clocks.reading(now_ms).boot_ms);
+        let Some(query) = governance.query_for(peer, &summary, now) else {
+            return;
+        };
+        let have = record_names(&RecordsQuery::decode(&query[2..]).unwrap()).unwrap();
+        let shown = self.shown_by(other, &have.into_iter().collect());
+        if let Some(unaccepted) = self.receive(one, &shown) {
+            self.host(one).node.state.governance.note_unaccepted(peer, unaccepted);
+        }
     }
 
     fn wait(&mut self) {
@@ -389,28 +441,30 @@ impl World {
         let awake = self.awake();
         let mut said = Vec::new();
         for node in &awake {
-            let wall_ms = self.node(*node).now(now_ms).map(|now| now.wall_ms);
+            let wall_ms = self.host(*node).now(now_ms).map(|now| now.wall_ms);
             let wall_ms = if self.hostile.contains(node) {
                 Some(now_ms + self.dice.below(500 * DAY_MS))
             } else {
                 wall_ms
             };
-            said.extend(wall_ms.map(|wall_ms| (*node, wall_ms)));
+            let id = self.host(*node).node.local.node;
+            said.extend(wall_ms.map(|wall_ms| (id, wall_ms)));
         }
         for node in awake.iter().filter(|_| in_touch) {
-            for (from, wall_ms) in said.iter().filter(|(from, _)| from != node) {
-                self.node(*node).hear_time(*from, *wall_ms, now_ms);
+            let host = self.host(*node);
+            for (from, wall_ms) in &said {
+                host.node.observe_peer_time(*from, *wall_ms, host.clocks.reading(now_ms));
             }
-            self.node(*node).now(now_ms);
+            host.now(now_ms);
         }
     }
 
     /// Switches a machine off, or on again.
     fn sleep(&mut self) {
-        let node = self.dice.between(1, self.nodes.len() as u64) as u16;
+        let node = self.dice.between(1, self.hosts.len() as u64) as u16;
         if self.asleep.remove(&node) {
             let now_ms = self.now_ms;
-            self.node(node).restart(now_ms, true);
+            self.host(node).restart(now_ms, true);
             self.say(&format!("node {node} is back"));
         } else if self.awake().len() > 1 {
             self.asleep.insert(node);
@@ -420,7 +474,7 @@ impl World {
 
     fn restart(&mut self, node: u16) {
         let (now_ms, machine) = (self.now_ms, self.dice.chance(500));
-        self.node(node).restart(now_ms, machine);
+        self.host(node).restart(now_ms, machine);
         self.say(&format!("node {node} restarts"));
     }
 
@@ -429,7 +483,7 @@ impl World {
     pub(super) fn set_clock(&mut self, node: u16) {
         let now_ms = self.now_ms;
         if let Some((node, since_ms)) = self.wrong.take() {
-            self.node(node).host.ahead_ms = 0;
+            self.host(node).clocks.ahead_ms = 0;
             if since_ms + DAY_MS <= now_ms {
                 self.wrong_for_long.insert(node);
             }
@@ -439,10 +493,10 @@ impl World {
         let far = [8 * HOUR_MS, 3 * DAY_MS, 400 * DAY_MS];
         let far = i64::try_from(*self.dice.pick(&far)).unwrap();
         let ahead_ms = if self.dice.chance(300) { -far } else { far };
-        self.node(node).host.ahead_ms = ahead_ms;
+        self.host(node).clocks.ahead_ms = ahead_ms;
         self.wrong = Some((node, now_ms));
         if self.dice.chance(700) {
-            self.node(node).restart(now_ms, true);
+            self.host(node).restart(now_ms, true);
         }
         self.say(&format!("the clock of node {node} is {ahead_ms} ms ahead"));
     }
@@ -453,16 +507,17 @@ impl World {
         let honest = self.honest();
         let others = honest.iter().filter(|one| **one != node);
         let others =
-            others.filter(|one| self.nodes[usize::from(**one) - 1].book().newest().is_some());
+            others.filter(|one| self.hosts[usize::from(**one) - 1].book().newest().is_some());
         if others.count() < self.threshold {
             return;
         }
-        if self.wrong.is_some_and(|(wrong, _)| wrong == node) {
+        if self.has_wrong_clock(node) {
             // A new store takes the current clock reading as certain, having nothing to compare it
             // with.
             self.wrong_for_long.insert(node);
         }
-        self.node(node).lose(now_ms);
+        let cluster = self.cluster;
+        self.host(node).lose_store(cluster, now_ms);
         self.known.remove(&node);
         self.say(&format!("node {node} has lost its store"));
     }

@@ -15,6 +15,8 @@ use super::decision::Decision;
 use super::replication::{MAX_RECORDS, Unaccepted};
 use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
+#[cfg(test)]
+use crate::simulator::mutant::{GovernanceRule, broken};
 
 /// Bytes of a response reserved for other nodes' attestations.
 const ATTESTATION_BYTES: usize = 256 << 10;
@@ -46,6 +48,10 @@ impl RecordOffer {
             .filter(|(id, ..)| !have.contains(id) && own.mentions(id))
             .map(|(_, record, at)| (at, record))
             .collect();
+        #[cfg(test)]
+        if broken(GovernanceRule::AllReplicated) {
+            missing.retain(|(_, record)| matches!(record, Record::Policy(_)));
+        }
         // Oldest first, because later records depend on earlier ones.
         missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
         let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
@@ -98,6 +104,8 @@ pub(crate) fn evaluate_batch(
     role: Role,
     now: Moment,
 ) -> (Decision, (Unaccepted, Vec<Disagreement>)) {
+    #[cfg(test)]
+    let (shown, attestations) = &GovernanceRule::distort_batch(book, shown, attestations, now);
     let result = book.replicate(shown.iter().cloned(), attestations, role, now);
     let (book, accepted) = (result.book, result.accepted);
     let unaccepted =

@@ -32,6 +32,8 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
+#[cfg(test)]
+use crate::simulator::mutant::{IdempotencyRule, broken};
 use crate::store::{Change, Table};
 
 /// The key of the row that marks all earlier idempotency keys as copied.
@@ -115,6 +117,8 @@ impl Requests {
         let live = self.intents.conflict(&name, &digest);
         let kept = match live {
             Some(other) => Some((other, limits.ledger().may_be_signed(&other))),
+            #[cfg(test)]
+            None if broken(IdempotencyRule::OutlivesRequest) => None,
             None => match self.disk.lookup(Table::Names, &name)? {
                 Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
                 None => None,
@@ -154,6 +158,8 @@ impl Requests {
         let Some(since_ms) = self.informed_since(limits, now) else {
             return false;
         };
+        #[cfg(test)]
+        let since_ms = if broken(IdempotencyRule::CopiedFirst) { 0 } else { since_ms };
         let told_ms = now.witnessed_ms.saturating_sub(since_ms);
         let has_copied = || {
             let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
@@ -197,6 +203,10 @@ impl Requests {
             known.remove(&local.index.get());
         }
         let count = known.intersection(keepers).count();
+        #[cfg(test)]
+        if broken(IdempotencyRule::MoreThanHalf) && count.saturating_mul(2) == keepers.len() {
+            return Ok(());
+        }
         if count.saturating_mul(2) > keepers.len() {
             return Ok(());
         }

@@ -1,0 +1,68 @@
+//! The engine's calls into the state for signing and for copying idempotency keys, without locks
+//! and waits.
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::intent::SignedIntent;
+use tonic::codegen::Bytes;
+
+use crate::clock::Now;
+use crate::engine::state::authorize::{Candidate, SigningEvidence};
+use crate::engine::state::limits::ledger::check::LimitRole;
+use crate::engine::state::requests::sync::{KeyPage, encode_key_page, merge_keys};
+use crate::failure::Refusal;
+use crate::simulator::state_node::StateNode;
+use crate::store::Table;
+
+/// Number of rows in a page; small, so that a copy takes several pages.
+const PAGE_ROWS: usize = 2;
+
+/// Takes every decision that precedes the release of a signature share, and stores its rows.
+pub(super) fn sign(
+    node: &mut StateNode,
+    (signed, public): (&SignedIntent, &PublicKeyPackage),
+    receipts: &[Bytes],
+    signers: &[NodeId],
+    now: Now,
+) -> Result<(), Refusal> {
+    let evidence = &SigningEvidence {
+        signed_intent: &[],
+        approvals: &[],
+        receipts,
+        epoch: 0,
+        sharing: None,
+        replaced: &[],
+        turn: 0,
+    };
+    let role = LimitRole::Signer(&[]);
+    let candidate = Candidate { signed, approvals: &[], evidence, public, role };
+    let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
+    let digest = *authorization.approved.digest();
+    node.state.check_acknowledged(now, &digest, receipts, signers.iter().copied())?;
+    let (_, effects) = node.state.reserve(authorization, Some(digest), None, Vec::new());
+    node.commit(effects);
+    Ok(())
+}
+
+/// Answers a query for idempotency keys. The bucket of a key is its first two bytes.
+pub(super) fn key_page(node: &StateNode, from: u16, now: Now) -> Vec<u8> {
+    let bucket = |key: &[u8]| u16::from_be_bytes([key[0], key[1]]);
+    let rows = node.store.lock().rows(Table::Names).into_iter();
+    let mut rows: Vec<_> = rows.map(|row| (row.key, row.body)).collect();
+    rows.retain(|(key, _)| bucket(key) >= from);
+    rows.sort_unstable();
+    let next = rows.get(PAGE_ROWS).map(|(key, _)| bucket(key));
+    rows.truncate(PAGE_ROWS);
+    encode_key_page((rows, next), node.state.knows_all_keys(now))
+}
+
+/// Stores a page of a peer's idempotency keys, and completes the sync if that is due.
+pub(super) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
+    let KeyPage { knows, next, names } = KeyPage::decode(&message[2..]).unwrap();
+    if node.state.requests.expects_page(from, next) {
+        node.commit(merge_keys(names, &*node.store).unwrap());
+        node.state.requests.note_page(from, next, knows);
+    }
+    let state = &node.state;
+    node.commit(state.requests.finish_sync(&state.limits, state.keyring.lost_nodes(), now));
+}

@@ -1,0 +1,79 @@
+//! The engine's calls into the state for governance records, without locks and waits.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::governance::Matter;
+use quorate_policy::records::{Origin, Record, RecordId, Role};
+use quorate_proto::v1::Records;
+
+use crate::clock::Now;
+use crate::engine::state::governance::batch::{decode_batch, evaluate_batch};
+use crate::engine::state::governance::freezes::evaluate_action;
+use crate::engine::state::governance::replication::Unaccepted;
+use crate::engine::state::keyring::known_key::DisableReason;
+use crate::failure::Refusal;
+use crate::simulator::state_node::StateNode;
+
+impl StateNode {
+    /// Evaluates a directly submitted record.
+    pub(super) fn submit(
+        &mut self,
+        record: &Record,
+        origin: Origin,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        if let Record::Policy(signed) = record {
+            return self.install_policy(signed, origin, now).map(drop);
+        }
+        let decision = evaluate_action(self.state.governance.book(), record, origin, now.into())?;
+        self.apply_decision(&decision);
+        self.apply_retirements()
+    }
+
+    /// Handles the call that retires a key, which is authorised against the key's own record.
+    pub(super) fn retire(&mut self, record: &Record, now: Now) -> Result<(), Refusal> {
+        let statements = record.statements();
+        let Some(Matter::Retire(order)) = Matter::of(statements[0].statement()) else {
+            panic!("the record retires no key");
+        };
+        let state = &self.state;
+        let effects =
+            state.keyring.authorize_retirement(&state.governance, &order, statements, now)?;
+        if !effects.is_empty() {
+            self.commit(effects);
+            self.state.keyring.disable(&order.key.key, DisableReason::Retired);
+            self.state.governance.note_retirement(record.clone(), now);
+        }
+        Ok(())
+    }
+
+    /// Answers the query of a party that has the records in `have`.
+    pub(crate) fn records_for(&self, have: &BTreeSet<RecordId>, now: Now) -> Records {
+        self.state.governance.offer(&self.local, now).response(have, usize::MAX)
+    }
+
+    /// Accepts the records that enough nodes attest.
+    pub(crate) fn accept_records(
+        &mut self,
+        call: &Records,
+        now: Now,
+    ) -> Result<Unaccepted, Refusal> {
+        let (shown, said) = decode_batch(&self.local, call);
+        let governance = &mut self.state.governance;
+        let attestations = governance.merge_attestations(said, Role::Node, now);
+        let (decision, (unaccepted, _)) =
+            evaluate_batch(governance.book(), &shown, &attestations, Role::Node, now.into());
+        self.apply_decision(&decision);
+        self.apply_retirements()?;
+        Ok(unaccepted)
+    }
+
+    fn apply_retirements(&mut self) -> Result<(), Refusal> {
+        let (keys, effects) = self.state.keyring.pending_retirements(&self.state.governance);
+        self.store.lock().commit(effects.into_rows(), Some(self.clock.mark()))?;
+        for key in keys {
+            self.state.keyring.disable(&key, DisableReason::Retired);
+        }
+        Ok(())
+    }
+}
