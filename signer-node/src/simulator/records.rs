@@ -7,6 +7,7 @@ mod facts;
 pub(super) mod governors;
 mod host;
 mod keys;
+mod retirement;
 pub(super) mod rule;
 mod world;
 

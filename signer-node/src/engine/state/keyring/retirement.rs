@@ -1,6 +1,8 @@
 //! Key retirement on the order of a quorum. The key no longer signs, but its share is kept, because
 //! only a certificate erases shares.
 
+use std::collections::BTreeMap;
+
 use quorate_policy::governance::{self, MAX_STATEMENTS, Matter};
 use quorate_policy::records as decided;
 use quorate_policy::records::Moment;
@@ -57,8 +59,8 @@ pub(crate) fn load_retirements(
 }
 
 impl Keyring {
-    /// Returns the keys that a governance record retires and that are still in use, with their
-    /// rows.
+    /// Returns the keys that a governance record retires and that are still in use, with one row
+    /// for each.
     pub(crate) fn pending_retirements(&self, governance: &Governance) -> (Vec<[u8; 32]>, Effects) {
         let records = governance.book().records();
         let retired = records.filter_map(|(_, record, at)| {
@@ -70,20 +72,15 @@ impl Keyring {
             };
             let key = order.key.key;
             let held = self.get(&key)?;
-            held.stopped.is_none().then(|| SharingRecord::Retired {
-                key,
-                at_ms: at.wall_ms,
-                statements: statements.iter().map(SignedStatement::encode).collect(),
+            held.stopped.is_none().then(|| {
+                let statements = statements.iter().map(SignedStatement::encode).collect();
+                (key, SharingRecord::Retired { key, at_ms: at.wall_ms, statements })
             })
         });
-        let retired: Vec<SharingRecord> = retired.collect();
-        let keys = retired.iter().filter_map(|record| match record {
-            SharingRecord::Retired { key, .. } => Some(*key),
-            _ => None,
-        });
-        let keys: Vec<[u8; 32]> = keys.collect();
-        let rows: Vec<Change> = retired.iter().map(append_sharing_record).collect();
-        (keys, rows.into())
+        // Several orders may retire one key, but the store accepts only one row for it.
+        let retired: BTreeMap<[u8; 32], SharingRecord> = retired.collect();
+        let rows: Vec<Change> = retired.values().map(append_sharing_record).collect();
+        (retired.into_keys().collect(), rows.into())
     }
 
     /// Authorises a retirement and returns its row. There are no effects if the key is already
