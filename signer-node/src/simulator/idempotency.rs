@@ -17,7 +17,7 @@ const START_MS: u64 = 1_796_083_200_000;
 const RETENTION_MS: u64 = 40 * DAY_MS;
 
 /// Number of runs with no rule broken.
-const RUNS: u64 = 100;
+const RUNS: u64 = 200;
 
 #[test]
 fn no_idempotency_key_is_signed_twice() {

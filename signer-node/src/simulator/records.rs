@@ -25,7 +25,7 @@ const LIFE_MS: u64 = 24 * HOUR_MS;
 const SKEW_MS: u64 = 10 * MINUTE_MS;
 
 /// Number of runs with no rule broken.
-const RUNS: u64 = 8;
+const RUNS: u64 = 12;
 
 #[test]
 fn governance_actions_hold_at_every_node() {
@@ -38,6 +38,7 @@ fn governance_actions_hold_at_every_node() {
 #[test]
 fn every_broken_rule_of_records_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
+        assert_eq!(World::play(seed, None).broken, None, "seed {seed}");
         crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });

@@ -18,11 +18,13 @@ use crate::store::Table;
 const PAGE_ROWS: usize = 2;
 
 /// Takes every decision that precedes the release of a signature share, and stores its rows.
+/// `attempt` must be unique, like the nonces of a signing package.
 pub(super) fn sign(
     node: &mut StateNode,
     (signed, public): (&SignedIntent, &PublicKeyPackage),
     receipts: &[Bytes],
     signers: &[NodeId],
+    attempt: u64,
     now: Now,
 ) -> Result<(), Refusal> {
     let evidence = &SigningEvidence {
@@ -39,7 +41,9 @@ pub(super) fn sign(
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
     let digest = *authorization.approved.digest();
     node.state.check_acknowledged(now, &digest, receipts, signers.iter().copied())?;
-    let (_, effects) = node.state.reserve(authorization, Some(digest), None, Vec::new());
+    let mut package = [0; 32];
+    package[..8].copy_from_slice(&attempt.to_be_bytes());
+    let (_, effects) = node.state.reserve(authorization, Some(package), None, Vec::new());
     node.commit(effects);
     Ok(())
 }

@@ -20,10 +20,10 @@ pub(crate) enum Rule {
 impl Rule {
     /// Every rule, with the seed of a run that detects its absence.
     pub(super) const DETECTED_BY: [(Self, u64); 5] = [
-        (Self::MoreThanHalf, 1),
+        (Self::MoreThanHalf, 2),
         (Self::OutlivesRequest, 2),
-        (Self::CopiedFirst, 1),
-        (Self::FromMoreThanHalf, 1),
-        (Self::ConflictsBlockKey, 1),
+        (Self::CopiedFirst, 153),
+        (Self::FromMoreThanHalf, 75),
+        (Self::ConflictsBlockKey, 245),
     ];
 }

@@ -55,6 +55,8 @@ pub(super) struct World {
     holders: BTreeSet<u16>,
     open: Vec<OpenRequest>,
     created: u64,
+    /// Number of signing attempts.
+    attempts: u64,
     signed: BTreeMap<u64, Request>,
     trace: Vec<String>,
 }
@@ -66,7 +68,7 @@ impl World {
         let _mutant = MutantGuard::new(broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
         if broken.is_none() {
-            world.end();
+            world.end(seed);
         }
         Report { broken, trace: world.trace }
     }
@@ -82,6 +84,7 @@ impl World {
             holders: (1..=fixture.setting.holders).collect(),
             open: Vec::new(),
             created: 0,
+            attempts: 0,
             signed: BTreeMap::new(),
             trace: Vec::new(),
             dice,
@@ -126,7 +129,7 @@ impl World {
 
     /// Asserts that the cluster still signs: every quota holder completes its copy of the keys, and
     /// a request with a new key passes.
-    fn end(&mut self) {
+    fn end(&mut self, seed: u64) {
         for _ in 0..MOVES {
             self.copy_page();
         }
@@ -136,8 +139,8 @@ impl World {
             self.announce(node, request);
         }
         self.sign(request).unwrap();
-        let trace = &self.trace;
-        assert!(self.signed.contains_key(&self.created), "a new request is refused: {trace:#?}");
+        let (is_signed, trace) = (self.signed.contains_key(&self.created), &self.trace);
+        assert!(is_signed, "seed {seed}: a new request is refused: {trace:#?}");
     }
 
     /// Creates a request. Hostile nodes acknowledge it at once.
@@ -179,7 +182,8 @@ impl World {
 
     /// Asks random signers in turn, showing them every acknowledgement.
     fn sign(&mut self, index: usize) -> Result<(), String> {
-        let (fixture, open) = (self.fixture, &self.open[index]);
+        self.attempts += 1;
+        let (fixture, open, attempt) = (self.fixture, &self.open[index], self.attempts);
         let (request, signed) = (open.request, open.signed.clone());
         let (by, receipts): (Vec<u16>, Vec<Bytes>) = open.acknowledgements.iter().cloned().unzip();
         let signers = self.dice.some(&self.everybody(), fixture.setting.threshold.into());
@@ -191,7 +195,7 @@ impl World {
             }
             let (node, now) = self.node(*signer);
             if let Err(refusal) =
-                calls::sign(node, (&signed, &fixture.public), &receipts, &ids, now)
+                calls::sign(node, (&signed, &fixture.public), &receipts, &ids, attempt, now)
             {
                 self.say(&format!("{signer} refuses {request:?}: {refusal}"));
                 return Ok(());

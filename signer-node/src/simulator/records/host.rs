@@ -3,9 +3,12 @@
 use quorate_policy::records::Book;
 
 use super::keys::ClusterKeys;
+use super::rule::Rule;
 use super::{DAY_MS, START_MS};
 use crate::clock::{Now, Reading};
+use crate::simulator::mutant::broken;
 use crate::simulator::state_node::StateNode;
+use crate::store::{Change, Table};
 
 /// The wall clock and the boot clock of a machine.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +69,10 @@ impl Host {
             self.clocks.starts += 1;
         }
         self.node.restart(self.clocks.reading(now_ms));
+        if broken(Rule::SurvivesRestart) {
+            // The loader has skipped these rows. They would conflict with a second acceptance.
+            self.node.commit(vec![Change::Prune { table: Table::Freezes, through: u64::MAX }]);
+        }
     }
 
     /// Replaces the store with one that has the node's shares and no governance records.

@@ -30,13 +30,13 @@ impl Rule {
     /// Every rule, with the seed of a run that detects its absence.
     pub(super) const DETECTED_BY: [(Self, u64); 8] = [
         (Self::EnoughWitnesses, 1),
-        (Self::VerifiedAtAttestedTime, 1),
-        (Self::OneAttestationStops, 1),
-        (Self::AllReplicated, 1),
-        (Self::SurvivesRestart, 1),
-        (Self::WitnessedWaits, 1),
-        (Self::TimeConfirmed, 1),
-        (Self::LatestOfEnough, 1),
+        (Self::VerifiedAtAttestedTime, 4),
+        (Self::OneAttestationStops, 18),
+        (Self::AllReplicated, 7),
+        (Self::SurvivesRestart, 7),
+        (Self::WitnessedWaits, 2),
+        (Self::TimeConfirmed, 2),
+        (Self::LatestOfEnough, 12),
     ];
 
     /// Breaks the rules that lie inside [`Book::replicate`], by changing its arguments. They are
