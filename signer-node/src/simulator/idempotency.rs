@@ -1,6 +1,7 @@
 //! A model of idempotency keys: each identifies one request, whatever a coordinator forgets or
 //! withholds. See docs/internals/simulator.md.
 
+mod blocked_key;
 mod calls;
 pub(super) mod rule;
 mod setting;

@@ -72,7 +72,8 @@ impl Requests {
     ) -> Result<Option<SeenIntent>, Refusal> {
         let digest = signed.digest();
         self.intents.expire(now.certain_ms);
-        if self.intents.get(&digest).is_some() {
+        if let Some(seen) = self.intents.get(&digest) {
+            self.check_key_not_blocked(seen)?;
             return Ok(None);
         }
         Ok(Some(SeenIntent {
@@ -119,6 +120,7 @@ impl Requests {
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
         if let Some(seen) = self.intents.get(&digest) {
+            self.check_key_not_blocked(seen)?;
             return Ok((seen.clone(), Effects::default()));
         }
         let name = self.key_for_new_request(limits, now, signed)?;

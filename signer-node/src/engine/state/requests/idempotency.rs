@@ -106,6 +106,21 @@ pub(crate) fn sign_acknowledgement(
     }
 }
 
+/// Builds the refusal for a key that is bound to the request `other`.
+fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
+    let left = if may_be_signed {
+        "a share of this node for it may have left"
+    } else {
+        "no share of this node has left for it"
+    };
+    let message = format!(
+        "this idempotency key was used for another intent: request {}; {left}",
+        hex::encode(other)
+    );
+    let hint = quorate_proto::convert::KEY_TAKEN_HINT;
+    Refusal::new(FailureCode::Conflict, message, hint)
+}
+
 impl Requests {
     /// Returns the request's idempotency key, unless another request has it.
     pub(super) fn unused_key(
@@ -127,17 +142,17 @@ impl Requests {
         let Some((other, may_be_signed)) = kept.filter(|(other, _)| *other != digest) else {
             return Ok(name);
         };
-        let left = if may_be_signed {
-            "a share of this node for it may have left"
-        } else {
-            "no share of this node has left for it"
-        };
-        let message = format!(
-            "this idempotency key was used for another intent: request {}; {left}",
-            hex::encode(other)
-        );
-        let hint = quorate_proto::convert::KEY_TAKEN_HINT;
-        Err(Refusal::new(FailureCode::Conflict, message, hint))
+        Err(key_in_use(&other, may_be_signed))
+    }
+
+    /// Checks that the key of a known request has not been blocked since its announcement, which
+    /// happens when a peer's copy binds the key to another request.
+    pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+        let body = self.disk.lookup(Table::Names, &seen.name)?;
+        match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
+            Some((NO_REQUEST, may_be_signed)) => Err(key_in_use(&NO_REQUEST, may_be_signed)),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the witnessed time in milliseconds since which this node has seen every request:

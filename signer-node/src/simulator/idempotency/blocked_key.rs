@@ -1,0 +1,30 @@
+//! Tests a node that copies a key which it has already bound to another request.
+
+use quorate_proto::v1::FailureCode;
+
+use super::setting::Fixture;
+use super::{HOUR_MS, START_MS, calls};
+use crate::engine::state::requests::sync::{KeyPage, merge_keys};
+use crate::simulator::state_node::correct_reading;
+
+#[test]
+fn a_conflicting_copy_blocks_a_request_that_was_announced_earlier() {
+    let fixture = Fixture::of(0);
+    let [mut node, mut peer] = [0, 1].map(|index| fixture.start(&fixture.identities[index]));
+    let signers = [node.local.node, peer.local.node];
+    let reading = correct_reading(START_MS + HOUR_MS);
+    let now = node.now(reading).unwrap();
+    let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
+    peer.announce(&first, now).unwrap();
+    node.announce(&second, now).unwrap();
+    let page = calls::key_page(&peer, 0, now);
+    let names = KeyPage::decode(&page[2..]).unwrap().names;
+    node.commit(merge_keys(names, &*node.store).unwrap());
+    for attempt in [1, 2] {
+        let signed =
+            calls::sign(&mut node, (&second, &fixture.public), &[], &signers, attempt, now);
+        assert_eq!(signed.unwrap_err().code(), FailureCode::Conflict);
+        assert_eq!(node.announce(&second, now).unwrap_err().code(), FailureCode::Conflict);
+        node.restart(reading);
+    }
+}
