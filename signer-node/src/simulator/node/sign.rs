@@ -8,12 +8,12 @@ use std::sync::Arc;
 use quorate_core::frost::{self, Nonces, Package, SigningRequest, Tweak, wire};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{Attempt, KeyId, Purpose, RequestId};
-use quorate_core::keys::PublicKeyPackage;
+use quorate_core::keys::{PublicKeyPackage, Sharing};
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction;
 use quorate_proto::convert::reshare::sharing_to_wire;
-use quorate_proto::v1::FailureCode;
+use quorate_proto::v1::{self, FailureCode};
 use tonic::codegen::Bytes;
 
 use super::{AfterSync, Context, Node, NodeEffect, NodeEvent, Released};
@@ -78,7 +78,7 @@ impl Node {
     }
 
     pub(super) fn on_vouch(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
-        let (digest, sharing) = (call.intent.digest(), sharing_to_wire(call.sharing));
+        let (digest, sharing) = (call.intent.digest(), wire_sharing(call.sharing));
         let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
         let (real, now) = self.real();
         match real.reserve_for_signers(&payment, &call.record, &[(meter(), call.part)].into(), now)
@@ -120,7 +120,7 @@ impl Node {
     /// Authorises a share, spends its nonces and debits it.
     fn decide(&mut self, call: &SignCall) -> Result<(PendingShare, Effects), Refusal> {
         let (cluster, boot_ms) = (Rc::clone(&self.cluster), self.now_ms);
-        let sharing = sharing_to_wire(call.sharing);
+        let sharing = wire_sharing(call.sharing);
         let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
         let (real, now) = self.real();
         let key = real.share_for(&payment)?;
@@ -185,6 +185,10 @@ impl Node {
         wire::seal_share(&self.identity, &package, request, Attempt(attempt), &share)
             .map_err(Refusal::internal)
     }
+}
+
+fn wire_sharing(sharing: Sharing) -> v1::Sharing {
+    sharing_to_wire((sharing.epoch, sharing.attempt, sharing.id))
 }
 
 /// Returns whether a call would succeed if other nodes had reserved more of the request. A limit
