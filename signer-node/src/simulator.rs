@@ -126,7 +126,7 @@ fn seeds(found: &str, usual: u64) -> Vec<u64> {
     let found = found.map(|line| line.trim().parse().expect("a seed"));
     let first = number("QUORATE_SIM_FIRST").unwrap_or(FIRST);
     let count = number("QUORATE_SIM_SCHEDULES").unwrap_or(SCHEDULES);
-    found.chain(first..first + usual * count / SCHEDULES).collect()
+    found.chain(first..first + (usual * count).div_ceil(SCHEDULES)).collect()
 }
 
 /// Fails the test and prints the replay command.

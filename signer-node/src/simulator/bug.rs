@@ -95,7 +95,23 @@ impl Bug {
 
     /// Returns the seed of a schedule that detects the bug.
     pub(crate) const fn detecting_seed(self) -> u64 {
-        1
+        match self {
+            Self::None
+            | Self::SendsBeforeSync
+            | Self::SignsBeforeSync
+            | Self::ForgetsDebits
+            | Self::ErasesEarly
+            | Self::SignsUnreserved
+            | Self::ProvesBeforeSync => 1,
+            Self::ForgetsWindows => 3,
+            Self::RepeatsNonces => 4,
+            Self::KeepsOldShare => 5,
+            Self::SignsWithoutVerdict | Self::IgnoresApprovals => 6,
+            Self::TrustsBackups => 15,
+            Self::SignsTwoSharings => 26,
+            Self::MovesDown | Self::JoinsAgain => 38,
+            Self::TakesLowerAttempts => 41,
+        }
     }
 
     /// Adjusts a schedule to trigger this bug, where few random schedules would.
@@ -103,15 +119,30 @@ impl Bug {
         let pay = Operation::Sign(RequestKind::Small);
         match self {
             Self::TrustsBackups => {
+                schedule.simplify();
                 schedule.malicious_coordinator = true;
                 schedule.operations = vec![pay, Operation::Refresh, Operation::Restore, pay, pay];
             }
-            Self::ForgetsWindows => schedule.operations = vec![pay, Operation::Restore, pay],
+            Self::KeepsOldShare => {
+                schedule.malicious_coordinator = true;
+                schedule.operations = vec![pay, Operation::Refresh, pay, pay];
+            }
+            Self::TakesLowerAttempts => {
+                schedule.malicious_coordinator = true;
+                schedule.operations = vec![Operation::Refresh; 2];
+            }
+            // A restored node signs only requests that were created after its peers confirmed it.
+            Self::ForgetsWindows => {
+                schedule.operations = vec![Operation::Restore, Operation::Wait(600_000), pay, pay];
+            }
             Self::ForgetsDebits | Self::SignsUnreserved | Self::ProvesBeforeSync => {
                 schedule.operations = vec![Operation::Sign(RequestKind::Approved); 4];
             }
             Self::JoinsAgain => {
-                schedule.operations = vec![Operation::Refresh, Operation::Restore, pay];
+                schedule.simplify();
+                // Lost messages keep a session open until the node is back.
+                schedule.faults.drop = 200;
+                schedule.operations = [Operation::Refresh, Operation::Restore].repeat(3);
             }
             _ => {}
         }

@@ -92,6 +92,15 @@ impl Schedule {
             operations,
         }
     }
+
+    /// Reduces the schedule to three honest nodes that hold a 2-of-3 key, without random faults.
+    /// Any one of them can then lose its disk.
+    pub(crate) fn simplify(&mut self) {
+        (self.nodes, self.threshold, self.members, self.has_key) = (3, 2, vec![0, 1, 2], true);
+        (self.crashes, self.random_crashes, self.full_disks) = (0, 0, 0);
+        self.faults = NetworkFaults::default();
+        self.malicious.clear();
+    }
 }
 
 impl Operation {

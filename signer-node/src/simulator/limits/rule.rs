@@ -1,6 +1,7 @@
 //! The limit rules that nodes follow. Each can be broken deliberately in the node's own code.
 
 use super::world::Move;
+use super::world::attack::Attack;
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,27 +62,32 @@ impl Rule {
         Self::Newcomers,
     ];
 
-    /// Returns the setting in which the rule matters most, and the coordinator moves that exploit
+    /// Returns the setting in which the rule matters most, and the coordinator move that exploits
     /// its absence. Without this bias some rules would need thousands of runs.
-    pub(super) const fn favour(self) -> (usize, &'static [Move]) {
+    pub(super) const fn favour(self) -> (usize, Move) {
         match self {
-            Self::FreshProofs => (1, &[Move::Late]),
-            Self::FreshNonces | Self::ReservationRenewed => (0, &[Move::Wait]),
-            Self::DividedByHolders => (1, &[Move::Push]),
-            Self::OnePartEach | Self::RemainderProved => (3, &[Move::Push]),
-            Self::HigherThreshold => (5, &[Move::Push]),
-            Self::NoRefundAfterSigning => (0, &[Move::Refund]),
-            Self::AllMembersCommit => (3, &[Move::Refund, Move::Push]),
-            Self::NonMemberNeedsAll => (1, &[Move::Refund, Move::Push]),
-            Self::OneSharing | Self::TwoSharingsStay => (1, &[Move::Handover]),
-            Self::NoQuotaAfterRestore => (0, &[Move::Restore]),
-            Self::ForgottenCommitments => (3, &[Move::Forget]),
-            Self::LargestHolderCount | Self::Newcomers => (7, &[Move::Keepers]),
+            Self::FreshProofs => (1, Move::Attack(Attack::StaleProofs)),
+            Self::FreshNonces => (0, Move::Attack(Attack::LateShare)),
+            Self::ReservationRenewed => (0, Move::Attack(Attack::OldReservation)),
+            Self::DividedByHolders => (1, Move::Push),
+            Self::OnePartEach | Self::RemainderProved => (3, Move::Push),
+            Self::HigherThreshold => (5, Move::Push),
+            Self::NoRefundAfterSigning => (0, Move::Attack(Attack::RefundAfterSigning)),
+            Self::AllMembersCommit => (3, Move::Attack(Attack::RefundAfterSigning)),
+            Self::NonMemberNeedsAll => (1, Move::Attack(Attack::RefundAfterSigning)),
+            Self::OneSharing | Self::TwoSharingsStay => (1, Move::Attack(Attack::Handover)),
+            Self::NoQuotaAfterRestore => (0, Move::Attack(Attack::RestoreAfterSpending)),
+            Self::ForgottenCommitments => (3, Move::Attack(Attack::RestoreAfterCommitment)),
+            Self::LargestHolderCount | Self::Newcomers => (7, Move::Attack(Attack::RotateHolders)),
         }
     }
 
     /// Returns the seed of a run that detects the broken rule.
     pub(super) const fn detecting_seed(self) -> u64 {
-        1
+        match self {
+            Self::OnePartEach | Self::RemainderProved => 2,
+            Self::HigherThreshold => 3,
+            _ => 1,
+        }
     }
 }

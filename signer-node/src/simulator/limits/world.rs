@@ -1,5 +1,7 @@
 //! One run of the limits model: an arbitrary coordinator, and the check of the total signed.
 
+pub(super) mod attack;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -7,6 +9,7 @@ use quorate_core::frost::Commitment;
 use quorate_policy::part::Part;
 use tonic::codegen::Bytes;
 
+use self::attack::Attack;
 use super::cluster::Cluster;
 use super::keys::DealtSharing;
 use super::policy::{Limit, METERS, Payment, Request};
@@ -87,18 +90,12 @@ pub(super) enum Move {
     Restore,
     Reshare,
     /// Change the quota holders.
-    Keepers,
-    /// Collect proofs from all nodes, then sign once everything else has left the window.
-    Late,
-    /// Have a node commit not to sign new requests, lose its disk, and be asked to sign them.
-    Forget,
-    /// Move the key to other members between proofs and signing; the old members commit not to
-    /// sign.
-    Handover,
+    ChangeHolders,
+    Attack(Attack),
 }
 
 /// The default weight of each move.
-const USUAL: [(Move, u64); 14] = [
+const USUAL: [(Move, u64); 19] = [
     (Move::Ask, 30),
     (Move::Vouch, 60),
     (Move::Commit, 30),
@@ -109,10 +106,15 @@ const USUAL: [(Move, u64); 14] = [
     (Move::Restart, 5),
     (Move::Restore, 3),
     (Move::Reshare, 20),
-    (Move::Keepers, 10),
-    (Move::Late, 20),
-    (Move::Forget, 20),
-    (Move::Handover, 20),
+    (Move::ChangeHolders, 10),
+    (Move::Attack(Attack::StaleProofs), 4),
+    (Move::Attack(Attack::LateShare), 4),
+    (Move::Attack(Attack::OldReservation), 4),
+    (Move::Attack(Attack::RefundAfterSigning), 4),
+    (Move::Attack(Attack::Handover), 4),
+    (Move::Attack(Attack::RestoreAfterSpending), 4),
+    (Move::Attack(Attack::RestoreAfterCommitment), 4),
+    (Move::Attack(Attack::RotateHolders), 4),
 ];
 
 /// Commitments of signers for a request.
@@ -160,13 +162,14 @@ impl World {
     }
 
     fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
-        let favoured = broken.map_or(&[][..], |rule| rule.favour().1);
+        let favoured = broken.map(|rule| rule.favour().1);
         let habit = |(one, usual): (Move, u64)| {
             let often = match one {
                 Move::Ask => 2,
-                _ if favoured.contains(&one) => 4,
-                // These moves target single rules and would hide violations of the others.
-                Move::Late | Move::Forget | Move::Handover if broken.is_some() => 0,
+                Move::Attack(_) if favoured == Some(one) => 200,
+                _ if favoured == Some(one) => 4,
+                // Attacks on other rules would only lengthen the run.
+                Move::Attack(_) if broken.is_some() => 0,
                 _ => *dice.pick(&[0, 1, 2, 6]),
             };
             (one, usual * often)
@@ -244,7 +247,9 @@ impl World {
                 let node = self.pick_honest();
                 self.vouch(node, &request);
             }
-            Move::Commit => self.commit(&request),
+            Move::Commit => {
+                self.commit(&request, &[]);
+            }
             Move::Sign => {
                 if !self.packages.is_empty() {
                     let package = self.dice.place(self.packages.len());
@@ -288,33 +293,26 @@ impl World {
                     self.push(&request)?;
                 }
             }
-            Move::Late => {
-                self.vouch_all(&request);
-                // A window slides in steps of a sixtieth of its length.
-                self.cluster.wait(window_ms + window_ms / 60);
-                let other = Rc::clone(self.dice.pick(&self.requests));
-                self.push(&other)?;
-                self.sign_all(&request)?;
-            }
-            Move::Forget => self.forget()?,
-            Move::Handover => self.hand_over(&request)?,
-            Move::Keepers => {
-                if self.setting.renames {
-                    let least = u64::from(self.setting.threshold);
-                    let count = self.dice.between(least, self.setting.nodes as u64);
-                    let holders = self.dice.some(&self.everybody(), count as usize);
-                    self.cluster.set_quota_holders(&holders);
-                    self.counters.holder_changes += 1;
-                }
-            }
+            Move::ChangeHolders => self.change_holders(),
+            Move::Attack(attack) => self.attack(attack, request)?,
         }
         Ok(())
+    }
+
+    /// Names random quota holders, if the setting allows it.
+    fn change_holders(&mut self) {
+        if self.setting.renames {
+            let least = u64::from(self.setting.threshold);
+            let count = self.dice.between(least, self.setting.nodes as u64);
+            let holders = self.dice.some(&self.everybody(), count as usize);
+            self.cluster.set_quota_holders(&holders);
+            self.counters.holder_changes += 1;
+        }
     }
 
     fn ask(&mut self) {
         let is_version = !self.requests.is_empty() && self.dice.chance(200);
         let old = is_version.then(|| self.dice.pick(&self.requests).payment);
-        self.made += 1;
         let key = self.dice.place(self.setting.keys.len());
         let mut amounts = [0; METERS];
         while amounts == [0; METERS] {
@@ -323,27 +321,45 @@ impl World {
                 *amount = *self.dice.pick(&sizes);
             }
         }
-        let (input, key) = old.map_or((self.made, key), |old| (old.input, old.key));
-        let payment = Payment { number: self.made, input, key, amounts };
-        let (now_ms, window_ms) = (self.cluster.now_ms, self.cluster.limit.window_ms);
-        let expires_ms = now_ms + *self.dice.pick(&[window_ms / 2, 3 * window_ms, 3 * window_ms]);
-        let request = Request::new(payment, &self.cluster.active(key).public, (now_ms, expires_ms));
-        self.requests.push(Rc::new(request));
+        let spends = old.map_or((None, key), |old| (Some(old.input), old.key));
+        let window_ms = self.cluster.limit.window_ms;
+        let lifetime_ms = *self.dice.pick(&[window_ms / 2, 3 * window_ms, 3 * window_ms]);
+        self.submit(spends, amounts, lifetime_ms);
+    }
+
+    /// Submits a request that spends an input of a key; `None` stands for an unused input.
+    fn submit(
+        &mut self,
+        (input, key): (Option<u64>, usize),
+        amounts: [u64; METERS],
+        lifetime_ms: u64,
+    ) -> Rc<Request> {
+        self.made += 1;
+        let (number, now_ms) = (self.made, self.cluster.now_ms);
+        let payment = Payment { number, input: input.unwrap_or(number), key, amounts };
+        let sharing = self.cluster.active(key);
+        let request =
+            Rc::new(Request::new(payment, &sharing.public, (now_ms, now_ms + lifetime_ms)));
+        self.requests.push(Rc::clone(&request));
         keep_last(&mut self.requests);
+        request
     }
 
     /// Has a node reserve all or a fraction of its remaining quota, sometimes after asking for more
     /// than that.
     fn vouch(&mut self, node: usize, request: &Request) {
-        let shown = self.record_to_show(node, request.payment.key);
         let asks_too_much = self.dice.chance(300);
         let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
         let parts = self.cluster.remaining_quota(node, request).map(|room| room.divided(part_of));
-        let mut attempts =
-            asks_too_much.then_some([Part::ENDLESS; METERS]).into_iter().chain([parts]);
-        if let Some(proof) =
-            attempts.find_map(|parts| self.cluster.reserve(node, request, &shown, parts))
-        {
+        let attempts = [[Part::ENDLESS; METERS], parts];
+        self.reserve(node, request, &attempts[usize::from(!asks_too_much)..]);
+    }
+
+    /// Asks a node to reserve each of these amounts in turn, until it issues a proof.
+    fn reserve(&mut self, node: usize, request: &Request, attempts: &[[Part; METERS]]) {
+        let shown = self.record_to_show(node, request.payment.key);
+        let reserve = |parts: &[Part; METERS]| self.cluster.reserve(node, request, &shown, *parts);
+        if let Some(proof) = attempts.iter().find_map(reserve) {
             self.proofs.entry(request.digest).or_default().push(proof);
             self.counters.proofs += 1;
         }
@@ -361,13 +377,18 @@ impl World {
         DealtSharing::of(key, active.threshold(), active.epoch(), &claimed)
     }
 
-    fn commit(&mut self, request: &Rc<Request>) {
+    /// Assembles a package whose signers are the `preferred` members, then random ones. Returns its
+    /// position.
+    fn commit(&mut self, request: &Rc<Request>, preferred: &[usize]) -> usize {
         let sharing = self.cluster.active(request.payment.key);
-        let signers = self.dice.some(&sharing.members, sharing.threshold().into());
+        let mut signers = self.dice.some(&sharing.members, sharing.members.len());
+        signers.sort_by_key(|node| !preferred.contains(node));
+        signers.truncate(sharing.threshold().into());
         let honest = signers.iter().filter(|node| !self.hostile.contains(node));
         let open = honest.map(|node| (*node, self.cluster.commitment(*node, &sharing))).collect();
         self.packages.push(Package { sharing, signers, open, request: Rc::clone(request) });
         keep_last(&mut self.packages);
+        self.packages.len() - 1
     }
 
     /// Asks an honest signer for its share, showing it all existing proofs and maximal ones from
@@ -412,48 +433,10 @@ impl World {
 
     /// Asks the signers for their shares, usually all of them.
     fn sign_all(&mut self, request: &Rc<Request>) -> Result<(), String> {
-        self.commit(request);
-        let last = self.packages.len() - 1;
+        let last = self.commit(request, &[]);
         let signers = self.packages[last].signers.clone();
         let count = *self.dice.pick(&[1, signers.len(), signers.len()]);
         signers.into_iter().take(count).try_for_each(|signer| self.sign(last, signer))
-    }
-
-    fn forget(&mut self) -> Result<(), String> {
-        (0..KEPT).for_each(|_| self.ask());
-        let node = self.pick_honest();
-        let requests = self.requests.clone();
-        for request in &requests {
-            self.ask_to_waive(node, request);
-        }
-        self.restore(node);
-        // Until the clock skew has passed, the restored node accepts no proof.
-        self.cluster.wait(3 * SKEW_MS);
-        for request in &requests {
-            self.push(request)?;
-            self.give_back(request);
-        }
-        Ok(())
-    }
-
-    fn hand_over(&mut self, request: &Rc<Request>) -> Result<(), String> {
-        self.vouch_all(request);
-        let key = request.payment.key;
-        let before = self.cluster.active(key);
-        match self.outsiders(&before).get(..before.members.len()) {
-            Some(others) => self.give_key_to(key, others),
-            None => self.reshare(key),
-        }
-        if self.dice.chance(500) {
-            self.vouch_all(request);
-        }
-        for node in &before.members {
-            self.ask_to_waive(*node, request);
-        }
-        self.spread(request, before.epoch());
-        self.sign_all(request)?;
-        let other = Rc::clone(self.dice.pick(&self.requests));
-        self.push(&other)
     }
 
     /// Requests a non-signing commitment. A hostile node always gives one, and a commitment can be

@@ -75,6 +75,9 @@ impl Node {
     /// Asks peers to confirm each unconfirmed key.
     pub(super) fn ask_peers(&mut self, context: &mut Context<'_>) {
         self.memory().asked += 1;
+        if self.trusts_backups() {
+            return;
+        }
         let keyring = &self.memory.as_ref().expect("a running node").real.state.keyring;
         for known in keyring.values().filter(|known| known.unconfirmed) {
             let members = self.cluster.members_of(known.lineage.active());
