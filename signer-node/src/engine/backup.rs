@@ -194,16 +194,31 @@ pub fn restore_without(
         let nodes = lost.iter().copied().collect();
         changes.push(append_sharing_record(&SharingRecord::Lost { nodes }));
     }
-    let mut seen = BTreeSet::new();
-    for held in &secrets.keys {
-        if !seen.insert(held.share.public().key_id()) {
-            return Err(RestoreError::Twice(held.name.clone()));
-        }
-        changes.extend(restored(&vault, &node, held, now_ms)?);
-    }
+    changes.extend(restored_keys(&vault, &node, &secrets.keys, now_ms)?);
     Store::create_with(&config.store, &vault, &wraps, &changes)?;
     audit_backup(&config.store, "restored", secrets);
     Ok(())
+}
+
+/// Builds the rows of all keys of a backup, and records the restore even if there are none.
+pub(crate) fn restored_keys(
+    vault: &Vault,
+    node: &NodeId,
+    keys: &[Held],
+    now_ms: u64,
+) -> Result<Vec<Change>, RestoreError> {
+    if keys.is_empty() {
+        // The node may have committed not to sign requests for a key that it joins later.
+        return Ok(vec![append_sharing_record(&SharingRecord::Blind { before_ms: now_ms })]);
+    }
+    let (mut changes, mut seen) = (Vec::new(), BTreeSet::new());
+    for held in keys {
+        if !seen.insert(held.share.public().key_id()) {
+            return Err(RestoreError::Twice(held.name.clone()));
+        }
+        changes.extend(restored(vault, node, held, now_ms)?);
+    }
+    Ok(changes)
 }
 
 /// Builds the rows of one key as the node would have written them, plus a marker that it was

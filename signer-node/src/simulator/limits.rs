@@ -12,10 +12,15 @@ mod policy;
 pub(super) mod rule;
 mod world;
 
+use quorate_core::testing::rng;
+use quorate_policy::part::Part;
+
 use crate::simulator::counters::LimitCounters;
 use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::{FIRST, Report, assert_detected_by, seeds, show};
+use cluster::Cluster;
 use honest_coordinator::HonestCoordinator;
+use policy::{Limit, METERS, Payment, Request};
 use rule::Rule;
 use world::{SETTINGS, World};
 
@@ -62,6 +67,36 @@ fn every_broken_rule_of_limits_is_found() {
             let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));
             Report { broken, trace: Vec::new() }
         });
+    }
+}
+
+/// A non-signing commitment also holds for sharings that the node joins later, so the restore must
+/// be recorded even if the backup lacks the key, or has no key at all.
+#[test]
+fn a_node_restored_without_the_key_does_not_sign_a_request_that_it_waived() {
+    let (waived_key, other_key): ((&[usize], u16), (&[usize], u16)) = ((&[0, 1], 2), (&[1, 2], 2));
+    for keys in [&[waived_key, other_key][..], &[waived_key]] {
+        let limit = Limit { amount: LIMIT, window_ms: WINDOW_MS };
+        let mut cluster = Cluster::new(&[0; 3], (2, limit), keys, rng(0));
+        let request = |cluster: &Cluster, number| {
+            let payment = Payment { number, input: number, key: 0, amounts: [2, 0] };
+            let lifetime = (cluster.now_ms, cluster.now_ms + WINDOW_MS);
+            Request::new(payment, &cluster.active(0).public, lifetime)
+        };
+        let waived = request(&cluster, 1);
+        assert!(cluster.waive(2, &waived));
+        cluster.wait(3 * SKEW_MS);
+        cluster.restore(2);
+        cluster.activate(0, 2, &[0, 1, 2]);
+        cluster.wait(3 * SKEW_MS);
+        let (later, sharing) = (request(&cluster, 2), cluster.active(0));
+        let is_signed = [waived, later].map(|request| {
+            let reserve = |node| cluster.reserve(node, &request, &sharing, [Part::ENDLESS; METERS]);
+            let proofs = [0, 1].map(reserve).map(Option::unwrap);
+            let commitment = cluster.commitment(2, &sharing).unwrap();
+            cluster.sign(2, &request, (&sharing, &commitment), &proofs)
+        });
+        assert_eq!(is_signed, [false, true], "{} keys in the backup", keys.len() - 1);
     }
 }
 

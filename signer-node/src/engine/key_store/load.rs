@@ -99,9 +99,9 @@ pub(crate) fn load_backup_origin(contents: &Contents) -> Result<Option<BackupOri
                 known.restored_ms = known.restored_ms.max(at_ms);
             }
             SharingRecord::Blind { before_ms } => {
-                if let Some(known) = &mut origin {
-                    known.settled = Some(before_ms);
-                }
+                // A backup without keys has no `Restored` row; this one is dated at the restore.
+                let restored_ms = origin.map_or(before_ms, |known| known.restored_ms);
+                origin = Some(BackupOrigin { restored_ms, settled: Some(before_ms) });
             }
             _ => {}
         }

@@ -19,6 +19,7 @@ use tonic::codegen::Bytes;
 use super::keys::{DealtSharing, cluster_identities};
 use super::policy::{Limit, METERS, Request};
 use crate::clock::{Now, Reading};
+use crate::engine::backup;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::decision::Decision;
 use crate::engine::state::keyring::known_key::{place_of, sharing_of};
@@ -29,7 +30,7 @@ use crate::engine::state::limits::proofs::Refund;
 use crate::simulator::calls::{KEY_NAME, PaymentCall};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::row_store::Rows;
-use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading, key_rows};
+use crate::simulator::state_node::{StateNode, UNLIMITED, VAULT, correct_reading, key_rows};
 use crate::simulator::treasury::{CLUSTER, NOW, first_decision};
 
 /// The number of nodes, the cluster's threshold and the limit.
@@ -176,11 +177,18 @@ impl Cluster {
     pub(super) fn restore(&mut self, node: usize) {
         let (reading, mut rows) = (self.reading(&self.nodes[node]), Rows::default());
         let shares = (0..self.sharings.len()).filter_map(|key| self.active(key).share(node));
-        for share in shares {
+        let shares: Vec<_> = shares.collect();
+        // A dealt share has no certificate, so the engine would refuse a backup of it.
+        for share in &shares {
             let (key, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
-            let mut changes = key_rows(KEY_NAME, &share, reading.wall_ms);
+            let mut changes = key_rows(KEY_NAME, share, reading.wall_ms);
             let restored = SharingRecord::Restored { key, place, at_ms: reading.wall_ms };
             changes.push(append_sharing_record(&restored));
+            rows.commit(changes, None).unwrap();
+        }
+        if shares.is_empty() {
+            let id = self.nodes[node].real.local.node;
+            let changes = backup::restored_keys(&VAULT, &id, &[], reading.wall_ms).unwrap();
             rows.commit(changes, None).unwrap();
         }
         let Node { real, decisions, .. } = &mut self.nodes[node];
