@@ -21,12 +21,13 @@
 //! | 3 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
 //! | 4 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
 //! | 5 | `archiving` (async) | `Reservations` | one run of archiving |
-//! | 6 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
-//! | 7 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
-//! | 8 | pairs (read-write) | `Pairs` | pair setups and their failures |
-//! | 9 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
-//! | 10 | `tunnels` | `Peers` | the sessions with other nodes |
-//! | 11 | `outboxes` | `Peers` | the queues to coordinators |
+//! | 6 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
+//! | 7 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
+//! | 8 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
+//! | 9 | pairs (read-write) | `Pairs` | pair setups and their failures |
+//! | 10 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
+//! | 11 | `tunnels` | `Peers` | the sessions with other nodes |
+//! | 12 | `outboxes` | `Peers` | the queues to coordinators |
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
 //! nonces, the archive's cache and `Resharer`'s statement cache.

@@ -10,7 +10,7 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
 use crate::engine::state::requests::sync::{
-    KeyPage, encode_key_page, encode_key_query, merge_keys,
+    KeyBindings, KeyPage, decode_bindings, encode_key_page, encode_key_query, merge_keys,
 };
 use crate::failure::Refusal;
 use crate::store::Table;
@@ -21,6 +21,8 @@ pub(crate) struct IdempotencySync {
     peers: Arc<Peers>,
     dialer: Arc<Dialer>,
     state: Arc<SharedState>,
+    /// Held while a page is merged, so that it sees the keys of every earlier page.
+    merging: tokio::sync::Mutex<()>,
 }
 
 impl IdempotencySync {
@@ -35,6 +37,7 @@ impl IdempotencySync {
             peers: Arc::clone(peers),
             dialer: Arc::clone(dialer),
             state: Arc::clone(state),
+            merging: tokio::sync::Mutex::default(),
         })
     }
 
@@ -77,17 +80,33 @@ impl IdempotencySync {
         let Some(number) = self.local.roster.index(&from).map(|index| index.get()) else {
             return Ok(());
         };
-        if !self.state.lock().requests.expects_page(number, next) {
+        let is_expected = || self.state.lock().requests.expects_page(number, next);
+        // Check before waiting too, so that unsolicited pages cannot queue up.
+        if !is_expected() {
             return Ok(());
         }
-        let new = merge_keys(names, self.state.store())?;
-        self.state.commit_now(new).await?;
+        let merging = self.merging.lock().await;
+        if !is_expected() {
+            return Ok(());
+        }
+        let bindings = decode_bindings(&names)?;
+        self.state.lock().requests.set_incoming(bindings.clone());
+        let stored = self.store_bindings(&bindings).await;
+        self.state.lock().requests.set_incoming(KeyBindings::new());
+        stored?;
         self.state.lock().requests.note_page(number, next, knows);
+        drop(merging);
         if next != 0 {
             self.peers.send_to_peer(&from, &encode_key_query(next));
             return Ok(());
         }
         self.finish_if_complete().await
+    }
+
+    async fn store_bindings(&self, bindings: &KeyBindings) -> Result<(), Refusal> {
+        // Lookups do not see queued rows, so wait for those first.
+        self.state.commit_now(Vec::new()).await?;
+        self.state.commit_now(merge_keys(bindings, self.state.store())?).await
     }
 
     /// Marks the sync as complete once enough nodes have sent all their keys.

@@ -17,7 +17,7 @@ use tonic::codegen::Bytes;
 
 use self::idempotency::bind_key;
 use self::intents::{IntentRecord, Intents, SeenIntent, append_intent_record};
-use self::sync::KeySyncProgress;
+use self::sync::{KeyBindings, KeySyncProgress};
 use super::effects::{Capacity, Effects, Lookup, PeerTimes};
 use super::governance::{Governance, wallet_of};
 use super::limits::LimitState;
@@ -30,12 +30,20 @@ pub(crate) struct Requests {
     local: Arc<NodeIdentity>,
     intents: Intents,
     sync: KeySyncProgress,
+    /// A peer's bindings that are not durable here yet.
+    incoming: KeyBindings,
     disk: Arc<dyn Lookup>,
 }
 
 impl Requests {
     pub(crate) fn new(local: Arc<NodeIdentity>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
-        Self { local, intents, sync: KeySyncProgress::default(), disk }
+        Self {
+            local,
+            intents,
+            sync: KeySyncProgress::default(),
+            incoming: KeyBindings::new(),
+            disk,
+        }
     }
 
     pub(crate) const fn intents(&self) -> &Intents {

@@ -9,7 +9,7 @@ use tonic::codegen::Bytes;
 use crate::clock::Now;
 use crate::engine::state::authorize::{Candidate, SigningEvidence};
 use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::engine::state::requests::sync::{KeyPage, encode_key_page, merge_keys};
+use crate::engine::state::requests::sync::{KeyPage, decode_bindings, encode_key_page, merge_keys};
 use crate::failure::Refusal;
 use crate::simulator::state_node::StateNode;
 use crate::store::Table;
@@ -64,7 +64,7 @@ pub(super) fn key_page(node: &StateNode, from: u16, now: Now) -> Vec<u8> {
 pub(super) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
     let KeyPage { knows, next, names } = KeyPage::decode(&message[2..]).unwrap();
     if node.state.requests.expects_page(from, next) {
-        node.commit(merge_keys(names, &*node.store).unwrap());
+        node.commit(merge_keys(&decode_bindings(&names).unwrap(), &*node.store).unwrap());
         node.state.requests.note_page(from, next, knows);
     }
     let state = &node.state;

@@ -129,6 +129,7 @@ impl Requests {
         signed: &SignedIntent,
     ) -> Result<[u8; 32], Refusal> {
         let (name, digest) = (key_digest(signed), signed.digest());
+        self.check_incoming(&name, &digest)?;
         let live = self.intents.conflict(&name, &digest);
         let kept = match live {
             Some(other) => Some((other, limits.ledger().may_be_signed(&other))),
@@ -148,11 +149,18 @@ impl Requests {
     /// Checks that the key of a known request has not been blocked since its announcement, which
     /// happens when a peer's copy binds the key to another request.
     pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+        self.check_incoming(&seen.name, &seen.intent)?;
         let body = self.disk.lookup(Table::Names, &seen.name)?;
         match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
             Some((NO_REQUEST, may_be_signed)) => Err(key_in_use(&NO_REQUEST, may_be_signed)),
             _ => Ok(()),
         }
+    }
+
+    /// Checks that the page being copied does not bind the key to another request.
+    fn check_incoming(&self, name: &[u8; 32], digest: &[u8; 32]) -> Result<(), Refusal> {
+        let other = self.incoming.get(name).filter(|other| *other != digest);
+        other.map_or(Ok(()), |other| Err(key_in_use(other, true)))
     }
 
     /// Returns the witnessed time in milliseconds since which this node has seen every request:

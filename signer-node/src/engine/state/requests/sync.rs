@@ -105,15 +105,26 @@ impl<'a> KeyPage<'a> {
     }
 }
 
+/// Idempotency key digests, each with the digest of its request.
+pub(crate) type KeyBindings = BTreeMap<[u8; 32], [u8; 32]>;
+
+/// Decodes the entries of a [`KeyPage`].
+pub(crate) fn decode_bindings(names: &[&[u8]]) -> Result<KeyBindings, Refusal> {
+    let bindings = names.iter().map(|pair| {
+        pair.split_first_chunk::<32>()
+            .and_then(|(name, request)| Some((*name, <[u8; 32]>::try_from(request).ok()?)))
+            .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))
+    });
+    bindings.collect()
+}
+
 /// Returns the rows that add a peer's idempotency keys to this node's. A key that the two bind to
 /// different requests is bound to none.
-pub(crate) fn merge_keys(names: Vec<&[u8]>, disk: &dyn Lookup) -> Result<Effects, Refusal> {
+///
+/// Call [`Requests::set_incoming`] first, and wait until all rows queued before it are durable.
+pub(crate) fn merge_keys(bindings: &KeyBindings, disk: &dyn Lookup) -> Result<Effects, Refusal> {
     let mut new = Vec::new();
-    for pair in names {
-        let (name, request) = pair
-            .split_first_chunk::<32>()
-            .and_then(|(name, request)| Some((name, <[u8; 32]>::try_from(request).ok()?)))
-            .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))?;
+    for (name, &request) in bindings {
         let known = disk.lookup(Table::Names, name)?;
         let known = known.map(|body| decode_binding(&body)).transpose();
         let request = match known.map_err(Refusal::internal)? {
@@ -175,6 +186,12 @@ impl Requests {
     /// its last page.
     pub(crate) fn expects_page(&self, node: u16, next: u16) -> bool {
         self.next_bucket(node).is_some_and(|asked| next == 0 || next > asked)
+    }
+
+    /// Sets the bindings that are being copied. Until they are replaced, no request may contradict
+    /// them, because its row and the copied one would overwrite each other.
+    pub(crate) fn set_incoming(&mut self, bindings: KeyBindings) {
+        self.incoming = bindings;
     }
 
     /// Notes that a node's page is durable. `next` is zero after its last page.
