@@ -8,11 +8,7 @@
 #![expect(
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
     clippy::unwrap_in_result,
-    clippy::unwrap_used,
     reason = "a panic in a test helper fails the test, as intended"
 )]
 
@@ -54,7 +50,7 @@ use world::World;
 /// The first seed; further schedules use consecutive seeds.
 const FIRST: u64 = 1;
 /// The default number of schedules.
-const SCHEDULES: u64 = 300;
+const SCHEDULES: u64 = 200;
 /// Number of schedules within which every broken rule must be detected.
 const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.

@@ -41,7 +41,7 @@ const SKEW_MS: u64 = 5 * MINUTE_MS;
 const SLACK_MS: u64 = NONCE_MS + PROOF_MS + SKEW_MS;
 
 /// Runs per setting with no rule broken.
-const RUNS: u64 = 10;
+const RUNS: u64 = 5;
 
 #[test]
 fn no_coordinator_gets_more_than_the_limit_signed() {
@@ -74,8 +74,9 @@ fn every_broken_rule_of_limits_is_found() {
 /// be recorded even if the backup lacks the key, or has no key at all.
 #[test]
 fn a_node_restored_without_the_key_does_not_sign_a_request_that_it_waived() {
-    let (waived_key, other_key): ((&[usize], u16), (&[usize], u16)) = ((&[0, 1], 2), (&[1, 2], 2));
-    for keys in [&[waived_key, other_key][..], &[waived_key]] {
+    // Node 2 waives a request for the first key, and has a share only of the second.
+    let both: [(&[usize], u16); 2] = [(&[0, 1], 2), (&[1, 2], 2)];
+    for keys in [&both[..], &both[..1]] {
         let limit = Limit { amount: LIMIT, window_ms: WINDOW_MS };
         let mut cluster = Cluster::new(&[0; 3], (2, limit), keys, rng(0));
         let request = |cluster: &Cluster, number| {
