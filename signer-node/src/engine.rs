@@ -21,17 +21,18 @@
 //! | 3 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
 //! | 4 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
 //! | 5 | `archiving` (async) | `Reservations` | one run of archiving |
-//! | 6 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
-//! | 7 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
-//! | 8 | pairs (read-write) | `Pairs` | pair setups and their failures |
-//! | 9 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
-//! | 10 | `tunnels` | `Peers` | the sessions with other nodes |
-//! | 11 | `outboxes` | `Peers` | the queues to coordinators |
+//! | 6 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
+//! | 7 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
+//! | 8 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
+//! | 9 | pairs (read-write) | `Pairs` | pair setups and their failures |
+//! | 10 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
+//! | 11 | `tunnels` | `Peers` | the sessions with other nodes |
+//! | 12 | `outboxes` | `Peers` | the queues to coordinators |
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
 //! nonces, the archive's cache and `Resharer`'s statement cache.
 
-mod active_share;
+pub(crate) mod active_share;
 mod announcements;
 mod audit;
 pub mod backup;
@@ -47,9 +48,9 @@ pub mod export;
 mod governance;
 pub mod host;
 mod idempotency;
-mod identity;
+pub(crate) mod identity;
 mod inbox;
-mod key_store;
+pub(crate) mod key_store;
 mod metrics;
 mod pairs;
 mod peers;
@@ -58,10 +59,10 @@ mod reservations;
 pub mod retained;
 mod shared;
 mod signing;
-mod startup;
+pub(crate) mod startup;
 pub(crate) mod state;
 mod status;
-mod time;
+pub(crate) mod time;
 
 use core::fmt;
 use std::convert::Infallible;

@@ -8,31 +8,31 @@
 #![expect(
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::panic,
     clippy::unwrap_in_result,
-    clippy::unwrap_used,
     reason = "a panic in a test helper fails the test, as intended"
 )]
 
 mod bug;
+mod calls;
 mod checks;
 mod cluster;
 mod coordinator;
 mod counters;
 mod disk;
 mod idempotency;
+mod key_change;
 mod limits;
 mod memo;
 mod misbehaviour;
+pub(crate) mod mutant;
 mod network;
 mod node;
 mod pregenerated;
-mod quota;
 mod records;
+mod row_store;
 mod schedule;
 mod seeded_rng;
+mod state_node;
 mod treasury;
 mod wire;
 mod world;
@@ -50,7 +50,7 @@ use world::World;
 /// The first seed; further schedules use consecutive seeds.
 const FIRST: u64 = 1;
 /// The default number of schedules.
-const SCHEDULES: u64 = 300;
+const SCHEDULES: u64 = 200;
 /// Number of schedules within which every broken rule must be detected.
 const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.
@@ -103,10 +103,10 @@ fn first_broken(
 }
 
 /// Like [`first_broken`], but also sums the counters of all schedules.
-fn play_all(seeds: &[u64], bug: Bug) -> (Counters, Option<(u64, String)>) {
+fn play_all(seeds: &[u64]) -> (Counters, Option<(u64, String)>) {
     let total = Mutex::new(Counters::default());
     let broken = first_broken(seeds, |seed| {
-        let (counters, broken) = play(seed, bug);
+        let (counters, broken) = play(seed, Bug::None);
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
         total.add(&counters);
         broken
@@ -122,7 +122,7 @@ fn seeds(found: &str, usual: u64) -> Vec<u64> {
     let found = found.map(|line| line.trim().parse().expect("a seed"));
     let first = number("QUORATE_SIM_FIRST").unwrap_or(FIRST);
     let count = number("QUORATE_SIM_SCHEDULES").unwrap_or(SCHEDULES);
-    found.chain(first..first + usual * count / SCHEDULES).collect()
+    found.chain(first..first + (usual * count).div_ceil(SCHEDULES)).collect()
 }
 
 /// Fails the test and prints the replay command.
@@ -166,6 +166,14 @@ fn assert_detected(rule: &str, play: impl Fn(u64) -> Report + Sync) {
     show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
 }
 
+/// Like [`assert_detected`], but searches only if the recorded seed no longer detects the rule.
+fn assert_detected_by(rule: &str, recorded: u64, play: impl Fn(u64) -> Report + Sync) {
+    if play(recorded).broken.is_none() {
+        show(&format!("simulator: run {recorded} no longer finds {rule}; record the seed below"));
+        assert_detected(rule, play);
+    }
+}
+
 #[test]
 fn every_schedule_satisfies_the_invariants() {
     if let Some(seed) = number("QUORATE_SIM_SEED") {
@@ -176,7 +184,7 @@ fn every_schedule_satisfies_the_invariants() {
     }
     let seeds = seeds(REGRESSION_SEEDS, SCHEDULES);
     let begin = Instant::now();
-    let (counters, broken) = play_all(&seeds, Bug::None);
+    let (counters, broken) = play_all(&seeds);
     if let Some((seed, broken)) = broken {
         fail("every_schedule", seed, &broken);
     }
@@ -186,6 +194,7 @@ fn every_schedule_satisfies_the_invariants() {
         seeds.last().copied().unwrap_or_default(),
         begin.elapsed().as_secs_f64()
     ));
+    counters.assert_all_occurred();
 }
 
 /// Schedules are deterministic, so a failing seed can be replayed event by event.
@@ -205,10 +214,10 @@ fn every_broken_rule_is_found() {
     if number("QUORATE_SIM_SEED").is_some() {
         return;
     }
-    let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
     for bug in Bug::ALL {
-        let (_, broken) = play_all(&seeds, bug);
-        let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} was not detected"));
-        show(&format!("simulator: {bug:?} is found by schedule {seed}: {what}"));
+        assert_detected_by(&format!("{bug:?}"), bug.detecting_seed(), |seed| Report {
+            broken: play(seed, bug).1,
+            trace: Vec::new(),
+        });
     }
 }

@@ -1,11 +1,14 @@
 //! A model of governance records and their replication. See docs/internals/simulator.md.
 
+mod calls;
 mod checks;
 mod end;
 mod facts;
-mod governors;
-mod node;
-mod rule;
+pub(super) mod governors;
+mod host;
+mod keys;
+mod retirement;
+pub(super) mod rule;
 mod world;
 
 use rule::Rule;
@@ -22,7 +25,7 @@ const LIFE_MS: u64 = 24 * HOUR_MS;
 const SKEW_MS: u64 = 10 * MINUTE_MS;
 
 /// Number of runs with no rule broken.
-const RUNS: u64 = 8;
+const RUNS: u64 = 12;
 
 #[test]
 fn governance_actions_hold_at_every_node() {
@@ -34,8 +37,9 @@ fn governance_actions_hold_at_every_node() {
 
 #[test]
 fn every_broken_rule_of_records_is_found() {
-    for rule in Rule::ALL {
-        crate::simulator::assert_detected(&format!("{rule:?}"), |seed| {
+    for (rule, seed) in Rule::DETECTED_BY {
+        assert_eq!(World::play(seed, None).broken, None, "seed {seed}");
+        crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });
     }

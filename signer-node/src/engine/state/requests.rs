@@ -17,7 +17,7 @@ use tonic::codegen::Bytes;
 
 use self::idempotency::bind_key;
 use self::intents::{IntentRecord, Intents, SeenIntent, append_intent_record};
-use self::sync::KeySyncProgress;
+use self::sync::{KeyBindings, KeySyncProgress};
 use super::effects::{Capacity, Effects, Lookup, PeerTimes};
 use super::governance::{Governance, wallet_of};
 use super::limits::LimitState;
@@ -30,12 +30,20 @@ pub(crate) struct Requests {
     local: Arc<NodeIdentity>,
     intents: Intents,
     sync: KeySyncProgress,
+    /// A peer's bindings that are not durable here yet.
+    incoming: KeyBindings,
     disk: Arc<dyn Lookup>,
 }
 
 impl Requests {
     pub(crate) fn new(local: Arc<NodeIdentity>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
-        Self { local, intents, sync: KeySyncProgress::default(), disk }
+        Self {
+            local,
+            intents,
+            sync: KeySyncProgress::default(),
+            incoming: KeyBindings::new(),
+            disk,
+        }
     }
 
     pub(crate) const fn intents(&self) -> &Intents {
@@ -72,7 +80,8 @@ impl Requests {
     ) -> Result<Option<SeenIntent>, Refusal> {
         let digest = signed.digest();
         self.intents.expire(now.certain_ms);
-        if self.intents.get(&digest).is_some() {
+        if let Some(seen) = self.intents.get(&digest) {
+            self.check_key_not_blocked(seen)?;
             return Ok(None);
         }
         Ok(Some(SeenIntent {
@@ -119,6 +128,7 @@ impl Requests {
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
         if let Some(seen) = self.intents.get(&digest) {
+            self.check_key_not_blocked(seen)?;
             return Ok((seen.clone(), Effects::default()));
         }
         let name = self.key_for_new_request(limits, now, signed)?;

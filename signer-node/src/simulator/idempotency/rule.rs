@@ -2,7 +2,7 @@
 
 /// A rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     /// A signature share is released only if a majority of quota holders is known to have recorded
     /// the key.
     MoreThanHalf,
@@ -18,11 +18,12 @@ pub(super) enum Rule {
 }
 
 impl Rule {
-    pub(super) const ALL: [Self; 5] = [
-        Self::MoreThanHalf,
-        Self::OutlivesRequest,
-        Self::CopiedFirst,
-        Self::FromMoreThanHalf,
-        Self::ConflictsBlockKey,
+    /// Every rule, with the seed of a run that detects its absence.
+    pub(super) const DETECTED_BY: [(Self, u64); 5] = [
+        (Self::MoreThanHalf, 2),
+        (Self::OutlivesRequest, 2),
+        (Self::CopiedFirst, 153),
+        (Self::FromMoreThanHalf, 75),
+        (Self::ConflictsBlockKey, 245),
     ];
 }

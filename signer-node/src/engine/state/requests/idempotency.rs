@@ -28,9 +28,12 @@ use super::Requests;
 use super::intents::{IntentRecord, SeenIntent};
 use crate::clock::Now;
 use crate::codec::{Malformed, Reader, Writer};
+use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
+#[cfg(test)]
+use crate::simulator::mutant::{IdempotencyRule, broken};
 use crate::store::{Change, Table};
 
 /// The key of the row that marks all earlier idempotency keys as copied.
@@ -80,6 +83,44 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
     }
 }
 
+/// Signs the first-seen acknowledgement of a request. Unless the node knows all idempotency keys,
+/// it has a form that states only the time, and does not count in [`Requests::check_acknowledged`].
+pub(crate) fn sign_acknowledgement(
+    local: &NodeIdentity,
+    seen: &SeenIntent,
+    knows_all_keys: bool,
+) -> Bytes {
+    let cluster = local.cluster.cluster_id.as_str();
+    let mut receipt = Receipt {
+        intent: seen.intent,
+        node_id: *local.node.as_bytes(),
+        first_seen_ms: seen.first_seen_ms,
+        signature: [0; 64],
+    };
+    if knows_all_keys {
+        receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
+        receipt.encode().into()
+    } else {
+        receipt.signature = local.identity.sign(&receipt.time_digest(cluster));
+        receipt.encode_time().into()
+    }
+}
+
+/// Builds the refusal for a key that is bound to the request `other`.
+fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
+    let left = if may_be_signed {
+        "a share of this node for it may have left"
+    } else {
+        "no share of this node has left for it"
+    };
+    let message = format!(
+        "this idempotency key was used for another intent: request {}; {left}",
+        hex::encode(other)
+    );
+    let hint = quorate_proto::convert::KEY_TAKEN_HINT;
+    Refusal::new(FailureCode::Conflict, message, hint)
+}
+
 impl Requests {
     /// Returns the request's idempotency key, unless another request has it.
     pub(super) fn unused_key(
@@ -88,9 +129,12 @@ impl Requests {
         signed: &SignedIntent,
     ) -> Result<[u8; 32], Refusal> {
         let (name, digest) = (key_digest(signed), signed.digest());
+        self.check_incoming(&name, &digest)?;
         let live = self.intents.conflict(&name, &digest);
         let kept = match live {
             Some(other) => Some((other, limits.ledger().may_be_signed(&other))),
+            #[cfg(test)]
+            None if broken(IdempotencyRule::OutlivesRequest) => None,
             None => match self.disk.lookup(Table::Names, &name)? {
                 Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
                 None => None,
@@ -99,17 +143,24 @@ impl Requests {
         let Some((other, may_be_signed)) = kept.filter(|(other, _)| *other != digest) else {
             return Ok(name);
         };
-        let left = if may_be_signed {
-            "a share of this node for it may have left"
-        } else {
-            "no share of this node has left for it"
-        };
-        let message = format!(
-            "this idempotency key was used for another intent: request {}; {left}",
-            hex::encode(other)
-        );
-        let hint = quorate_proto::convert::KEY_TAKEN_HINT;
-        Err(Refusal::new(FailureCode::Conflict, message, hint))
+        Err(key_in_use(&other, may_be_signed))
+    }
+
+    /// Checks that the key of a known request has not been blocked since its announcement, which
+    /// happens when a peer's copy binds the key to another request.
+    pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+        self.check_incoming(&seen.name, &seen.intent)?;
+        let body = self.disk.lookup(Table::Names, &seen.name)?;
+        match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
+            Some((NO_REQUEST, may_be_signed)) => Err(key_in_use(&NO_REQUEST, may_be_signed)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that the page being copied does not bind the key to another request.
+    fn check_incoming(&self, name: &[u8; 32], digest: &[u8; 32]) -> Result<(), Refusal> {
+        let other = self.incoming.get(name).filter(|other| *other != digest);
+        other.map_or(Ok(()), |other| Err(key_in_use(other, true)))
     }
 
     /// Returns the witnessed time in milliseconds since which this node has seen every request:
@@ -130,6 +181,8 @@ impl Requests {
         let Some(since_ms) = self.informed_since(limits, now) else {
             return false;
         };
+        #[cfg(test)]
+        let since_ms = if broken(IdempotencyRule::CopiedFirst) { 0 } else { since_ms };
         let told_ms = now.witnessed_ms.saturating_sub(since_ms);
         let has_copied = || {
             let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
@@ -173,6 +226,10 @@ impl Requests {
             known.remove(&local.index.get());
         }
         let count = known.intersection(keepers).count();
+        #[cfg(test)]
+        if broken(IdempotencyRule::MoreThanHalf) && count.saturating_mul(2) == keepers.len() {
+            return Ok(());
+        }
         if count.saturating_mul(2) > keepers.len() {
             return Ok(());
         }

@@ -7,13 +7,15 @@ use quorate_core::id::NodeId;
 use super::Requests;
 use super::idempotency::{COPIED, NO_REQUEST, decode_binding, encode_binding};
 use crate::clock::Now;
-use crate::codec::Writer;
+use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::state::effects::{Effects, Lookup};
 use crate::engine::state::governance::Governance;
 use crate::engine::state::governance::replication::RECORDS;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
-use crate::store::{Change, Table};
+#[cfg(test)]
+use crate::simulator::mutant::{IdempotencyRule, broken};
+use crate::store::{Change, Page, Table};
 
 pub(crate) const KEY_QUERY: u8 = 4;
 
@@ -46,6 +48,10 @@ pub(crate) struct KeySyncProgress {
 /// and the rest are merely late.
 fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSet<u16>>) -> bool {
     let sure = sources.values().filter(|source| source.is_complete && source.knows).count();
+    #[cfg(test)]
+    if broken(IdempotencyRule::FromMoreThanHalf) && sure > 0 {
+        return true;
+    }
     if sure.saturating_mul(2) > sources.len() || sources.values().all(|source| source.is_complete) {
         return true;
     }
@@ -63,20 +69,69 @@ pub(crate) fn encode_key_query(from: u16) -> Vec<u8> {
     Writer::new().u8(RECORDS).u8(KEY_QUERY).u16(from).finish()
 }
 
+/// Encodes a page of stored idempotency keys for a peer. `knows` is set if this node knows all keys.
+pub(crate) fn encode_key_page((rows, next): Page, knows: bool) -> Vec<u8> {
+    let names = rows.iter().filter_map(|(name, body)| {
+        let (request, _) = decode_binding(body).ok()?;
+        (name.len() == request.len()).then(|| [name.as_slice(), &request].concat())
+    });
+    let names: Vec<Vec<u8>> = names.collect();
+    Writer::new()
+        .u8(RECORDS)
+        .u8(KEY_PAGE)
+        .u8(knows.into())
+        .u16(next.unwrap_or_default())
+        .list(&names)
+        .finish()
+}
+
+/// A page of a peer's idempotency keys.
+pub(crate) struct KeyPage<'a> {
+    /// Set if the peer knows all keys itself.
+    pub(crate) knows: bool,
+    /// The bucket at which the next page starts; zero on the last page.
+    pub(crate) next: u16,
+    /// Each key, followed by its request.
+    pub(crate) names: Vec<&'a [u8]>,
+}
+
+impl<'a> KeyPage<'a> {
+    /// Decodes a message without the two bytes of its kind.
+    pub(crate) fn decode(message: &'a [u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("names", message);
+        let page = Self { knows: reader.u8()? == 1, next: reader.u16()?, names: reader.list()? };
+        reader.finish()?;
+        Ok(page)
+    }
+}
+
+/// Idempotency key digests, each with the digest of its request.
+pub(crate) type KeyBindings = BTreeMap<[u8; 32], [u8; 32]>;
+
+/// Decodes the entries of a [`KeyPage`].
+pub(crate) fn decode_bindings(names: &[&[u8]]) -> Result<KeyBindings, Refusal> {
+    let bindings = names.iter().map(|pair| {
+        pair.split_first_chunk::<32>()
+            .and_then(|(name, request)| Some((*name, <[u8; 32]>::try_from(request).ok()?)))
+            .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))
+    });
+    bindings.collect()
+}
+
 /// Returns the rows that add a peer's idempotency keys to this node's. A key that the two bind to
 /// different requests is bound to none.
-pub(crate) fn merge_keys(names: Vec<&[u8]>, disk: &dyn Lookup) -> Result<Effects, Refusal> {
+///
+/// Call [`Requests::set_incoming`] first, and wait until all rows queued before it are durable.
+pub(crate) fn merge_keys(bindings: &KeyBindings, disk: &dyn Lookup) -> Result<Effects, Refusal> {
     let mut new = Vec::new();
-    for pair in names {
-        let (name, request) = pair
-            .split_first_chunk::<32>()
-            .and_then(|(name, request)| Some((name, <[u8; 32]>::try_from(request).ok()?)))
-            .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))?;
+    for (name, &request) in bindings {
         let known = disk.lookup(Table::Names, name)?;
         let known = known.map(|body| decode_binding(&body)).transpose();
         let request = match known.map_err(Refusal::internal)? {
             None => request,
             Some((known, _)) if known == request || known == NO_REQUEST => continue,
+            #[cfg(test)]
+            Some(_) if broken(IdempotencyRule::ConflictsBlockKey) => continue,
             Some(_) => NO_REQUEST,
         };
         new.push(Change::Put {
@@ -125,6 +180,18 @@ impl Requests {
     pub(crate) fn next_bucket(&self, node: u16) -> Option<u16> {
         let source = self.sync.sources.get(&node)?;
         (!source.is_complete).then_some(source.next)
+    }
+
+    /// Returns whether a node has keys outstanding, and its page makes progress. `next` is zero on
+    /// its last page.
+    pub(crate) fn expects_page(&self, node: u16, next: u16) -> bool {
+        self.next_bucket(node).is_some_and(|asked| next == 0 || next > asked)
+    }
+
+    /// Sets the bindings that are being copied. Until they are replaced, no request may contradict
+    /// them, because its row and the copied one would overwrite each other.
+    pub(crate) fn set_incoming(&mut self, bindings: KeyBindings) {
+        self.incoming = bindings;
     }
 
     /// Notes that a node's page is durable. `next` is zero after its last page.
