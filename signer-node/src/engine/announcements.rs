@@ -89,12 +89,12 @@ impl Announcements {
     /// Signs the first-seen acknowledgement of a request. Its form also states whether this node
     /// can confirm that the idempotency key is unique.
     pub(crate) fn receipt(&self, seen: &SeenIntent) -> Bytes {
-        let knows_all_keys = {
+        let is_key_unique = {
             let mut state = self.state.lock();
             let now = state.now();
-            now.is_ok_and(|now| state.knows_all_keys(now))
+            now.is_ok_and(|now| state.is_key_unique(seen, now))
         };
-        sign_acknowledgement(&self.local, seen, knows_all_keys)
+        sign_acknowledgement(&self.local, seen, is_key_unique)
     }
 
     /// Decodes a request under this node's own policy, and signs the transaction summary. This

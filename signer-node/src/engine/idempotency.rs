@@ -80,7 +80,11 @@ impl IdempotencySync {
         let Some(number) = self.local.roster.index(&from).map(|index| index.get()) else {
             return Ok(());
         };
-        let is_expected = || self.state.lock().requests.expects_page(number, next);
+        let is_expected = || {
+            let mut state = self.state.lock();
+            let now = state.now();
+            now.is_ok_and(|now| state.expects_key_page(number, next, now))
+        };
         // Check before waiting too, so that unsolicited pages cannot queue up.
         if !is_expected() {
             return Ok(());

@@ -169,7 +169,7 @@ impl StateNode {
     pub(crate) fn announce(&mut self, signed: &SignedIntent, now: Now) -> Result<Bytes, Refusal> {
         let (seen, effects) = self.state.admit(signed, now, &UNLIMITED)?;
         self.commit(effects);
-        Ok(sign_acknowledgement(&self.local, &seen, self.state.knows_all_keys(now)))
+        Ok(sign_acknowledgement(&self.local, &seen, self.state.is_key_unique(&seen, now)))
     }
 
     /// Stores a governance decision and puts it into force. Nodes with the same records can share

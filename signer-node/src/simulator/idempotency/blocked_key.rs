@@ -1,11 +1,14 @@
 //! Tests a node that copies a key which it has already bound to another request.
 
+use std::collections::BTreeSet;
+
 use quorate_proto::v1::FailureCode;
 
 use super::setting::Fixture;
 use super::{HOUR_MS, START_MS, calls};
 use crate::engine::state::requests::sync::{KeyBindings, KeyPage, decode_bindings, merge_keys};
-use crate::simulator::state_node::correct_reading;
+use crate::simulator::row_store::Rows;
+use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 
 #[test]
 fn a_conflicting_copy_blocks_a_request_that_was_announced_earlier() {
@@ -49,4 +52,45 @@ fn a_key_that_is_being_copied_is_refused_to_other_requests() {
     // A copy that fails leaves nothing behind.
     early.state.requests.set_incoming(KeyBindings::new());
     early.announce(&second, now).unwrap();
+}
+
+#[test]
+fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
+    let fixture = Fixture::of(0);
+    let [mut node, mut peer] = [0, 1].map(|index| fixture.start(&fixture.identities[index]));
+    let now = node.now(correct_reading(START_MS + HOUR_MS)).unwrap();
+    let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
+    peer.announce(&first, now).unwrap();
+    let (seen, _unwritten) = node.state.admit(&second, now, &UNLIMITED).unwrap();
+    assert!(node.state.is_key_unique(&seen, now));
+    let page = calls::key_page(&peer, 0, now);
+    let bindings = decode_bindings(&KeyPage::decode(&page[2..]).unwrap().names).unwrap();
+    node.commit(merge_keys(&bindings, &*node.store).unwrap());
+    assert!(!node.state.is_key_unique(&seen, now));
+    assert_eq!(node.announce(&second, now).unwrap_err().code(), FailureCode::Conflict);
+}
+
+#[test]
+fn a_page_that_arrives_after_the_sync_blocks_nothing() {
+    let fixture = Fixture::of(1);
+    let mut peers = [1, 2, 3].map(|index| fixture.start(&fixture.identities[index]));
+    let reading = correct_reading(START_MS + HOUR_MS);
+    let mut node = StateNode::start(&fixture.identities[0], Rows::default(), reading);
+    let now = node.now(reading).unwrap();
+    for peer in &mut peers {
+        let peer_now = peer.now(reading).unwrap();
+        node.accept_records(&peer.records_for(&BTreeSet::new(), peer_now), now).unwrap();
+    }
+    assert_eq!(node.state.plan_key_sync(now).unwrap().len(), 3);
+    let [first, second, late] = &mut peers;
+    for peer in [first, second] {
+        calls::receive_key_page(&mut node, peer.number(), &calls::key_page(peer, 0, now), now);
+    }
+    assert!(node.state.knows_all_keys(now));
+
+    let [wanted, other] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
+    node.announce(&wanted, now).unwrap();
+    late.announce(&other, now).unwrap();
+    calls::receive_key_page(&mut node, late.number(), &calls::key_page(late, 0, now), now);
+    node.announce(&wanted, now).unwrap();
 }

@@ -63,7 +63,7 @@ pub(super) fn key_page(node: &StateNode, from: u16, now: Now) -> Vec<u8> {
 /// Stores a page of a peer's idempotency keys, and completes the sync if that is due.
 pub(super) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
     let KeyPage { knows, next, names } = KeyPage::decode(&message[2..]).unwrap();
-    if node.state.requests.expects_page(from, next) {
+    if node.state.expects_key_page(from, next, now) {
         node.commit(merge_keys(&decode_bindings(&names).unwrap(), &*node.store).unwrap());
         node.state.requests.note_page(from, next, knows);
     }

@@ -83,12 +83,12 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
     }
 }
 
-/// Signs the first-seen acknowledgement of a request. Unless the node knows all idempotency keys,
-/// it has a form that states only the time, and does not count in [`Requests::check_acknowledged`].
+/// Signs the first-seen acknowledgement of a request. Unless `is_key_unique` is set, it has a form
+/// that states only the time, and does not count in [`Requests::check_acknowledged`].
 pub(crate) fn sign_acknowledgement(
     local: &NodeIdentity,
     seen: &SeenIntent,
-    knows_all_keys: bool,
+    is_key_unique: bool,
 ) -> Bytes {
     let cluster = local.cluster.cluster_id.as_str();
     let mut receipt = Receipt {
@@ -97,7 +97,7 @@ pub(crate) fn sign_acknowledgement(
         first_seen_ms: seen.first_seen_ms,
         signature: [0; 64],
     };
-    if knows_all_keys {
+    if is_key_unique {
         receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
         receipt.encode().into()
     } else {
@@ -113,10 +113,12 @@ fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
     } else {
         "no share of this node has left for it"
     };
-    let message = format!(
-        "this idempotency key was used for another intent: request {}; {left}",
-        hex::encode(other)
-    );
+    let message = if *other == NO_REQUEST {
+        format!("nodes have recorded this idempotency key for different requests; {left}")
+    } else {
+        let other = hex::encode(other);
+        format!("this idempotency key was used for another intent: request {other}; {left}")
+    };
     let hint = quorate_proto::convert::KEY_TAKEN_HINT;
     Refusal::new(FailureCode::Conflict, message, hint)
 }
@@ -148,11 +150,13 @@ impl Requests {
 
     /// Checks that the key of a known request has not been blocked since its announcement, which
     /// happens when a peer's copy binds the key to another request.
-    pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+    pub(crate) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
         self.check_incoming(&seen.name, &seen.intent)?;
         let body = self.disk.lookup(Table::Names, &seen.name)?;
         match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
-            Some((NO_REQUEST, may_be_signed)) => Err(key_in_use(&NO_REQUEST, may_be_signed)),
+            Some((other, may_be_signed)) if other != seen.intent => {
+                Err(key_in_use(&other, may_be_signed))
+            }
             _ => Ok(()),
         }
     }
