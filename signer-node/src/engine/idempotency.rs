@@ -63,12 +63,13 @@ impl IdempotencySync {
         let mut reader = Reader::new("question for names", message);
         let from = reader.u16().map_err(Refusal::malformed)?;
         reader.finish().map_err(Refusal::malformed)?;
-        let page = self.state.store().page(Table::Names, from)?;
+        // Read before the page, so that the claim covers it.
         let knows = {
             let mut state = self.state.lock();
             let now = state.now()?;
             state.knows_all_keys(now)
         };
+        let page = self.state.store().page(Table::Names, from)?;
         self.peers.send_to_peer(&to, &encode_key_page(page, knows));
         Ok(())
     }

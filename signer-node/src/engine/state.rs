@@ -81,13 +81,13 @@ impl State {
 
     /// Returns whether this node can confirm that no other request has this one's idempotency key.
     pub(crate) fn is_key_unique(&self, seen: &SeenIntent, now: Now) -> bool {
-        self.knows_all_keys(now) && self.requests.check_key_not_blocked(seen).is_ok()
+        self.knows_all_keys(now) && self.requests.is_key_bound_to(seen)
     }
 
     /// Returns whether a page of a peer's idempotency keys is still wanted. After the sync it is
     /// not: a malicious peer could hold it back, and then use it to block new requests.
     pub(crate) fn expects_key_page(&self, node: u16, next: u16, now: Now) -> bool {
-        self.requests.expects_page(node, next) && !self.knows_all_keys(now)
+        self.requests.expects_page(&self.limits, node, next, now) && !self.knows_all_keys(now)
     }
 
     /// Returns the peers to ask for idempotency keys, each with its next bucket; `None` if no sync

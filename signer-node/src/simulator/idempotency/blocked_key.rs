@@ -6,7 +6,10 @@ use quorate_proto::v1::FailureCode;
 
 use super::setting::Fixture;
 use super::{HOUR_MS, START_MS, calls};
-use crate::engine::state::requests::sync::{KeyBindings, KeyPage, decode_bindings, merge_keys};
+use crate::clock::Now;
+use crate::engine::state::requests::sync::{
+    KeyBindings, KeyPage, decode_bindings, encode_key_page, merge_keys,
+};
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 
@@ -62,17 +65,15 @@ fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
     let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
     peer.announce(&first, now).unwrap();
     let (seen, _unwritten) = node.state.admit(&second, now, &UNLIMITED).unwrap();
-    assert!(node.state.is_key_unique(&seen, now));
+    assert!(!node.state.is_key_unique(&seen, now));
     let page = calls::key_page(&peer, 0, now);
     let bindings = decode_bindings(&KeyPage::decode(&page[2..]).unwrap().names).unwrap();
     node.commit(merge_keys(&bindings, &*node.store).unwrap());
-    assert!(!node.state.is_key_unique(&seen, now));
     assert_eq!(node.announce(&second, now).unwrap_err().code(), FailureCode::Conflict);
 }
 
-#[test]
-fn a_page_that_arrives_after_the_sync_blocks_nothing() {
-    let fixture = Fixture::of(1);
+/// Returns the first of four nodes, which has lost its store and started a sync, and its peers.
+fn syncing(fixture: &Fixture) -> (StateNode, [StateNode; 3], Now) {
     let mut peers = [1, 2, 3].map(|index| fixture.start(&fixture.identities[index]));
     let reading = correct_reading(START_MS + HOUR_MS);
     let mut node = StateNode::start(&fixture.identities[0], Rows::default(), reading);
@@ -82,6 +83,25 @@ fn a_page_that_arrives_after_the_sync_blocks_nothing() {
         node.accept_records(&peer.records_for(&BTreeSet::new(), peer_now), now).unwrap();
     }
     assert_eq!(node.state.plan_key_sync(now).unwrap().len(), 3);
+    (node, peers, now)
+}
+
+#[test]
+fn a_peer_counts_only_if_it_knew_all_keys_from_its_first_page_on() {
+    for knew in [true, false] {
+        let (mut node, _, now) = syncing(Fixture::of(1));
+        for (peer, next, knows) in [(2, None, true), (3, Some(9), knew), (3, None, true)] {
+            let page = encode_key_page((Vec::new(), next), knows);
+            calls::receive_key_page(&mut node, peer, &page, now);
+        }
+        assert_eq!(node.state.knows_all_keys(now), knew);
+    }
+}
+
+#[test]
+fn a_page_that_arrives_after_the_sync_blocks_nothing() {
+    let fixture = Fixture::of(1);
+    let (mut node, mut peers, now) = syncing(fixture);
     let [first, second, late] = &mut peers;
     for peer in [first, second] {
         calls::receive_key_page(&mut node, peer.number(), &calls::key_page(peer, 0, now), now);

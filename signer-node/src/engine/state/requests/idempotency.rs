@@ -150,7 +150,7 @@ impl Requests {
 
     /// Checks that the key of a known request has not been blocked since its announcement, which
     /// happens when a peer's copy binds the key to another request.
-    pub(crate) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+    pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
         self.check_incoming(&seen.name, &seen.intent)?;
         let body = self.disk.lookup(Table::Names, &seen.name)?;
         match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
@@ -159,6 +159,14 @@ impl Requests {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether the key is durably bound to this request, and no incoming page disputes it.
+    pub(crate) fn is_key_bound_to(&self, seen: &SeenIntent) -> bool {
+        let body = self.disk.lookup(Table::Names, &seen.name).ok().flatten();
+        let bound = body.and_then(|body| decode_binding(&body).ok());
+        bound.is_some_and(|(request, _)| request == seen.intent)
+            && self.check_incoming(&seen.name, &seen.intent).is_ok()
     }
 
     /// Checks that the page being copied does not bind the key to another request.

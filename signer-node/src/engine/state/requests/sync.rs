@@ -184,8 +184,9 @@ impl Requests {
 
     /// Returns whether a node has keys outstanding, and its page makes progress. `next` is zero on
     /// its last page.
-    pub(crate) fn expects_page(&self, node: u16, next: u16) -> bool {
-        self.next_bucket(node).is_some_and(|asked| next == 0 || next > asked)
+    pub(crate) fn expects_page(&self, limits: &LimitState, node: u16, next: u16, now: Now) -> bool {
+        self.informed_since(limits, now) == Some(self.sync.before_ms)
+            && self.next_bucket(node).is_some_and(|asked| next == 0 || next > asked)
     }
 
     /// Sets the bindings that are being copied. Until they are replaced, no request may contradict
@@ -197,6 +198,9 @@ impl Requests {
     /// Notes that a node's page is durable. `next` is zero after its last page.
     pub(crate) fn note_page(&mut self, node: u16, next: u16, knows: bool) {
         if let Some(source) = self.sync.sources.get_mut(&node) {
+            // A peer that completes its own sync between two pages sent the earlier ones without
+            // the keys that it copied.
+            let knows = knows && (source.next == 0 || source.knows);
             *source = KeySource { next, is_complete: next == 0, knows };
         }
     }
