@@ -2,7 +2,7 @@
 # Upgrades a cluster from one build to another under load, one process after the other, and checks that no payment is lost or made twice.
 #
 #   .ci/rolling_upgrade.sh OLD NEW [SERVICE…]    two binaries (.ci/build_released.sh builds the released one), and optionally an upgrade
-#                                                order other than that in docs/guides/operations.md
+#                                                order other than that in docs/guides/upgrades.md
 #
 # Four payers submit continuously: each binary with a Solana and an Ethereum wallet. A request that does not reach the coordinator
 # or takes too long is resent, as a backend would. At the end, each idempotency key has one released transaction, and nothing has failed.
