@@ -67,10 +67,8 @@ pub fn read_open(mut file: &File, most: u64) -> io::Result<Vec<u8>> {
         Ok(_) => too_large(most),
         Err(error) => error,
     };
-    // Only key files hold secrets, and wiping a large buffer is slow.
-    if most <= KEY_FILE {
-        bytes.zeroize();
-    }
+    // The file may hold a secret.
+    bytes.zeroize();
     Err(error)
 }
 
