@@ -32,8 +32,12 @@ pub const POSSESSION_PROOFS: u32 = 6;
 /// additions and removals are sent in policy frames.
 pub const ADMINISTRATION: u32 = 7;
 
+/// Adds version 2 of transaction summaries, and policies with deposit addresses, function
+/// definitions and the other keys that decoders read.
+pub const DECODING: u32 = 8;
+
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.7");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.8");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -47,6 +51,10 @@ const ADDED: &[(u32, &str)] = &[
     (PASSKEY_OPTION, "groups that accept no passkeys"),
     (POSSESSION_PROOFS, "proofs of possession in reshare certificates"),
     (ADMINISTRATION, "address lists, retired nodes, amounts with units and Unicode labels"),
+    (
+        DECODING,
+        "version 2 of transaction summaries, deposit addresses and rules with function signatures",
+    ),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -64,7 +72,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: ADMINISTRATION };
+    pub const OURS: Self = Self { lowest: GREETING, highest: DECODING };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.

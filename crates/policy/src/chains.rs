@@ -4,6 +4,7 @@
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
 
 pub mod bitcoin;
+pub(crate) mod context;
 pub mod evm;
 #[cfg(feature = "extension-chains")]
 pub(crate) mod extension;

@@ -4,6 +4,7 @@
 //! same pass as the transfers (attack A100). [`assemble`] then builds the signed transaction.
 
 mod memory;
+pub(crate) mod request;
 mod terms;
 mod verify;
 
@@ -11,7 +12,9 @@ use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef, single_signature};
+use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
 use crate::message;
 
@@ -265,21 +268,36 @@ pub fn decode(
     keys: &dyn WalletKeys,
     path: &[u32],
 ) -> Result<Transaction, Refusal> {
-    decode_with_remarks(chain, raw, keys, path).map(|(transaction, _)| transaction)
+    let decoded = decode_without_policy(chain, raw, keys, path);
+    decoded.map(|(_, transaction)| transaction).map_err(|error| error.released())
 }
 
-/// Like [`decode`], and also returns the facts that only evaluation needs.
-pub(crate) fn decode_with_remarks(
+/// Decodes with the oldest summary version that accepts the payload, so that programs written
+/// against earlier releases get the lines that they always got.
+fn decode_without_policy<'a>(
     chain: Chain,
     raw: &[u8],
-    keys: &dyn WalletKeys,
-    path: &[u32],
-) -> Result<(Transaction, Remarks), Refusal> {
-    memory::cached(chain, raw, keys, path, || {
-        let (family, wallet) = (chain.implementation(), WalletRef { chain, keys, path });
+    keys: &'a dyn WalletKeys,
+    path: &'a [u32],
+) -> Result<(WalletRef<'a>, Transaction), DecodeError> {
+    let attempt = |version| {
+        let context = DecodeContext::without_policy(version);
+        let wallet = WalletRef { chain, keys, path, context };
+        decode_with_remarks(&wallet, raw).map(|(transaction, _)| (wallet, transaction))
+    };
+    attempt(SummaryVersion::V1).or_else(|_| attempt(SummaryVersion::V2))
+}
+
+/// Decodes a transaction or message, and also returns the facts that only evaluation needs.
+pub(crate) fn decode_with_remarks(
+    wallet: &WalletRef<'_>,
+    raw: &[u8],
+) -> Result<(Transaction, Remarks), DecodeError> {
+    memory::cached(wallet, raw, || {
+        let family = wallet.chain.implementation();
         let Decoded { transaction, remarks } = match message::format_of(family, raw) {
-            Some(format) => format.decode(&wallet, raw)?,
-            None => family.decode(&wallet, raw)?,
+            Some(format) => format.decode(wallet, raw)?,
+            None => family.decode(wallet, raw)?,
         };
         Ok((transaction, remarks))
     })
@@ -300,12 +318,13 @@ pub fn assemble(
     path: &[u32],
     signatures: &[Vec<u8>],
 ) -> Result<Vec<u8>, AssembleError> {
-    let (family, wallet) = (chain.implementation(), WalletRef { chain, keys, path });
-    let Some(format) = message::format_of(family, raw) else {
-        return family.assemble(&wallet, raw, signatures);
-    };
-    format.decode(&wallet, raw)?;
-    format.encode_signature(&wallet, raw, single_signature(signatures)?)
+    let (wallet, _) =
+        decode_without_policy(chain, raw, keys, path).map_err(|error| error.released())?;
+    let family = chain.implementation();
+    match message::format_of(family, raw) {
+        Some(format) => format.encode_signature(&wallet, raw, single_signature(signatures)?),
+        None => family.assemble(&wallet, raw, signatures),
+    }
 }
 
 /// Formats an integer with its decimal point moved `places` to the left, exactly and without

@@ -2,7 +2,9 @@
 
 use core::panic::RefUnwindSafe;
 
+use super::context::DecodeContext;
 use super::hooks::{ContractCalls, LateBinding, MessageFormat, TokenAccounts};
+use super::refusal::DecodeError;
 use super::types::{Address, Chain, Coin, Family, Kind, Misspelt};
 use crate::address::AddressError;
 use crate::transaction::{AssembleError, Refusal, Remarks, Scheme, Transaction, WalletKeys};
@@ -61,13 +63,13 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
     /// # Errors
     /// [`Refusal::Key`] if the wallet's key does not fit the family; otherwise the first reason
     /// found. Anything that the decoder does not fully understand is refused.
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal>;
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError>;
 
     /// Builds the signed transaction from signatures in task order, without verifying them.
     ///
     /// # Errors
-    /// [`AssembleError`] if [`decode`](Self::decode) refuses `raw`, or if the number or format of
-    /// the signatures is wrong.
+    /// [`AssembleError`] if the number or format of the signatures is wrong. The caller has checked
+    /// that [`decode`](Self::decode) accepts `raw` in the wallet's context.
     fn assemble(
         &self,
         wallet: &WalletRef<'_>,
@@ -155,6 +157,8 @@ pub struct WalletRef<'a> {
     pub keys: &'a dyn WalletKeys,
     /// The wallet's derivation path below the stored key.
     pub path: &'a [u32],
+    /// The summary version and the policy.
+    pub context: DecodeContext<'a>,
 }
 
 impl WalletRef<'_> {

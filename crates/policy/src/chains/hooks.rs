@@ -1,6 +1,7 @@
 //! Optional capabilities of a [`ChainFamily`](super::family::ChainFamily).
 
 use super::family::{Decoded, WalletRef};
+use super::refusal::DecodeError;
 use super::types::{Address, Selector};
 use crate::transaction::{AssembleError, Refusal, Task};
 
@@ -44,8 +45,8 @@ pub trait MessageFormat {
     /// Decodes a message. The result has one signing task, no fee and no conflict key.
     ///
     /// # Errors
-    /// [`Refusal`], the first reason found.
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal>;
+    /// The first reason found.
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError>;
 
     /// Encodes the signature of a message that has been decoded, as its verifiers expect it.
     ///

@@ -1,4 +1,8 @@
-//! The error of all decoders.
+//! The errors of all decoders.
+
+use core::error::Error;
+use core::fmt;
+use std::sync::Arc;
 
 use crate::{bitcoin, ethereum, message, solana};
 
@@ -27,3 +31,50 @@ pub enum Refusal {
     #[error("{0}")]
     Extension(String),
 }
+
+/// A decoder's refusal. The released error enums are exhaustive, so a newer cause is a separate
+/// error type, paired with the closest released variant for callers of the released functions.
+#[derive(Clone, Debug)]
+pub struct DecodeError {
+    released: Box<Refusal>,
+    cause: Option<Arc<dyn Error + Send + Sync>>,
+}
+
+impl DecodeError {
+    /// Creates a refusal that displays as `cause`.
+    pub(crate) fn new(
+        released: impl Into<Refusal>,
+        cause: impl Error + Send + Sync + 'static,
+    ) -> Self {
+        Self { released: Box::new(released.into()), cause: Some(Arc::new(cause)) }
+    }
+
+    /// Returns the closest released variant.
+    #[must_use]
+    pub fn released(&self) -> Refusal {
+        Refusal::clone(&self.released)
+    }
+
+    /// Returns the newer cause, if it has this type.
+    #[must_use]
+    pub fn cause<E: Error + 'static>(&self) -> Option<&E> {
+        self.cause.as_deref()?.downcast_ref()
+    }
+}
+
+impl<T: Into<Refusal>> From<T> for DecodeError {
+    fn from(refusal: T) -> Self {
+        Self { released: Box::new(refusal.into()), cause: None }
+    }
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.cause {
+            Some(cause) => fmt::Display::fmt(cause, f),
+            None => fmt::Display::fmt(&self.released, f),
+        }
+    }
+}
+
+impl Error for DecodeError {}

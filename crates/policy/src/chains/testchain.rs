@@ -13,6 +13,7 @@ use super::family::{
 use super::types::{Address, Asset, Chain, Coin, Kind};
 use crate::address::AddressError;
 use crate::amount::Amount;
+use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
 use crate::transaction::{
     AssembleError, Caveats, Hash, Refusal, Remarks, Scheme, Task, Transaction, Transfer, Tweak,
@@ -90,13 +91,13 @@ impl ChainFamily for TestChain {
         ID.address(key).filter(|_| key.len() == 32).ok_or(AddressError::Key)
     }
 
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let refuse = |why: &str| Refusal::Extension(why.to_owned());
         let own = wallet.address()?;
         let Payment { from, to, amount, fee, nonce } =
             Payment::parse(raw).ok_or_else(|| refuse("not a Testchain transaction"))?;
         if from != own {
-            return Err(refuse("the sender is not the wallet"));
+            return Err(refuse("the sender is not the wallet").into());
         }
         let transaction = Transaction {
             transfers: vec![Transfer {
@@ -133,7 +134,6 @@ impl ChainFamily for TestChain {
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        self.decode(wallet, raw)?;
         let signature = signature_of_64_bytes(single_signature(signatures)?)?;
         Ok([raw, signature.as_slice()].concat())
     }

@@ -6,6 +6,8 @@ use super::reason::{Code, Reason};
 use super::{Facts, MAX_SKEW_MS};
 use crate::amount::{Amount, Units};
 use crate::chain::{Address, Asset, Kind};
+use crate::chains::context::DecodeContext;
+use crate::chains::family::WalletRef;
 use crate::conflict;
 use crate::document::{Document, Wallet};
 use crate::id::{PrincipalId, WalletId};
@@ -76,7 +78,7 @@ impl<'d> Request<'d> {
         }
         // Decode only for an authenticated initiator.
         let transaction = initiator.as_ref().and_then(|_| {
-            let decoded = decode(wallet, &intent.raw_tx, keys);
+            let decoded = decode(document, wallet, &intent.raw_tx, keys);
             decoded.map_err(|reason| reasons.push(reason)).ok()
         });
         match (transaction, initiator) {
@@ -218,12 +220,15 @@ fn check_initiator(
 }
 
 fn decode(
+    document: &Document,
     wallet: &Wallet,
     raw: &[u8],
     keys: &dyn WalletKeys,
 ) -> Result<(Transaction, Remarks), Reason> {
-    transaction::decode_with_remarks(wallet.chain, raw, keys, &wallet.path).map_err(|refusal| {
-        let code = match refusal {
+    let context = DecodeContext::of_policy(document, wallet);
+    let wallet = WalletRef { chain: wallet.chain, keys, path: &wallet.path, context };
+    transaction::decode_with_remarks(&wallet, raw).map_err(|refusal| {
+        let code = match refusal.released() {
             transaction::Refusal::Key => Code::KeyMismatch,
             _ => Code::Undecodable,
         };

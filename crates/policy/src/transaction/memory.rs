@@ -10,8 +10,11 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::{Refusal, Remarks, Scheme, Task, Transaction, Transfer, WalletKeys};
+use super::{Remarks, Scheme, Task, Transaction, Transfer, WalletKeys};
 use crate::chain::Chain;
+use crate::chains::context::SummaryVersion;
+use crate::chains::family::WalletRef;
+use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
 
 /// The most cached transactions.
@@ -29,11 +32,12 @@ impl fmt::Debug for Memory {
     }
 }
 
-/// All inputs of the decoder. They are compared in full, so that no lookup returns the result for
-/// other inputs.
+/// All inputs of the decoder, except for the policy, which no decoder with several signing tasks
+/// reads. They are compared in full, so that no lookup returns the result for other inputs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CacheKey<'a> {
     chain: Chain,
+    version: SummaryVersion,
     scheme: Option<Scheme>,
     /// The identity of the key and its children.
     key: Cow<'a, [u8]>,
@@ -131,17 +135,17 @@ impl<K: WalletKeys> WalletKeys for Remembering<'_, K> {
 
 /// Returns the cached result if the keys have a cache that holds one; otherwise calls `decode`.
 pub(super) fn cached(
-    chain: Chain,
+    wallet: &WalletRef<'_>,
     raw: &[u8],
-    keys: &dyn WalletKeys,
-    path: &[u32],
-    decode: impl FnOnce() -> Result<(Transaction, Remarks), Refusal>,
-) -> Result<(Transaction, Remarks), Refusal> {
+    decode: impl FnOnce() -> Result<(Transaction, Remarks), DecodeError>,
+) -> Result<(Transaction, Remarks), DecodeError> {
+    let WalletRef { chain, keys, path, context } = *wallet;
     let Some((memory, key)) = keys.memory() else {
         return decode();
     };
     let cache_key = CacheKey {
         chain,
+        version: context.version,
         scheme: keys.scheme(),
         key: key.into(),
         path: path.into(),

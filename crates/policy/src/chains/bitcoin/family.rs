@@ -7,6 +7,7 @@ use super::message::Bip322;
 use crate::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::refusal::DecodeError;
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Misspelt, Network};
 use crate::transaction::{AssembleError, Refusal, Scheme};
 
@@ -88,14 +89,15 @@ impl ChainFamily for Bitcoin {
     }
 
     #[cfg(feature = "bitcoin")]
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let decoder::Plan { transaction, remarks, .. } = plan(wallet, raw)?;
         Ok(Decoded { transaction, remarks })
     }
 
     #[cfg(not(feature = "bitcoin"))]
-    fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, Refusal> {
-        network_and_scheme(wallet).and(Err(super::decoder::Refusal.into()))
+    fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
+        network_and_scheme(wallet)?;
+        Err(super::decoder::Refusal.into())
     }
 
     #[cfg(feature = "bitcoin")]

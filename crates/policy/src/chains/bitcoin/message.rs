@@ -6,6 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use super::decoder::Proof;
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::refusal::DecodeError;
 #[cfg(feature = "bitcoin")]
 use crate::message;
 use crate::transaction::{AssembleError, Refusal};
@@ -25,15 +26,15 @@ impl MessageFormat for Bip322 {
     }
 
     #[cfg(feature = "bitcoin")]
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         let text = message::check_text(self, raw, raw.strip_prefix(TAG))?;
-        message::decoded_text(address, text, || Ok(proof(wallet, text)?.task()?))
+        Ok(message::decoded_text(address, text, || Ok(proof(wallet, text)?.task()?))?)
     }
 
     #[cfg(not(feature = "bitcoin"))]
-    fn decode(&self, _: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, Refusal> {
-        Err(Refusal::Key)
+    fn decode(&self, _: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
+        Err(Refusal::Key.into())
     }
 
     #[cfg(feature = "bitcoin")]

@@ -7,6 +7,7 @@ use super::message::EvmMessages;
 use crate::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::{ContractCalls, MessageFormat};
+use crate::chains::refusal::DecodeError;
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Misspelt, Selector};
 use crate::digest::keccak256;
 use crate::transaction::{AssembleError, Refusal, Scheme};
@@ -77,11 +78,11 @@ impl ChainFamily for Evm {
     }
 
     #[cfg(feature = "ethereum")]
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         use crate::transaction::{Remarks, Transfer};
 
         let Chain::Ethereum(chain_id) = wallet.chain else {
-            return Err(Refusal::Key);
+            return Err(Refusal::Key.into());
         };
         let key = wallet.public_key(Scheme::Ecdsa)?;
         let transaction = decoder::decode(raw, chain_id, &key, wallet.path)?;
@@ -92,8 +93,9 @@ impl ChainFamily for Evm {
     }
 
     #[cfg(not(feature = "ethereum"))]
-    fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, Refusal> {
-        wallet.public_key(Scheme::Ecdsa).and(Err(super::decoder::Refusal.into()))
+    fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
+        wallet.public_key(Scheme::Ecdsa)?;
+        Err(super::decoder::Refusal.into())
     }
 
     #[cfg(feature = "ethereum")]
@@ -108,7 +110,6 @@ impl ChainFamily for Evm {
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        self.decode(wallet, raw)?;
         decoder::assemble(raw, crate::chains::family::single_signature(signatures)?)
     }
 

@@ -9,6 +9,7 @@ pub(crate) mod typed;
 
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::refusal::DecodeError;
 use crate::message::{self, Refusal};
 use crate::transaction::{self, AssembleError, Hash, Scheme, Task, Tweak};
 #[cfg(feature = "ethereum")]
@@ -36,14 +37,18 @@ impl MessageFormat for EvmMessages {
         [PREFIX, text.len().to_string().as_bytes(), text.as_bytes()].concat()
     }
 
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, transaction::Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         #[cfg(feature = "ethereum")]
         if let (crate::chain::Chain::Ethereum(chain_id), Some(b'{')) = (wallet.chain, raw.first()) {
-            return decode_typed(&typed::TypedData::read(raw, chain_id)?, address, wallet.path);
+            return Ok(decode_typed(
+                &typed::TypedData::read(raw, chain_id)?,
+                address,
+                wallet.path,
+            )?);
         }
         let text = read_text(raw)?;
-        message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))
+        Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))?)
     }
 
     /// Returns r, s, and 27 or 28.

@@ -9,6 +9,7 @@ use crate::chains::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
 };
 use crate::chains::hooks::{Bound, LateBinding, MessageFormat, TokenAccounts};
+use crate::chains::refusal::DecodeError;
 use crate::chains::types::{Address, Chain, Coin, Family, Kind};
 use crate::conflict::ConflictKey;
 use crate::transaction::{
@@ -77,7 +78,7 @@ impl ChainFamily for Solana {
         public_key.try_into().map(Address::Solana).map_err(|_| AddressError::Key)
     }
 
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let decoded = super::decode(raw, &public_key(wallet)?)?;
         let nonce = decoded.nonce_account.map(|account| ConflictKey::DurableNonce {
             chain: wallet.chain,
@@ -112,7 +113,6 @@ impl ChainFamily for Solana {
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        self.decode(wallet, raw)?;
         let signature = signature_of_64_bytes(single_signature(signatures)?)?;
         Ok(super::assemble_for(raw, &public_key(wallet)?, signature).map_err(Refusal::from)?)
     }

@@ -3,6 +3,7 @@
 use super::family::task;
 use crate::chains::family::{Decoded, WalletRef, signature_of_64_bytes};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::refusal::DecodeError;
 use crate::codec::is_printable;
 use crate::message;
 use crate::transaction::{AssembleError, Refusal};
@@ -31,10 +32,10 @@ impl MessageFormat for OffchainMessages {
         [PREFIX, &[0, format], &len.to_le_bytes(), text.as_bytes()].concat()
     }
 
-    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, Refusal> {
+    fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         let text = message::check_text(self, raw, raw.get(PREFIX.len().saturating_add(HEADER)..))?;
-        message::decoded_text(address, text, || Ok(task(wallet.path, raw)))
+        Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw)))?)
     }
 
     fn encode_signature(

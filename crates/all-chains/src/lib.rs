@@ -1,0 +1,6 @@
+//! Enables every optional chain family in builds of this workspace.
+//!
+//! An optional family adds variants to enums that were released as exhaustive, so no published
+//! package enables one by default. Cargo unifies features among the packages of one build, and this
+//! package is a default member: `cargo build` and `cargo run` in the workspace root include all
+//! families.
