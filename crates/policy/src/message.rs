@@ -11,8 +11,8 @@
 //! | Solana | `0xff "solana offchain"`, version 0, format, length, the text | these bytes |
 //!
 //! A text is a [`Kind::Message`] and moves nothing. Well-known typed data (a Safe transaction, a
-//! permit, a transfer authorisation) decodes to its effect, and other typed data to a
-//! [`Kind::TypedData`].
+//! user operation, a permit, a transfer authorisation) decodes to its effect, and other typed data
+//! to a [`Kind::TypedData`].
 //!
 //! A message has no conflict key. A second signature over the same bytes grants nothing new, so any
 //! number of requests may ask for one.
@@ -43,8 +43,13 @@ const LINE_OVERHEAD: usize = "line: \n".len();
 /// The parts of typed data that rules can match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Typed {
-    /// The contract that verifies the signature.
-    pub(crate) contract: Address,
+    /// The contract that verifies the signature, if the domain names one.
+    pub(crate) contract: Option<Address>,
+    /// The name of the domain.
+    pub(crate) domain: Option<String>,
+    /// Whether only a rule that names the domain can allow it, because it lacks a verifying
+    /// contract or a chain id.
+    pub(crate) needs_domain: bool,
     /// The name of the primary type.
     pub(crate) name: String,
     pub(crate) fields: Vec<Field>,
@@ -139,7 +144,9 @@ pub(crate) fn decoded_text(
         instruction: 0,
         selector: None,
     };
-    Ok(decoded(vec![transfer], lines, task)?)
+    let mut decoded = decoded(vec![transfer], lines, task)?;
+    decoded.remarks.calls.mention("the signed text", text.as_bytes());
+    Ok(decoded)
 }
 
 /// Represents a message as a transaction without a fee or conflict keys.

@@ -1,6 +1,6 @@
 //! Size limits of typed data.
 
-/// The longest JSON, in bytes.
+/// The longest JSON, in bytes, without the calldata of a Safe transaction or a user operation.
 pub const MAX_JSON: usize = 64 * 1024;
 /// The most types.
 pub const MAX_TYPES: usize = 32;

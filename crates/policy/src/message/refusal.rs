@@ -77,7 +77,7 @@ pub enum Refusal {
     },
     /// The typed data exceeds a size limit.
     #[error(
-        "typed data has at most {MAX_JSON} bytes, {MAX_TYPES} types, and {MAX_VALUES} values {MAX_DEPTH} deep"
+        "typed data has at most {MAX_JSON} bytes besides its calldata, {MAX_TYPES} types, and {MAX_VALUES} values {MAX_DEPTH} deep"
     )]
     TooMuch,
     /// A type is undefined, or libraries would hash it differently.

@@ -307,20 +307,6 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
         (put("/domain", "origin", json!("x")), "without origin"),
         (
             mail(|data| {
-                data["domain"].as_object_mut().unwrap().remove("chainId");
-                data["types"]["EIP712Domain"].as_array_mut().unwrap().remove(2);
-            }),
-            "names no chain id",
-        ),
-        (
-            mail(|data| {
-                data["domain"].as_object_mut().unwrap().remove("verifyingContract");
-                data["types"]["EIP712Domain"].as_array_mut().unwrap().remove(3);
-            }),
-            "names no verifying contract",
-        ),
-        (
-            mail(|data| {
                 data["domain"].as_object_mut().unwrap().remove("version");
             }),
             "do not have the same fields",

@@ -3,17 +3,13 @@
 #[cfg(feature = "ethereum")]
 mod effect;
 #[cfg(feature = "ethereum")]
-mod safe;
-#[cfg(feature = "ethereum")]
 pub(crate) mod typed;
 
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
 use crate::chains::refusal::DecodeError;
 use crate::message::{self, Refusal};
-use crate::transaction::{self, AssembleError, Hash, Scheme, Task, Tweak};
-#[cfg(feature = "ethereum")]
-use crate::{chain::Address, transaction::Caveats};
+use crate::transaction::{AssembleError, Hash, Scheme, Task, Tweak};
 
 const PREFIX: &[u8] = b"\x19Ethereum Signed Message:\n";
 /// The most decimal digits in the length of a text.
@@ -28,9 +24,10 @@ impl MessageFormat for EvmMessages {
         PREFIX
     }
 
-    /// Neither byte is a transaction type, and a legacy transaction starts with a higher one.
+    /// A legacy transaction starts with a higher byte. Celo's transaction type 0x7b equals `{`, but
+    /// an RLP list follows it, which is never JSON.
     fn is_message(&self, raw: &[u8]) -> bool {
-        matches!(raw.first(), Some(b'{' | 0x19))
+        matches!(raw, [0x19, ..] | [b'{'] | [b'{', 0..0xc0, ..])
     }
 
     fn encode_text(&self, text: &str) -> Vec<u8> {
@@ -40,14 +37,10 @@ impl MessageFormat for EvmMessages {
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         #[cfg(feature = "ethereum")]
-        if let (crate::chain::Chain::Ethereum(chain_id), Some(b'{')) = (wallet.chain, raw.first()) {
-            return Ok(decode_typed(
-                &typed::TypedData::read(raw, chain_id)?,
-                address,
-                wallet.path,
-            )?);
+        if raw.starts_with(b"{") {
+            return decode_typed(wallet, raw);
         }
-        let text = read_text(raw)?;
+        let text = read_text(self, raw)?;
         Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))?)
     }
 
@@ -69,7 +62,7 @@ impl MessageFormat for EvmMessages {
         _: &[u8],
         _: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
-        Err(transaction::Refusal::Key.into())
+        Err(crate::transaction::Refusal::Key.into())
     }
 
     fn print_signature(&self, encoded: &[u8]) -> String {
@@ -77,36 +70,35 @@ impl MessageFormat for EvmMessages {
     }
 }
 
-fn task(path: &[u32], message: Vec<u8>) -> Task {
+pub(crate) fn task(path: &[u32], message: Vec<u8>) -> Task {
     let path = path.to_vec();
     Task { scheme: Scheme::Ecdsa, path, hash: Hash::Keccak256, message, tweak: Tweak::None }
 }
 
 #[cfg(feature = "ethereum")]
-fn decode_typed(
-    data: &typed::TypedData,
-    address: Address,
-    path: &[u32],
-) -> Result<Decoded, transaction::Refusal> {
-    let mut caveats = Caveats::default();
-    let (transfers, lines) = effect::of(data, address, &mut caveats)?;
-    let mut decoded = message::decoded(transfers, lines, task(path, data.preimage()))?;
-    decoded.transaction.caveats = caveats;
-    decoded.remarks.typed = Some(data.for_rules());
+fn decode_typed(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
+    let reader = super::calls::CallReader::new(wallet)?;
+    let data = typed::TypedData::read(raw, reader.chain_id)?;
+    let (effects, fee_max) = effect::of(&data, reader)?;
+    let task = task(wallet.path, data.preimage());
+    let mut decoded = message::decoded(effects.transfers, effects.lines, task)?;
+    decoded.transaction.fee_max = fee_max;
+    decoded.transaction.caveats = effects.caveats;
+    decoded.remarks = effects.remarks;
     Ok(decoded)
 }
 
-fn read_text(raw: &[u8]) -> Result<&str, Refusal> {
+pub(crate) fn read_text<'a>(format: &dyn MessageFormat, raw: &'a [u8]) -> Result<&'a str, Refusal> {
     if raw.starts_with(&[0x19, 1]) {
         return Err(Refusal::Digest);
     }
-    let body = raw.strip_prefix(PREFIX).and_then(|rest| {
+    let body = raw.strip_prefix(format.text_prefix()).and_then(|rest| {
         let mut splits = (1..=MAX_DIGITS).filter_map(|digits| rest.split_at_checked(digits));
         let (_, text) =
             splits.find(|(digits, text)| *digits == text.len().to_string().as_bytes())?;
         Some(text)
     });
-    let text = message::check_text(&EvmMessages, raw, body)?;
+    let text = message::check_text(format, raw, body)?;
     if may_be_digest(text) { Err(Refusal::MaybeDigest) } else { Ok(text) }
 }
 

@@ -4,23 +4,28 @@
 //! | typed data | becomes |
 //! |---|---|
 //! | `SafeTx` of a Safe | the transfers, approvals and calls that the Safe would make, alone or in a batch |
+//! | `PackedUserOperation` (ERC-4337) | the same for a smart account, and its gas |
 //! | `Permit` of ERC-2612 and of DAI; all permits of Permit2 | [`Kind::Erc20Approve`] of the whole amount |
 //! | `TransferWithAuthorization`, `ReceiveWithAuthorization` (ERC-3009) | [`Kind::Erc20Transfer`] |
-//! | anything else | [`Kind::TypedData`], for which a rule must name contract and type |
+//! | anything else | [`Kind::TypedData`], for which a rule must name the type, and the contract or domain |
 //!
 //! A contract accepts signatures only for its exact type string. So a type that differs from these
-//! in any way has no such effect, whatever its name.
+//! in any way has no such effect, whatever its name. One that equals them is refused unless it is
+//! bound to a contract and to the wallet's chain, since limits could not count it otherwise.
 
-use super::safe;
-use super::typed::{Struct, TypedData, Value};
+use super::typed::{ChainBinding, Struct, TypedData, Value};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
-use crate::chains::evm::decoder::{self, PERMIT2};
+use crate::chains::evm::accounts::safe;
+use crate::chains::evm::accounts::user_operation::{self, UserOperation};
+use crate::chains::evm::calls::token::{PERMIT2, permit2_allowance};
+use crate::chains::evm::calls::{CallReader, Effects, allowance_text, permit2_expiry};
+use crate::chains::refusal::DecodeError;
 use crate::message::Refusal;
+use crate::reading::Wording;
 use crate::time::{MAX_INSTANT_MS, format_utc};
-use crate::transaction::{self, Caveats, Transfer};
+use crate::transaction::Transfer;
 
-const SAFE_TX: &str = "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)";
 const PERMIT: &str =
     "Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)";
 const DAI_PERMIT: &str =
@@ -41,34 +46,95 @@ const PERMIT2_PREFIXES: [&str; 2] = [
     "PermitBatchWitnessTransferFrom(TokenPermissions[] permitted,address spender,uint256 nonce,uint256 deadline,",
 ];
 
-/// The transfers and the summary lines.
-pub(super) type Effect = (Vec<Transfer>, Vec<String>);
+/// Transfers, each with its summary line.
+type Described = Vec<(Transfer, String)>;
 
-/// Returns the effect of the wallet's signature over `data`.
+/// Returns the effects of the wallet's signature over `data`, and the highest fee that it allows.
 pub(super) fn of(
     data: &TypedData,
-    wallet: Address,
-    caveats: &mut Caveats,
-) -> Result<Effect, transaction::Refusal> {
-    let contract = Address::Ethereum(data.contract);
+    mut reader: CallReader<'_>,
+) -> Result<(Effects, Amount), DecodeError> {
     let message = &data.message;
-    let known = match data.type_text.as_str() {
-        SAFE_TX => return safe::confirmation(data, caveats),
-        PERMIT => permit(message, data.contract),
-        DAI_PERMIT => dai_permit(message, data.contract),
-        TRANSFER | RECEIVE => authorization(message, data.contract),
-        _ if data.contract == PERMIT2 => permit2(data, wallet, caveats),
+    if reader.is_v1() {
+        contract_of(data, false)?;
+    }
+    let mut fee = Amount::ZERO;
+    // Decoded calls stand for the fields, and may be summarised. Other fields are shown in full.
+    let shows_fields = match data.type_text.as_str() {
+        safe::TYPE => {
+            safe::read_confirmation(&mut reader, contract_of(data, false)?, message)?;
+            false
+        }
+        user_operation::TYPE if !reader.is_v1() => {
+            let operation = UserOperation::parse(contract_of(data, false)?, message)?;
+            fee = operation.read(&mut reader)?;
+            operation.is_opaque()
+        }
         _ => {
-            let transfer =
-                new_transfer(Kind::TypedData, Asset::Native, (wallet, contract), Amount::ZERO);
-            return Ok((vec![transfer], [data.heading(), data.fields()].concat()));
+            read_transfers(data, &mut reader)?;
+            true
         }
     };
+    let mut effects = if shows_fields {
+        let mut effects = reader.finish(Vec::new());
+        effects.lines.extend(data.heading().into_iter().chain(data.fields()));
+        effects
+    } else {
+        reader.finish(data.heading())
+    };
+    let is_permit = matches!(data.type_text.as_str(), PERMIT | DAI_PERMIT);
+    effects.remarks.typed = Some(data.for_rules(!data.domain.is_standard() && !is_permit));
+    Ok((effects, fee))
+}
+
+/// Returns the verifying contract of typed data that must be bound to a contract and to the chain.
+fn contract_of(data: &TypedData, accepts_salt: bool) -> Result<[u8; 20], Refusal> {
+    let chain = data.domain.chain;
+    if chain == ChainBinding::None || (chain == ChainBinding::Salt && !accepts_salt) {
+        return Err(Refusal::Domain("names no chain id, which this type requires; set chainId"));
+    }
+    data.domain.contract.ok_or(Refusal::Domain(
+        "names no verifying contract, which this type requires; set verifyingContract",
+    ))
+}
+
+/// Reads typed data that makes no calls.
+fn read_transfers(data: &TypedData, reader: &mut CallReader<'_>) -> Result<(), DecodeError> {
+    let message = &data.message;
+    let known = match data.type_text.as_str() {
+        PERMIT => permit(message, contract_of(data, true)?),
+        DAI_PERMIT => dai_permit(message, contract_of(data, true)?),
+        TRANSFER | RECEIVE => authorization(message, contract_of(data, true)?),
+        _ if data.domain.contract == Some(PERMIT2) => {
+            contract_of(data, false)?;
+            permit2(data, reader)
+        }
+        _ => return read_unknown(data, reader),
+    };
     // A permit without transfers would need no rule.
-    let (transfers, lines) = known
-        .filter(|(transfers, _)| !transfers.is_empty())
-        .ok_or_else(|| Refusal::Permit { name: data.name.clone() })?;
-    Ok((transfers, [lines, data.heading(), data.fields()].concat()))
+    let known = known.filter(|transfers| !transfers.is_empty());
+    for (transfer, line) in known.ok_or_else(|| Refusal::Permit { name: data.name.clone() })? {
+        reader.push(transfer, vec![line])?;
+    }
+    Ok(())
+}
+
+/// Records typed data of unknown effect. Without a verifying contract, the wallet itself is the
+/// destination.
+fn read_unknown(data: &TypedData, reader: &mut CallReader<'_>) -> Result<(), DecodeError> {
+    let contract = data.domain.contract;
+    let ends = [reader.wallet, contract.unwrap_or(reader.wallet)].map(Address::Ethereum);
+    let transfer = new_transfer(Kind::TypedData, Asset::Native, ends.into(), Amount::ZERO);
+    let index = reader.push(transfer, Vec::new())?;
+    let binding = match (contract, data.domain.chain) {
+        (None, ChainBinding::None) => "no contract and no chain",
+        (None, _) => "no contract",
+        (Some(_), ChainBinding::None) => "no chain, addressed to {to}",
+        (Some(_), _) => return Ok(()),
+    };
+    let headline = format!("typed data of unknown effect, bound to {binding}");
+    reader.caveats.wordings.insert(index, Wording::new(headline));
+    Ok(())
 }
 
 const fn new_transfer(
@@ -101,22 +167,22 @@ fn allowance(
     let transfer = new_transfer(Kind::Erc20Approve, asset, (owner, spender), amount);
     let line = format!(
         "permit: {spender} may take {} of token {} from {owner} {lasts}; it can be used until {used}, and counts as spent",
-        decoder::allowance_text(amount),
+        allowance_text(amount),
         Address::Ethereum(token)
     );
     (transfer, line)
 }
 
-fn permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
+fn permit(message: &Struct, token: [u8; 20]) -> Option<Described> {
     let account = |name| message.account(name).map(Address::Ethereum);
     let ends = (account("owner")?, account("spender")?);
     let used = instant(message.amount("deadline")?);
     let (transfer, line) =
         allowance(token, ends, message.amount("value")?, (&used, "at any time after"));
-    Some((vec![transfer], vec![line]))
+    Some(vec![(transfer, line)])
 }
 
-fn dai_permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
+fn dai_permit(message: &Struct, token: [u8; 20]) -> Option<Described> {
     let account = |name| message.account(name).map(Address::Ethereum);
     let ends = (account("holder")?, account("spender")?);
     let amount = match message.get("allowed")? {
@@ -127,11 +193,11 @@ fn dai_permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     let expiry = message.amount("expiry")?;
     let expiry = if expiry.is_zero() { Amount::MAX } else { expiry };
     let (transfer, line) = allowance(token, ends, amount, (&instant(expiry), "at any time after"));
-    Some((vec![transfer], vec![line]))
+    Some(vec![(transfer, line)])
 }
 
 /// Decodes an ERC-3009 transfer, which anybody, or only its recipient, may submit to the token.
-fn authorization(message: &Struct, token: [u8; 20]) -> Option<Effect> {
+fn authorization(message: &Struct, token: [u8; 20]) -> Option<Described> {
     let account = |name| message.account(name).map(Address::Ethereum);
     let (from, to) = (account("from")?, account("to")?);
     let amount = message.amount("value")?;
@@ -142,11 +208,11 @@ fn authorization(message: &Struct, token: [u8; 20]) -> Option<Effect> {
         instant(message.amount("validAfter")?),
         instant(message.amount("validBefore")?),
     );
-    Some((vec![transfer], vec![line]))
+    Some(vec![(transfer, line)])
 }
 
 /// Decodes a Permit2 permit. Returns `None` for any other type at that address.
-fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<Effect> {
+fn permit2(data: &TypedData, reader: &mut CallReader<'_>) -> Option<Described> {
     let text = data.type_text.as_str();
     let begins = |beginning: &&str| text.starts_with(*beginning);
     let with_witness = PERMIT2_PREFIXES.iter().any(begins);
@@ -155,7 +221,8 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
     let spender = Address::Ethereum(message.account("spender")?);
     // Decide by type, not by field names: the spender chooses the name of a witness field.
     let is_lasting = matches!(data.name.as_str(), "PermitSingle" | "PermitBatch");
-    caveats.is_one_time = !is_lasting;
+    reader.caveats.is_one_time = !is_lasting;
+    let wallet = Address::Ethereum(reader.wallet);
     let (permitted, deadline) =
         if is_lasting { ("details", "sigDeadline") } else { ("permitted", "deadline") };
     let used = instant(message.amount(deadline)?);
@@ -165,22 +232,17 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
         };
         let amount = details.amount("amount")?;
         let lasts = match details.amount("expiration") {
-            Some(end) => format!("until {}", instant(end)),
+            Some(end) if reader.is_v1() => format!("until {}", instant(end)),
+            Some(end) => permit2_expiry(end),
             None => "once".to_owned(),
         };
-        let amount = if is_lasting { decoder::permit2_allowance(amount) } else { amount };
+        let amount = if is_lasting { permit2_allowance(amount) } else { amount };
         Some(allowance(details.account("token")?, (wallet, spender), amount, (&used, &lasts)))
     };
-    let all: Option<Vec<(Transfer, String)>> = match message.get(permitted)? {
+    match message.get(permitted)? {
         Value::List(items) => items.iter().map(one).collect(),
         single => Some(vec![one(single)?]),
-    };
-    let numbered = all?.into_iter().enumerate();
-    Some(
-        numbered
-            .map(|(instruction, (transfer, line))| (Transfer { instruction, ..transfer }, line))
-            .unzip(),
-    )
+    }
 }
 
 #[cfg(test)]
@@ -194,7 +256,7 @@ mod tests {
     #[test]
     fn types_are_those_of_the_contracts() {
         for (text, hash) in [
-            (SAFE_TX, "bb8310d486368db6bd6f849402fdd73ad53d316b5a4b2644ad6efe0f941286d8"),
+            (safe::TYPE, "bb8310d486368db6bd6f849402fdd73ad53d316b5a4b2644ad6efe0f941286d8"),
             (PERMIT, "6e71edae12b1b97f4d1f60370fef10105fa2faae0126114a169c64845d6126c9"),
             (DAI_PERMIT, "ea2aa0a1be11a07ed86d755c93467f4f82362b452371d1ba94d1715123511acb"),
             (TRANSFER, "7c7c6cdb67a18743f49ec6fa9b35f50d52ed05cbed4cc592e13b44501c1a2267"),

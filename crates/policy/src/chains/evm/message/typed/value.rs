@@ -209,6 +209,14 @@ impl Struct {
         self.get(name)?.amount()
     }
 
+    /// The value of a field that is a byte string.
+    pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
+        match self.get(name)? {
+            Value::Bytes(bytes) | Value::FixedBytes(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
     /// The value of a field that is an address.
     pub(crate) fn account(&self, name: &str) -> Option<[u8; 20]> {
         match self.get(name)? {
