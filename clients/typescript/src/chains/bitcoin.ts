@@ -20,6 +20,17 @@ const PREFIXES: Record<string, string> = {
   "bitcoin:regtest": "bcrt",
   "bitcoin:signet": "tb",
   "bitcoin:testnet": "tb",
+  "bitcoin:testnet4": "tb",
+};
+/** Pay to anchor (P2A): anybody can spend it, without a signature. */
+const ANCHOR = Uint8Array.of(0x51, 0x02, 0x4e, 0x73);
+/** The names of output scripts, by their first two bytes. */
+const SCRIPT_TYPES: Record<string, string> = {
+  "0014": "P2WPKH",
+  "0020": "P2WSH (multisig or another script)",
+  "5120": "P2TR",
+  "76a9": "P2PKH (legacy)",
+  a914: "P2SH (nested SegWit or multisig)",
 };
 /** The nodes decide which outputs and versions may be signed. */
 const LENIENT = { allowUnknownOutputs: true, allowUnknownVersion: true, disableScriptCheck: true };
@@ -45,8 +56,10 @@ export const bitcoin: Chain = {
 
   conflictKeys(raw) {
     if (startsWith(raw, MESSAGE)) return [];
-    const { inputs } = RawTx.decode(readPsbt(raw).unsignedTx);
-    return inputs.map(({ txid, index }) => `output ${index} of ${bytesToHex(txid)}`);
+    const psbt = readPsbt(raw);
+    const { inputs } = RawTx.decode(psbt.unsignedTx);
+    const signed = inputs.filter((_, index) => !isAnchor(readInput(psbt, index).spentOutput));
+    return signed.map(({ txid, index }) => `output ${index} of ${bytesToHex(txid)}`);
   },
 
   plan(key, raw) {
@@ -60,7 +73,22 @@ export const bitcoin: Chain = {
 /** Finds the wallet's key for each input of an unsigned transaction. */
 export function planTransaction(key: WalletKey, tx: Tx, inputAt: (index: number) => PsbtInput): Assemble {
   const spends = tx.inputs.map((input, index) => spendOf(key, input, inputAt(index), index));
+  ensure(!spends.every(isAnchor), "it spends no coin of the wallet");
   return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
+}
+
+/** Estimates how many inputs of a PSBT fit in `limit` bytes, as the end of a sentence. Empty for other bytes. */
+export function splitAdvice(raw: Uint8Array, limit: number): string {
+  try {
+    const inputs = readPsbt(raw).inputsLength;
+    return `; split the PSBT: about ${Math.floor((inputs * limit) / raw.length)} of its ${inputs} inputs fit`;
+  } catch {
+    return "";
+  }
+}
+
+function isAnchor({ script }: { script: Uint8Array }): boolean {
+  return equalBytes(script, ANCHOR);
 }
 
 function readPsbt(raw: Uint8Array): Transaction {
@@ -94,6 +122,7 @@ function spendOf(key: WalletKey, input: TxInput, psbtInput: PsbtInput, index: nu
   const { spentOutput, sighash = SigHash.DEFAULT, paths } = psbtInput;
   const { script, amount } = spentOutput;
   ensure(sighash === SigHash.DEFAULT || sighash === SigHash.ALL, `input ${index} does not sign the whole transaction`);
+  if (isAnchor(spentOutput)) return { ...input, script, amount, publicKey: new Uint8Array(), sighash };
   // A path may start at any ancestor, and ends at most two unhardened steps below the wallet.
   for (const steps of [...paths.flatMap((path) => [path.slice(-2), path.slice(-1)]), []]) {
     if (steps.some((step) => step >= HARDENED_OFFSET)) continue;
@@ -103,16 +132,22 @@ function spendOf(key: WalletKey, input: TxInput, psbtInput: PsbtInput, index: nu
       return { ...input, script, amount, publicKey, sighash };
     }
   }
-  throw new Error(`input ${index} is not the wallet's`);
+  const found = SCRIPT_TYPES[bytesToHex(script.subarray(0, 2))] ?? "a bare script";
+  const supported = key.scheme === "bip340" ? "P2TR" : "P2WPKH";
+  ensure(found === supported, `input ${index} is ${found}, which is not supported: the wallet spends ${supported}`);
+  throw new Error(`input ${index} is not the wallet's: payjoin, multisig and script trees are not supported`);
 }
 
 /** Verifies each input's signature and returns its witness. */
 function witnesses(key: WalletKey, tx: Tx, spends: Spend[], signatures: Uint8Array[]): Uint8Array[][] {
-  ensure(signatures.length <= spends.length, "there are more signatures than inputs");
+  const signedInputs = spends.filter((spend) => !isAnchor(spend)).length;
+  ensure(signatures.length <= signedInputs, "there are more signatures than inputs");
+  const remaining = signatures.values();
   const { bip143, bip341 } = digests(tx, spends);
   return spends.map((spend, index) => {
+    if (isAnchor(spend)) return [];
     const { script, publicKey, sighash } = spend;
-    const signature = signatures[index];
+    const signature = remaining.next().value;
     ensure(signature, `input ${index} has no signature`);
     if (key.scheme === "bip340") {
       const outputKey = script.subarray(2);

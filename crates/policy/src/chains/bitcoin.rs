@@ -1,8 +1,8 @@
 //! Bitcoin: decodes an unsigned PSBT into transfers, or refuses it.
 //!
-//! Every input must belong to the wallet: P2WPKH for ECDSA keys, key-path P2TR for BIP 340 keys, at
-//! the wallet's path or at most two non-hardened steps below it. The decoder derives the key itself
-//! and checks it against the spent output.
+//! Every input but an anchor (P2A) must belong to the wallet: P2WPKH for ECDSA keys, key-path P2TR
+//! for BIP 340 keys, at the wallet's path or at most two non-hardened steps below it. The decoder
+//! derives the key itself and checks it against the spent output.
 //!
 //! Rules against known PSBT attacks (attack A101):
 //! * A P2WPKH input needs its full previous transaction, because its sighash does not commit to the
@@ -13,6 +13,7 @@
 //! * An output without an address (bare script, unknown witness version) is refused. `OP_RETURN`
 //!   may carry data but no value. It needs a rule that allows any destination, because many
 //!   recipients read the data as an instruction to forward the coins.
+//! * One small anchor output is allowed. Anybody can spend it, so it counts as fee.
 //! * Change must go where wallet software looks for it: to the address of an input, to the wallet's
 //!   own path, or below it to `i`, `0/i` or `1/i`, with `i` at most [`MAX_CHANGE_NUMBER`].
 //! * The fee rate is at most [`MAX_RATE`] satoshi per virtual byte.

@@ -232,6 +232,7 @@ fn a101_outputs_that_no_address_names_are_refused() {
         ScriptBuf::new_op_return([1, 2, 3]),
         ScriptBuf::new(),
         ScriptBuf::from_bytes([&[0x52, 32][..], &[1; 32]].concat()),
+        // An anchor with too high a value.
         ScriptBuf::from_bytes(vec![0x51, 2, 0x4e, 0x73]),
     ];
     for script in unknown {

@@ -1,14 +1,16 @@
 //! Bitcoin transactions under rules: consolidations, data outputs, and change without a key hint.
 
 use ed25519_dalek::SigningKey;
+use quorate_policy::chain::{Chain, Network};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::evaluate::{Explanation, Facts, Fraction, explain};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::policy_needs_decoding;
 use quorate_policy::ledger::Ledger;
 use quorate_policy::transaction::{Scheme, WalletKeys, decode};
 
 use crate::bitcoin_wallets::case;
-use crate::psbt::{CHAIN, Case, Output, stranger};
+use crate::psbt::{CHAIN, Case, Input, Output, stranger};
 
 /// 2026-12-01T00:00:00Z.
 const NOW: u64 = 1_796_083_200_000;
@@ -34,16 +36,10 @@ fn request(raw_tx: Vec<u8>) -> SignedIntent {
     SignedIntent::sign(intent, &signer(2)).unwrap()
 }
 
-/// Evaluates a request under rules. Returns its summary lines or the reasons for its denial.
-fn ask(
-    rules: &str,
-    keys: &dyn WalletKeys,
-    path: &str,
-    raw_tx: Vec<u8>,
-) -> Result<Vec<String>, Vec<String>> {
+fn policy(rules: &str, path: &str) -> String {
     let public = |name| hex::encode(signer(name).verifying_key().as_bytes());
     let quorum = "{ quorum = [{ group = \"desk\", min = 1 }], delay = \"1h\" }";
-    let text = format!(
+    format!(
         r#"schema = 1
 policy_id = "p"
 version = 1
@@ -68,7 +64,17 @@ max_fee = "100000"
         public(1),
         public(2),
         "33".repeat(32),
-    );
+    )
+}
+
+/// Evaluates a request under rules. Returns its summary lines or the reasons for its denial.
+pub(crate) fn ask(
+    rules: &str,
+    keys: &dyn WalletKeys,
+    path: &str,
+    raw_tx: Vec<u8>,
+) -> Result<Vec<String>, Vec<String>> {
+    let text = policy(rules, path);
     let document = Document::parse(text.as_bytes()).unwrap_or_else(|error| panic!("{error}"));
     let signed = request(raw_tx);
     let ledger = Ledger::new();
@@ -89,7 +95,7 @@ max_fee = "100000"
     }
 }
 
-fn rule(more: &str, rest: &str) -> String {
+pub(crate) fn rule(more: &str, rest: &str) -> String {
     format!(
         "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = {{ wallet = \"btc\"{more} }}\n{rest}"
     )
@@ -197,4 +203,29 @@ fn version_3_is_denied_above_10_000_virtual_bytes() {
     assert_eq!(denial(3, &[300; 318]), None);
     assert!(denial(3, &[300; 319]).unwrap().contains("BIP 431"));
     assert_eq!(denial(2, &[300; 319]), None);
+}
+
+#[test]
+fn the_size_limit_allows_for_the_longest_ecdsa_signatures() {
+    // With 71-byte signatures this is 9,993 virtual bytes, and with 72-byte ones 10,029.
+    let mut case = Case::new(Scheme::Ecdsa);
+    case.version = 3;
+    case.inputs = (0..146).map(|_| Input { satoshi: 1_000, path: vec![3], sequence: 0 }).collect();
+    case.outputs.push(Output { script: stranger(2), satoshi: 1_000, hint: None });
+    let reasons = ask(&rule("", ""), &case.keys, "m/3", case.maps(0).write()).unwrap_err();
+    assert!(reasons[0].contains("BIP 431"), "{reasons:?}");
+    case.inputs.pop();
+    ask(&rule("", ""), &case.keys, "m/3", case.maps(0).write()).unwrap();
+}
+
+#[test]
+fn testnet4_is_an_alias_that_older_builds_cannot_read() {
+    let testnet = Chain::Bitcoin(Network::Testnet);
+    assert_eq!(Chain::parse("bitcoin:testnet4"), Ok(testnet));
+    for (name, is_new) in [("bitcoin:testnet", false), ("bitcoin:testnet4", true)] {
+        let text = policy("", "m").replace("bitcoin:regtest", name);
+        let document = Document::parse(text.as_bytes()).unwrap();
+        assert_eq!(document.wallets().values().next().unwrap().chain, testnet);
+        assert_eq!(policy_needs_decoding(&document), is_new);
+    }
 }

@@ -1,10 +1,14 @@
 //! Very large transactions and their summaries.
 
 use bitcoin::consensus::serialize;
-use bitcoin::{Witness, policy::MAX_STANDARD_TX_WEIGHT};
+use bitcoin::{OutPoint, TxIn, Witness, policy::MAX_STANDARD_TX_WEIGHT};
+use quorate_policy::bitcoin::slim;
+use quorate_policy::intent::MAX_RAW_TX;
+use quorate_policy::internal::implementation;
 use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 
+use crate::bitcoin_unsupported::refusal_text;
 use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
 
 /// A wallet's transaction with so many inputs and payments, each payment larger than the one
@@ -78,6 +82,59 @@ fn hundreds_of_inputs_are_consolidated() {
         let words = decoded.rendering.join("\n");
         assert!(words.contains("pays nobody but the wallet itself"), "{words}");
     }
+}
+
+/// A sweep of coins at one address, whose previous transactions have `padding` more outputs each.
+fn sweep(scheme: Scheme, inputs: usize, padding: usize) -> (Case, Vec<u8>) {
+    let mut case = Case::new(scheme);
+    case.inputs.truncate(1);
+    case.outputs =
+        vec![Output { script: stranger(1), satoshi: 59_000 * inputs as u64, hint: None }];
+    let (mut previous, mut unsigned, mut maps) = (case.previous(0), case.unsigned(), case.maps(0));
+    previous.output.extend(vec![previous.output[0].clone(); padding]);
+    let template = unsigned.input.remove(0);
+    maps.inputs.clear();
+    for index in 0..inputs {
+        previous.input[0].previous_output.vout = index as u32;
+        let previous_output = OutPoint::new(previous.compute_txid(), 1);
+        unsigned.input.push(TxIn { previous_output, ..template.clone() });
+        maps.inputs.push(vec![(vec![0], serialize(&previous))]);
+    }
+    maps.global[0].1 = serialize(&unsigned);
+    (case, maps.write())
+}
+
+#[test]
+fn a_thousand_inputs_are_summarised() {
+    for scheme in [Scheme::Bip340, Scheme::Ecdsa] {
+        let (case, raw) = sweep(scheme, 1_000, 0);
+        let decoded = decode(CHAIN, &raw, &case.keys, &case.base).unwrap();
+        assert!(fits(&decoded) && decoded.tasks.len() == 1_000);
+        assert!(decoded.rendering.iter().any(|line| line.starts_with("spends 1000 coins")));
+        assert_eq!(slim(&raw), Ok(raw), "a PSBT that fits keeps its previous transactions");
+    }
+}
+
+#[test]
+fn a_large_taproot_sweep_loses_its_previous_transactions() {
+    let (case, raw) = sweep(Scheme::Bip340, 40, 1_000);
+    let slim = slim(&raw).unwrap();
+    assert!(raw.len() > MAX_RAW_TX && slim.len() < 4_000);
+    let [before, after] = [raw, slim].map(|raw| decode(CHAIN, &raw, &case.keys, &case.base));
+    assert_eq!(before.unwrap(), after.unwrap());
+}
+
+#[test]
+fn a_sweep_that_is_too_large_is_told_how_many_inputs_fit() {
+    let size = |inputs| slim(&sweep(Scheme::Ecdsa, inputs, 1_000).1).unwrap();
+    assert!(size(33).len() <= MAX_RAW_TX && size(34).len() > MAX_RAW_TX);
+    let advice = implementation(CHAIN.family()).split_advice(&size(40)).unwrap();
+    assert!(advice.contains("the first 33 of its 40 inputs fit"), "{advice}");
+
+    // The header and the output weigh 174 units, and each input at most 272.
+    let (case, raw) = sweep(Scheme::Ecdsa, 1_500, 0);
+    let text = refusal_text(&case, &raw);
+    assert!(text.contains("1469 of its 1500 inputs fit"), "{text}");
 }
 
 #[test]

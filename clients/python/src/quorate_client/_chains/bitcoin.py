@@ -1,4 +1,5 @@
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from embit.bip32 import HARDENED_INDEX, HDKey
 from embit.ec import PublicKey
@@ -17,6 +18,17 @@ NETWORK = {
     "bitcoin:regtest": "regtest",
     "bitcoin:signet": "signet",
     "bitcoin:testnet": "test",
+    "bitcoin:testnet4": "test",
+}
+# Pay to anchor (P2A): anybody can spend it, without a signature.
+ANCHOR = bytes.fromhex("51024e73")
+# The names of output scripts, by their first two bytes.
+SCRIPT_TYPES = {
+    "0014": "P2WPKH",
+    "0020": "P2WSH (multisig or another script)",
+    "5120": "P2TR",
+    "76a9": "P2PKH (legacy)",
+    "a914": "P2SH (nested SegWit or multisig)",
 }
 OP_0, OP_PUSH_32, OP_RETURN = b"\x00", b"\x20", b"\x6a"
 
@@ -33,25 +45,40 @@ def message(text: bytes) -> bytes:
 def conflict_keys(raw: bytes) -> list[str]:
     if raw.startswith(MESSAGE):
         return []
-    tx, _ = psbt.parse(raw)
-    return [f"output {tx_in.vout} of {tx_in.txid.hex()}" for tx_in in tx.vin]
+    tx, inputs = psbt.parse(raw)
+    return [f"output {tx.vin[index].vout} of {tx.vin[index].txid.hex()}" for index in _signed(inputs)]
+
+
+def split_advice(raw: bytes, limit: int) -> str:
+    """Estimates how many inputs of a PSBT fit in `limit` bytes, as the end of a sentence. Empty for other bytes."""
+    with suppress(Exception):
+        inputs = len(psbt.parse(raw)[1])
+        return f"; split the PSBT: about {inputs * limit // len(raw)} of its {inputs} inputs fit"
+    return ""
 
 
 def plan(key: WalletKey, raw: bytes) -> Assemble:
     is_text = raw.startswith(MESSAGE)
     tx, inputs = _proof(key, raw.removeprefix(MESSAGE)) if is_text else psbt.parse(raw)
     ensure(all(said.sighash in (SIGHASH.DEFAULT, SIGHASH.ALL) for said in inputs), "an input would not sign all of it")
-    owners = [_owner(key, said, index) for index, said in enumerate(inputs)]
+    owners = {index: _owner(key, inputs[index], index) for index in _signed(inputs)}
+    ensure(bool(owners), "it spends no coin of the wallet")
 
     def assemble(signatures: Sequence[bytes], _claimed: bytes) -> bytes:
-        ensure(len(signatures) == len(inputs), f"it takes {len(inputs)} signatures, not {len(signatures)}")
+        ensure(len(signatures) == len(owners), f"it takes {len(owners)} signatures, not {len(signatures)}")
+        by_input = dict(zip(owners, signatures, strict=True))
         is_taproot = key.scheme == "bip340"
-        witnesses = _taproot(tx, inputs, signatures) if is_taproot else _segwit(tx, inputs, owners, signatures)
-        for tx_in, witness in zip(tx.vin, witnesses, strict=True):
-            tx_in.witness = witness
+        witnesses = _taproot(tx, inputs, by_input) if is_taproot else _segwit(tx, inputs, owners, by_input)
+        for index, witness in zip(owners, witnesses, strict=True):
+            tx.vin[index].witness = witness
         return bytes((tx.vin[0].witness if is_text else tx).serialize())
 
     return assemble
+
+
+def _signed(inputs: list[psbt.Input]) -> list[int]:
+    """Returns the indices of the inputs that need a signature."""
+    return [index for index, said in enumerate(inputs) if said.spent.script_pubkey.data != ANCHOR]
 
 
 def _script(key: WalletKey, owner: PublicKey) -> Script:
@@ -67,21 +94,25 @@ def _owner(key: WalletKey, said: psbt.Input, index: int) -> PublicKey:
             owner = own.derive(steps).key
             if _script(key, owner) == said.spent.script_pubkey:
                 return owner
-    raise ValueError(f"input {index} is not the wallet's")
+    found = SCRIPT_TYPES.get(said.spent.script_pubkey.data[:2].hex(), "a bare script")
+    supported = "P2TR" if key.scheme == "bip340" else "P2WPKH"
+    ensure(found == supported, f"input {index} is {found}, which is not supported: the wallet spends {supported}")
+    raise ValueError(f"input {index} is not the wallet's: payjoin, multisig and script trees are not supported")
 
 
-def _taproot(tx: Transaction, inputs: list[psbt.Input], signatures: Sequence[bytes]) -> Iterator[Witness]:
+def _taproot(tx: Transaction, inputs: list[psbt.Input], signatures: dict[int, bytes]) -> Iterator[Witness]:
     scripts, amounts = [said.spent.script_pubkey for said in inputs], [said.spent.value for said in inputs]
-    for index, (said, signature) in enumerate(zip(inputs, signatures, strict=True)):
-        output_key = scripts[index].data[2:]
+    for index, signature in signatures.items():
+        said, output_key = inputs[index], scripts[index].data[2:]
         check_bip340(output_key, tx.sighash_taproot(index, scripts, amounts, said.sighash), signature)
         yield Witness([signature if said.sighash == SIGHASH.DEFAULT else signature + bytes([said.sighash])])
 
 
 def _segwit(
-    tx: Transaction, inputs: list[psbt.Input], owners: list[PublicKey], signatures: Sequence[bytes]
+    tx: Transaction, inputs: list[psbt.Input], owners: dict[int, PublicKey], signatures: dict[int, bytes]
 ) -> Iterator[Witness]:
-    for index, (said, owner, signature) in enumerate(zip(inputs, owners, signatures, strict=True)):
+    for index, signature in signatures.items():
+        said, owner = inputs[index], owners[index]
         check_ecdsa(owner.sec(), tx.sighash_segwit(index, p2pkh(owner), said.spent.value), signature)
         yield Witness([der(signature) + bytes([SIGHASH.ALL]), owner.sec()])
 

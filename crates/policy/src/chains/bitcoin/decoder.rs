@@ -1,5 +1,6 @@
 //! The PSBT decoder. The parent module lists what it accepts.
 
+mod anchor;
 mod bip322;
 mod data;
 mod outputs;
@@ -9,25 +10,33 @@ mod refusal;
 mod relay;
 mod render;
 mod spend;
+mod unsupported;
 #[cfg(test)]
 mod vectors;
+mod weight;
 
 use bitcoin::{consensus, policy::MAX_STANDARD_TX_WEIGHT};
 
-pub(crate) use self::bip322::Proof;
 use self::{
+    anchor::is_anchor,
     outputs::{Outputs, transfer},
     owner::Wallet,
     psbt::Psbt,
     render::{Entry, Role},
-    spend::{Spend, spends, tasks},
+    spend::{Source, sources, tasks},
+    unsupported::Unsupported,
+    weight::SignedWeight,
 };
+pub(crate) use self::{bip322::Proof, psbt::split_advice};
 pub use self::{psbt::slim, refusal::Refusal};
 use crate::amount::Amount;
 use crate::chain::{Address, BitcoinAddress, Chain, Network};
+use crate::chains::context::SummaryVersion;
+use crate::chains::family::WalletRef;
+use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
 use crate::transaction::{
-    AssembleError, Caveats, Remarks, Scheme, Transaction, WalletKeys, decimal, path_text,
+    AssembleError, Caveats, Remarks, Scheme, Transaction, decimal, path_text,
 };
 
 /// The maximum weight of a signed transaction: the relay limit of Bitcoin nodes.
@@ -55,55 +64,54 @@ pub(crate) struct Plan {
     pub(crate) transaction: Transaction,
     pub(crate) remarks: Remarks,
     tx: bitcoin::Transaction,
-    spends: Vec<Spend>,
+    sources: Vec<Source>,
 }
 
-/// Decodes an unsigned PSBT for the wallet at `path`. Does not panic on any input.
+/// Decodes an unsigned PSBT for a wallet. Does not panic on any input.
 pub(crate) fn plan(
     raw: &[u8],
     network: Network,
     scheme: Scheme,
-    keys: &dyn WalletKeys,
-    path: &[u32],
-) -> Result<Plan, Refusal> {
+    owner: &WalletRef<'_>,
+) -> Result<Plan, DecodeError> {
     let parsed = Psbt::parse(raw)?;
     let tx = &parsed.tx;
-    if tx.input.is_empty() || tx.output.is_empty() {
-        return Err(Refusal::Malformed("no inputs or no outputs"));
-    }
-    let weight = weight(tx, scheme);
-    if tx.input.len().max(tx.output.len()) > MAX_ENDS || weight > MAX_WEIGHT.into() {
-        return Err(Refusal::TooMany { max: MAX_ENDS });
-    }
-    if !matches!(tx.version.0, 1..=3) {
-        return Err(Refusal::TransactionVersion(tx.version.0));
-    }
-    let wallet = Wallet::new(keys, scheme, path)
+    let weight = check_envelope(&parsed, scheme)?;
+    let wallet = Wallet::new(owner.keys, scheme, owner.path)
         .ok_or(Refusal::Malformed("the wallet has no key at its path"))?;
     let from = Address::Bitcoin(BitcoinAddress::new(network, wallet.own.script));
 
-    let spends = spends(&parsed, &wallet)?;
-    let mut outputs = Outputs::read(&parsed, &wallet, &spends, (network, from))?;
+    let sources = sources(&parsed, &wallet)?;
+    let mut outputs = Outputs::read(&parsed, &wallet, &sources, (network, from))?;
     let spent =
-        spends.iter().try_fold(0_u64, |sum, spend| sum.checked_add(spend.previous.value.to_sat()));
-    let fee = spent.and_then(|spent| spent.checked_sub(outputs.sum)).ok_or(Refusal::Amounts)?;
-    let vbytes = weight.div_ceil(4);
+        sources.iter().try_fold(0_u64, |sum, it| sum.checked_add(it.previous().value.to_sat()));
+    let miner_fee =
+        spent.and_then(|spent| spent.checked_sub(outputs.sum)).ok_or(Refusal::Amounts)?;
+    let fee = miner_fee.checked_add(outputs.anchor.unwrap_or(0)).ok_or(Refusal::Amounts)?;
+    let vbytes = weight.usual.div_ceil(4);
     if fee > MAX_RATE.saturating_mul(vbytes) {
-        return Err(Refusal::FeeRate { fee, vbytes });
+        return Err(Refusal::FeeRate { fee, vbytes }.into());
     }
-    outputs.remarks.violation = relay::violation(tx, vbytes, fee);
-    for (spend, input) in spends.iter().zip(&tx.input) {
-        let satoshi = spend.previous.value.to_sat();
+    outputs.remarks.violation = relay::violation(&parsed, &sources, weight, miner_fee);
+    let (mut conflicts, mut anchors) = (Vec::new(), Vec::new());
+    for (source, input) in sources.iter().zip(&tx.input) {
+        let satoshi = source.previous().value.to_sat();
+        let bitcoin::OutPoint { txid, vout } = input.previous_output;
+        // Any wallet can spend an anchor, so it must not tie requests together as a conflict key.
+        let Some(spend) = source.spend() else {
+            anchors.push((input, satoshi));
+            continue;
+        };
         let line = format!(
-            "spends output {} of {}: {satoshi} satoshi at {}, sequence {:#010x}",
-            input.previous_output.vout,
-            input.previous_output.txid,
+            "spends output {vout} of {txid}: {satoshi} satoshi at {}, sequence {:#010x}",
             path_text(&spend.path),
             input.sequence.to_consensus_u32(),
         );
         outputs.entries.push(Entry { role: Role::Input, satoshi, line });
+        let chain = Chain::Bitcoin(network);
+        conflicts.push(ConflictKey::Outpoint { chain, txid: txid.to_string(), vout });
     }
-    let mut whole = Vec::new();
+    let mut whole = Vec::from_iter(anchor::input_line(&anchors));
     if outputs.transfers.is_empty() {
         whole.push("pays nobody but the wallet itself: only the fee is spent".to_owned());
         outputs.transfers.push(transfer(from, (from, 0), 0));
@@ -113,14 +121,8 @@ pub(crate) fn plan(
         coins(fee),
         fee.checked_div(vbytes).unwrap_or(fee)
     ));
-    whole.push(envelope(&parsed, network));
-    let tasks = tasks(tx, &spends, scheme)?;
-    let outpoint = |input: &bitcoin::TxIn| ConflictKey::Outpoint {
-        chain: Chain::Bitcoin(network),
-        txid: input.previous_output.txid.to_string(),
-        vout: input.previous_output.vout,
-    };
-    let conflicts = tx.input.iter().map(outpoint).collect();
+    whole.push(envelope(&parsed, owner));
+    let tasks = tasks(tx, &sources, scheme)?;
     Ok(Plan {
         transaction: Transaction {
             transfers: outputs.transfers,
@@ -133,39 +135,54 @@ pub(crate) fn plan(
         },
         remarks: outputs.remarks,
         tx: parsed.tx,
-        spends,
+        sources,
     })
 }
 
-/// The weight of the signed transaction.
-fn weight(tx: &bitcoin::Transaction, scheme: Scheme) -> u64 {
-    // The size of one witness: an item count, then each item with its length. The segwit marker and
-    // flag add two units.
-    let witness: u64 = match scheme {
-        Scheme::Bip340 => 66,
-        Scheme::Ecdsa | Scheme::Ed25519 => 107,
-    };
-    let inputs = u64::try_from(tx.input.len()).unwrap_or(u64::MAX);
-    let weight = tx.weight().to_wu().saturating_add(2);
-    weight.saturating_add(witness.saturating_mul(inputs))
+/// Checks the size and the version before any key is derived, and returns the signed weight.
+fn check_envelope(parsed: &Psbt, scheme: Scheme) -> Result<SignedWeight, DecodeError> {
+    let tx = &parsed.tx;
+    if tx.input.is_empty() || tx.output.is_empty() {
+        return Err(Refusal::Malformed("no inputs or no outputs").into());
+    }
+    let inputs = tx.input.iter().zip(&parsed.inputs);
+    let spent = inputs.filter_map(|(outer, claims)| claims.claimed_output(outer));
+    let anchors = spent.filter(|output| is_anchor(&output.script_pubkey)).count();
+    let weight = SignedWeight::of(tx, scheme, anchors);
+    if tx.input.len().max(tx.output.len()) > MAX_ENDS || weight.usual > MAX_WEIGHT.into() {
+        let released = Refusal::TooMany { max: MAX_ENDS };
+        let inputs = tx.input.len();
+        return Err(match weight.relayable_inputs() {
+            0 => released.into(),
+            fit => DecodeError::new(released, Unsupported::TooManyInputs { inputs, fit }),
+        });
+    }
+    if !matches!(tx.version.0, 1..=3) {
+        return Err(Refusal::TransactionVersion(tx.version.0).into());
+    }
+    Ok(weight)
 }
 
 fn coins(satoshi: u64) -> String {
     decimal(Amount::from_u64(satoshi), DECIMALS)
 }
 
-fn envelope(parsed: &Psbt, network: Network) -> String {
-    let tx = &parsed.tx;
+fn envelope(parsed: &Psbt, wallet: &WalletRef<'_>) -> String {
+    let (tx, chain) = (&parsed.tx, wallet.chain);
+    let (network, signals_by_version) = match wallet.context.version {
+        SummaryVersion::V1 => (chain.to_string(), false),
+        // Version 3 always signals (BIP 431, rule 1).
+        SummaryVersion::V2 => (chain.implementation().network_name(chain), relay::is_truc(tx)),
+    };
     // Any unconfirmed transaction can be replaced, but more nodes relay the replacement if it
     // signals.
-    let signals = if tx.is_explicitly_rbf() {
+    let signals = if signals_by_version || tx.is_explicitly_rbf() {
         "signals that it may be replaced"
     } else {
         "does not signal that it may be replaced"
     };
     format!(
-        "{} transaction of version {} in psbt version {}, {signals}, lock time {}, {} inputs, {} outputs",
-        Chain::Bitcoin(network),
+        "{network} transaction of version {} in psbt version {}, {signals}, lock time {}, {} inputs, {} outputs",
         tx.version.0,
         parsed.version,
         tx.lock_time.to_consensus_u32(),
@@ -177,12 +194,13 @@ fn envelope(parsed: &Psbt, network: Network) -> String {
 impl Plan {
     /// Returns the signed transaction.
     pub(crate) fn assemble(mut self, signatures: &[Vec<u8>]) -> Result<Vec<u8>, AssembleError> {
-        let (needed, got) = (self.spends.len(), signatures.len());
+        let (needed, got) = (self.transaction.tasks.len(), signatures.len());
         if needed != got {
             return Err(AssembleError::Count { needed, got });
         }
-        let entries = self.tx.input.iter_mut().zip(&self.spends).zip(signatures);
-        for (index, ((input, spend), signature)) in entries.enumerate() {
+        let inputs = self.tx.input.iter_mut().zip(&self.sources);
+        let signed = inputs.filter_map(|(input, source)| Some((input, source.spend()?)));
+        for (index, ((input, spend), signature)) in signed.zip(signatures).enumerate() {
             input.witness =
                 spend.witness(signature).map_err(|why| AssembleError::Signature { index, why })?;
         }

@@ -32,6 +32,9 @@ impl ChainFamily for Bitcoin {
     }
 
     fn parse_network(&self, name: &str) -> Option<Chain> {
+        // `Network` is released without a variant for testnet4. Its addresses and transactions are
+        // those of testnet3, so the two are one chain here.
+        let name = if name == "testnet4" { Network::Testnet.as_str() } else { name };
         Network::ALL.into_iter().find(|network| network.as_str() == name).map(Chain::Bitcoin)
     }
 
@@ -107,7 +110,7 @@ impl ChainFamily for Bitcoin {
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        plan(wallet, raw)?.assemble(signatures)
+        plan(wallet, raw).map_err(|error| error.released())?.assemble(signatures)
     }
 
     #[cfg(not(feature = "bitcoin"))]
@@ -131,6 +134,11 @@ impl ChainFamily for Bitcoin {
         None
     }
 
+    #[cfg(feature = "bitcoin")]
+    fn split_advice(&self, raw: &[u8]) -> Option<String> {
+        decoder::split_advice(raw)
+    }
+
     fn messages(&self) -> Option<&dyn MessageFormat> {
         Some(&Bip322)
     }
@@ -146,7 +154,7 @@ fn network_and_scheme(wallet: &WalletRef<'_>) -> Result<(Network, Scheme), Refus
 }
 
 #[cfg(feature = "bitcoin")]
-fn plan(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<decoder::Plan, Refusal> {
+fn plan(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<decoder::Plan, DecodeError> {
     let (network, scheme) = network_and_scheme(wallet)?;
-    Ok(decoder::plan(raw, network, scheme, wallet.keys, wallet.path)?)
+    decoder::plan(raw, network, scheme, wallet)
 }

@@ -1,17 +1,20 @@
-//! Outputs: payments, change and data.
+//! Outputs: payments, change, data and the anchor.
 
 use core::mem::discriminant;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bitcoin::hashes::Hash as _;
 
+use super::anchor::{self, MAX_ANCHOR, is_anchor};
 use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
 use super::render::{Entry, Role};
-use super::spend::Spend;
+use super::spend::{Source, Spend};
+use super::unsupported::Unsupported;
 use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network};
+use crate::chains::refusal::DecodeError;
 use crate::digest::{self, Tag};
 use crate::transaction::{Remarks, Terms, Transfer, path_text};
 
@@ -22,6 +25,8 @@ pub(super) struct Outputs {
     pub(super) entries: Vec<Entry>,
     /// The total value in satoshi.
     pub(super) sum: u64,
+    /// The value of the anchor, if there is one. It is part of `sum`.
+    pub(super) anchor: Option<u64>,
     pub(super) remarks: Remarks,
 }
 
@@ -29,9 +34,10 @@ impl Outputs {
     pub(super) fn read(
         parsed: &Psbt,
         wallet: &Wallet<'_>,
-        spends: &[Spend],
+        sources: &[Source],
         (network, from): (Network, Address),
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, DecodeError> {
+        let spends: Vec<&Spend> = sources.iter().filter_map(Source::spend).collect();
         let spent: BTreeMap<_, &[u32]> = spends
             .iter()
             .map(|spend| (spend.previous.script_pubkey.as_script(), spend.path.as_slice()))
@@ -44,6 +50,12 @@ impl Outputs {
             found.sum = found.sum.checked_add(satoshi).ok_or(Refusal::Amounts)?;
             let mut add_entry = |role, line| found.entries.push(Entry { role, satoshi, line });
             let mut add_to_purpose = || purpose.push(bitcoin::consensus::serialize(outer));
+            if is_anchor(&outer.script_pubkey) {
+                check_anchor(index, satoshi, found.anchor.is_some())?;
+                found.anchor = Some(satoshi);
+                add_entry(Role::Data, anchor::output_line(index, satoshi));
+                continue;
+            }
             let Some(script) = BitcoinScript::read(&outer.script_pubkey) else {
                 let line = data::render(&outer.script_pubkey).filter(|_| satoshi == 0);
                 let line = line.ok_or(Refusal::NotAnAddress { output: index })?;
@@ -80,31 +92,40 @@ impl Outputs {
             found.transfers.push(transfer(from, (to, satoshi), index));
         }
         if data > MAX_DATA {
-            return Err(Refusal::Malformed("its OP_RETURN data is too long to show to approvers"));
+            let why = "its OP_RETURN data is too long to show to approvers";
+            return Err(Refusal::Malformed(why).into());
         }
         let back = !change_paths.is_empty();
         if found.transfers.is_empty() && !back {
-            return Err(Refusal::NoTransfer);
+            return Err(Refusal::NoTransfer.into());
         }
+        // A transaction with a single output besides its anchor is a sweep and has no change.
+        let is_sweep = parsed.outputs.len() == if found.anchor.is_some() { 2 } else { 1 };
         // Wallets shuffle outputs.
         purpose.sort_unstable();
         found.remarks = Remarks {
             purpose: (!purpose.is_empty()).then(|| digest::hash_list(Tag::PURPOSE, &purpose)),
-            terms: terms(&parsed.tx, spends, change_paths),
+            terms: terms(&parsed.tx, &spends, change_paths),
             has_data: data > 0,
-            // A transaction with a single output is a sweep and has no change.
-            maybe_change: if back || parsed.outputs.len() == 1 {
-                BTreeSet::new()
-            } else {
-                unhinted
-            },
+            maybe_change: if back || is_sweep { BTreeSet::new() } else { unhinted },
             ..Remarks::default()
         };
         Ok(found)
     }
 }
 
-fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec<u32>>) -> Terms {
+fn check_anchor(output: usize, satoshi: u64, is_second: bool) -> Result<(), DecodeError> {
+    let cause = if is_second {
+        Unsupported::SecondAnchor { output }
+    } else if satoshi > MAX_ANCHOR {
+        Unsupported::AnchorValue { output, satoshi }
+    } else {
+        return Ok(());
+    };
+    Err(DecodeError::new(Refusal::NotAnAddress { output }, cause))
+}
+
+fn terms(tx: &bitcoin::Transaction, spends: &[&Spend], change_paths: BTreeSet<Vec<u32>>) -> Terms {
     let relative_lock = |input: &bitcoin::TxIn| {
         let lock = input.sequence.to_relative_lock_time()?.to_consensus_u32();
         let bitcoin::OutPoint { txid, vout } = input.previous_output;

@@ -44,6 +44,11 @@ impl<'k> Wallet<'k> {
         paid.filter_map(|hint| self.find(hint)).next()
     }
 
+    /// Like [`owner`](Self::owner), for any script.
+    pub(super) fn owner_of(&self, script: &bitcoin::Script, hints: &[KeyHint]) -> Option<OwnedKey> {
+        self.owner(BitcoinScript::read(script)?, hints)
+    }
+
     /// Derives the wallet key that a hint refers to, if there is one.
     pub(super) fn find(&self, hint: &KeyHint) -> Option<OwnedKey> {
         let plain = hint.path.iter().rev().take_while(|step| **step < HARDENED);

@@ -18,6 +18,7 @@ use bitcoin::{
 use self::fields::{Fields, compact};
 use self::lock_time::RequiredLockTime;
 pub use self::slim::slim;
+pub(crate) use self::slim::split_advice;
 use super::Refusal;
 
 /// The first bytes of every PSBT.
@@ -45,6 +46,18 @@ pub(super) struct Input {
     pub(super) sighash: Option<u32>,
     /// The keys that are claimed to own it.
     pub(super) keys: Vec<KeyHint>,
+    /// The type of the field with its final script or witness, if it is signed already.
+    pub(super) final_field: Option<u8>,
+}
+
+impl Input {
+    /// Returns the output that `outer` is claimed to spend. The claim is not verified.
+    pub(super) fn claimed_output(&self, outer: &TxIn) -> Option<&TxOut> {
+        match &self.previous {
+            Some(tx) => tx.output.get(usize::try_from(outer.previous_output.vout).ok()?),
+            None => self.witness.as_ref(),
+        }
+    }
 }
 
 /// The PSBT's claims about an output.
@@ -173,8 +186,9 @@ fn tx_out(fields: &Fields<'_>) -> Result<TxOut, Refusal> {
 }
 
 fn input(fields: &Fields<'_>) -> Result<Input, Refusal> {
-    // Final scripts mean that the transaction is already signed.
-    fields.without(&[0x07, 0x08])?;
+    // Some wallets finalise an anchor with an empty script or witness, which is no signature.
+    let mut finals = fields.of(&[0x07, 0x08]);
+    let signed = finals.find(|field| !matches!(field, ([0x07], []) | ([0x08], [0])));
     let previous = fields.one(0)?;
     let witness = fields.one(1)?;
     Ok(Input {
@@ -182,6 +196,7 @@ fn input(fields: &Fields<'_>) -> Result<Input, Refusal> {
         witness: witness.map(|bytes| exact(bytes, "a spent output")).transpose()?,
         sighash: fields.number(3, "the sighash type")?,
         keys: keys(fields, [0x06, 0x16, 0x17]),
+        final_field: signed.and_then(|(key, _)| key.first().copied()),
     })
 }
 

@@ -48,7 +48,9 @@ pub enum Refusal {
     #[error("no output pays anybody, so all of it would be the fee")]
     NoTransfer,
     /// An output has no address and is not a zero-value `OP_RETURN`.
-    #[error("output {output} has a script without an address, or is an OP_RETURN with a value")]
+    #[error(
+        "output {output} has an unsupported script: a bare script, an unknown witness version, an OP_RETURN with a value, or a large or second anchor (P2A)"
+    )]
     NotAnAddress {
         /// The index of the output.
         output: usize,
@@ -116,7 +118,7 @@ pub enum Refusal {
 /// Describes a refused field: types 7 and 8 in an input, other types in any map.
 fn field(kind: u8) -> String {
     match kind {
-        7 | 8 => "the transaction is signed already: an input has its final script".to_owned(),
+        7 | 8 => "an input is signed already: it has its final script".to_owned(),
         _ => format!(
             "a field of type {kind:#04x} has no place in this version of the psbt format; export the transaction again"
         ),

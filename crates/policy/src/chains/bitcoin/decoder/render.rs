@@ -22,7 +22,7 @@ pub(super) enum Role {
     Payment,
     /// An output back to the wallet.
     Change,
-    /// An `OP_RETURN` output.
+    /// An `OP_RETURN` output or an anchor. It always has its own line.
     Data,
     /// An input.
     Input,

@@ -10,12 +10,14 @@ use bitcoin::{
 };
 
 use super::Refusal;
+use super::anchor::is_anchor;
 use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
-use crate::chain::BitcoinScript;
+use super::unsupported::{Unsupported, check_unsigned, explain_input};
+use crate::chains::refusal::DecodeError;
 use crate::transaction::{Hash, Scheme, Task, Tweak, path_text};
 
-/// One input.
+/// An input that the wallet signs.
 #[derive(Clone, Debug)]
 pub(super) struct Spend {
     pub(super) previous: TxOut,
@@ -53,33 +55,71 @@ impl Spend {
     }
 }
 
-pub(super) fn spends(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Spend>, Refusal> {
-    let mut seen: BTreeSet<OutPoint> = BTreeSet::new();
-    let mut spends = Vec::new();
-    for (index, (outer, claims)) in parsed.tx.input.iter().zip(&parsed.inputs).enumerate() {
-        let input = index;
-        if outer.previous_output.is_null() || !seen.insert(outer.previous_output) {
-            return Err(Refusal::DoubleSpend { input });
+/// The output that an input spends.
+#[derive(Clone, Debug)]
+pub(super) enum Source {
+    /// A coin of the wallet.
+    Wallet(Spend),
+    /// An anchor, which needs no signature. It is verified like a coin of the wallet, so no
+    /// signature is valid if the input is really something else.
+    Anchor(TxOut),
+}
+
+impl Source {
+    pub(super) const fn previous(&self) -> &TxOut {
+        match self {
+            Self::Wallet(Spend { previous, .. }) | Self::Anchor(previous) => previous,
         }
-        let all = match (wallet.scheme, claims.sighash) {
-            (Scheme::Bip340, None | Some(0)) | (Scheme::Ecdsa, None) => false,
-            (_, Some(1)) => true,
-            (_, got) => {
-                return Err(Refusal::Sighash { input, got: got.unwrap_or(0) });
-            }
-        };
-        let previous = previous(input, outer.previous_output, claims, wallet.scheme)?;
-        if previous.value == Amount::ZERO {
-            return Err(Refusal::Worthless { input });
-        }
-        let own = BitcoinScript::read(&previous.script_pubkey)
-            .and_then(|script| wallet.owner(script, &claims.keys));
-        let Some(OwnedKey { path, key, .. }) = own else {
-            return Err(not_ours(input, claims, wallet));
-        };
-        spends.push(Spend { previous, path, key, all });
     }
-    Ok(spends)
+
+    pub(super) const fn spend(&self) -> Option<&Spend> {
+        match self {
+            Self::Wallet(spend) => Some(spend),
+            Self::Anchor(_) => None,
+        }
+    }
+}
+
+/// Returns the source of every input. At least one is the wallet's.
+pub(super) fn sources(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Source>, DecodeError> {
+    check_unsigned(parsed, wallet)?;
+    let mut seen: BTreeSet<OutPoint> = BTreeSet::new();
+    let mut sources = Vec::new();
+    for (input, (outer, claims)) in parsed.tx.input.iter().zip(&parsed.inputs).enumerate() {
+        if outer.previous_output.is_null() || !seen.insert(outer.previous_output) {
+            return Err(Refusal::DoubleSpend { input }.into());
+        }
+        let source = source(input, outer.previous_output, claims, wallet);
+        sources.push(source.map_err(|it| explain_input(it, input, (outer, claims), wallet))?);
+    }
+    if sources.iter().all(|source| source.spend().is_none()) {
+        let released = Refusal::NotOurs { input: 0, path: path_text(&wallet.own.path) };
+        return Err(DecodeError::new(released, Unsupported::OnlyAnchors));
+    }
+    Ok(sources)
+}
+
+fn source(
+    input: usize,
+    outpoint: OutPoint,
+    claims: &psbt::Input,
+    wallet: &Wallet<'_>,
+) -> Result<Source, Refusal> {
+    let all = match (wallet.scheme, claims.sighash) {
+        (Scheme::Bip340, None | Some(0)) | (Scheme::Ecdsa, None) => false,
+        (_, Some(1)) => true,
+        (_, got) => return Err(Refusal::Sighash { input, got: got.unwrap_or(0) }),
+    };
+    let previous = previous(input, outpoint, claims, wallet.scheme)?;
+    if is_anchor(&previous.script_pubkey) {
+        return Ok(Source::Anchor(previous));
+    }
+    if previous.value == Amount::ZERO {
+        return Err(Refusal::Worthless { input });
+    }
+    let own = wallet.owner_of(&previous.script_pubkey, &claims.keys);
+    let OwnedKey { path, key, .. } = own.ok_or_else(|| not_ours(input, claims, wallet))?;
+    Ok(Source::Wallet(Spend { previous, path, key, all }))
 }
 
 /// Distinguishes a hinted key that is not in the wallet from a wallet key that does not match the
@@ -127,15 +167,15 @@ fn previous(
     Ok(output.clone())
 }
 
-/// Returns the signing task of every input.
+/// Returns the signing tasks of the wallet's inputs.
 pub(super) fn tasks(
     tx: &bitcoin::Transaction,
-    spends: &[Spend],
+    sources: &[Source],
     scheme: Scheme,
 ) -> Result<Vec<Task>, Refusal> {
-    let previous: Vec<&TxOut> = spends.iter().map(|spend| &spend.previous).collect();
+    let previous: Vec<&TxOut> = sources.iter().map(Source::previous).collect();
     let mut cache = SighashCache::new(tx);
-    let each = spends.iter().enumerate();
+    let each = sources.iter().enumerate().filter_map(|(input, it)| Some((input, it.spend()?)));
     each.map(|(input, spend)| task(&mut cache, &previous, input, spend, scheme)).collect()
 }
 

@@ -1,30 +1,94 @@
 //! Removes the parts of a PSBT that the decoder ignores.
 
-use bitcoin::{Transaction, VarInt, Witness, consensus};
+use bitcoin::{Transaction, TxIn, TxOut, VarInt, Witness, consensus};
 
 use super::super::Refusal;
+use super::super::weight::SignedWeight;
 use super::fields::Fields;
-use super::{MAGIC, Psbt};
+use super::{Input, MAGIC, Psbt};
+use crate::intent::MAX_RAW_TX;
+use crate::transaction::Scheme;
 
 /// Shrinks a PSBT before it is sent to every node. The result decodes to the same transaction.
 ///
 /// Removes skipped fields and the witnesses of previous transactions. Witnesses do not affect the
-/// transaction id and make up most of a large transaction.
+/// transaction id and make up most of a large transaction. If the result is too large for a
+/// request, also removes the previous transactions of P2TR inputs.
 ///
 /// # Errors
-/// [`Refusal`] if the PSBT does not parse.
+/// [`Refusal`] if the PSBT does not parse, or an input is signed already.
 pub fn slim(raw: &[u8]) -> Result<Vec<u8>, Refusal> {
     let parsed = Psbt::parse(raw)?;
+    if let Some(field) = parsed.inputs.iter().find_map(|input| input.final_field) {
+        return Err(Refusal::Field(field));
+    }
+    // Clients derive idempotency keys from the result, so it must not change for a PSBT that fits.
+    let slim = rewrite(raw, &parsed, |_, _| None)?;
+    if slim.len() <= MAX_RAW_TX { Ok(slim) } else { rewrite(raw, &parsed, taproot_output) }
+}
+
+/// Says how many inputs of a PSBT that is too large for a request fit in one.
+pub(crate) fn split_advice(raw: &[u8]) -> Option<String> {
+    let parsed = Psbt::parse(raw).ok()?;
+    let mut rest = raw.get(MAGIC.len()..)?;
+    Fields::read(&mut rest).ok()?;
+    let mut sizes = Vec::new();
+    for input in &parsed.tx.input {
+        let before = rest.len();
+        Fields::read(&mut rest).ok()?;
+        // In version 0 an input is also part of the global transaction.
+        let shared = if parsed.version == 0 { input.base_size() } else { 0 };
+        sizes.push(before.saturating_sub(rest.len()).saturating_add(shared));
+    }
+    let mut size = raw.len();
+    while size > MAX_RAW_TX {
+        size = size.saturating_sub(sizes.pop()?);
+    }
+    let mut inputs = parsed.tx.input.iter().zip(&parsed.inputs);
+    let is_taproot = inputs.any(|(outer, claims)| {
+        claims.claimed_output(outer).is_some_and(|it| it.script_pubkey.is_p2tr())
+    });
+    let scheme = if is_taproot { Scheme::Bip340 } else { Scheme::Ecdsa };
+    let relayable = SignedWeight::of(&parsed.tx, scheme, 0).relayable_inputs();
+    Some(match sizes.len().min(usize::try_from(relayable).ok()?) {
+        0 => "not even its first input fits with these outputs".to_owned(),
+        fit => format!("split it: the first {fit} of its {} inputs fit", parsed.inputs.len()),
+    })
+}
+
+/// Returns the P2TR output that an input spends, if the previous transaction proves it. Taproot
+/// signatures commit to it, so the decoder does not need the proof.
+fn taproot_output<'p>(outer: &TxIn, claims: &'p Input) -> Option<&'p TxOut> {
+    let previous = claims.previous.as_ref()?;
+    let output = previous.output.get(usize::try_from(outer.previous_output.vout).ok()?)?;
+    let is_proven = previous.compute_txid() == outer.previous_output.txid
+        && claims.witness.as_ref().is_none_or(|claimed| claimed == output);
+    (is_proven && output.script_pubkey.is_p2tr()).then_some(output)
+}
+
+/// Writes the fields that the decoder reads. An output from `substitute` replaces the input's
+/// previous transaction.
+fn rewrite(
+    raw: &[u8],
+    parsed: &Psbt,
+    substitute: impl for<'p> Fn(&TxIn, &'p Input) -> Option<&'p TxOut>,
+) -> Result<Vec<u8>, Refusal> {
     let mut rest = raw.get(MAGIC.len()..).unwrap_or_default();
     let mut slim = MAGIC.to_vec();
-    write(&mut slim, &Fields::read(&mut rest)?, &[0, 2, 3, 4, 5, 0xfb], None);
-    for input in &parsed.inputs {
+    write(&mut slim, &Fields::read(&mut rest)?, &[0, 2, 3, 4, 5, 0xfb]);
+    for (outer, input) in parsed.tx.input.iter().zip(&parsed.inputs) {
+        match (substitute(outer, input), &input.previous) {
+            (Some(output), _) if input.witness.is_none() => {
+                field(&mut slim, &[1], &consensus::serialize(output));
+            }
+            (None, Some(previous)) => field(&mut slim, &[0], &without_witnesses(previous)),
+            _ => {}
+        }
         let kinds = [1, 3, 0x06, 0x0e, 0x0f, 0x10, 0x11, 0x12, 0x16, 0x17];
-        let previous = input.previous.as_ref().map(without_witnesses);
-        write(&mut slim, &Fields::read(&mut rest)?, &kinds, previous.as_deref());
+        write(&mut slim, &Fields::read(&mut rest)?, &kinds);
     }
     for _ in &parsed.outputs {
-        write(&mut slim, &Fields::read(&mut rest)?, &[2, 3, 4, 5, 7], None);
+        write(&mut slim, &Fields::read(&mut rest)?, &[2, 3, 4, 5, 7]);
     }
     Ok(slim)
 }
@@ -37,21 +101,18 @@ fn without_witnesses(transaction: &Transaction) -> Vec<u8> {
     consensus::serialize(&bare)
 }
 
-/// Writes a map with the previous transaction, if given, and then the fields of these types.
-fn write(out: &mut Vec<u8>, fields: &Fields<'_>, kinds: &[u8], previous: Option<&[u8]>) {
-    if let Some(previous) = previous {
-        string(out, &[0]);
-        string(out, previous);
-    }
+/// Writes the fields of these types, and ends the map.
+fn write(out: &mut Vec<u8>, fields: &Fields<'_>, kinds: &[u8]) {
     for (key, value) in fields.of(kinds) {
-        string(out, key);
-        string(out, value);
+        field(out, key, value);
     }
     out.push(0);
 }
 
-fn string(out: &mut Vec<u8>, bytes: &[u8]) {
-    let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-    out.extend(consensus::serialize(&VarInt(length)));
-    out.extend(bytes);
+fn field(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    for bytes in [key, value] {
+        let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        out.extend(consensus::serialize(&VarInt(length)));
+        out.extend(bytes);
+    }
 }

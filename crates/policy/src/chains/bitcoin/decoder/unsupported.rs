@@ -1,0 +1,112 @@
+//! Names the PSBT features that the decoder does not support.
+
+use bitcoin::{Script, ScriptBuf, WPubkeyHash, hashes::Hash as _};
+
+use super::anchor::MAX_ANCHOR;
+use super::owner::Wallet;
+use super::psbt::{self, Psbt};
+use super::{MAX_WEIGHT, Refusal};
+use crate::chains::refusal::DecodeError;
+use crate::transaction::Scheme;
+
+/// The precise cause of a [`Refusal`]. Inputs and outputs are counted from 0.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub(super) enum Unsupported {
+    #[error(
+        "output {output} is an anchor (P2A) of {satoshi} satoshi, which anybody can spend; lower it to at most {MAX_ANCHOR}"
+    )]
+    AnchorValue { output: usize, satoshi: u64 },
+    #[error("output {output} is a second anchor (P2A); remove it")]
+    SecondAnchor { output: usize },
+    #[error("all inputs are anchors (P2A), so there is nothing to sign; add a coin of the wallet")]
+    OnlyAnchors,
+    #[error(
+        "input {input} is {found}, which is not supported: this wallet spends only {supported}; remove the input from the transaction"
+    )]
+    InputType { input: usize, found: &'static str, supported: &'static str },
+    #[error(
+        "input {input} is already signed and is not the wallet's: payjoin and other transactions with third-party inputs are not supported; submit a PSBT that spends only the wallet's coins"
+    )]
+    Payjoin { input: usize },
+    #[error(
+        "the transaction is larger than what Bitcoin nodes relay, {MAX_WEIGHT} weight units; split it: {fit} of its {inputs} inputs fit with these outputs"
+    )]
+    TooManyInputs { inputs: usize, fit: u64 },
+}
+
+/// Refuses a PSBT in which an input has its final script.
+pub(super) fn check_unsigned(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<(), DecodeError> {
+    let inputs = || parsed.tx.input.iter().zip(&parsed.inputs).enumerate();
+    let mut signed = inputs().filter_map(|(index, (outer, claims))| {
+        Some((index, claims.final_field?, claims.claimed_output(outer), claims))
+    });
+    let Some((input, field, spent, claims)) = signed.next() else {
+        return Ok(());
+    };
+    let is_own = spent.is_some_and(|it| wallet.owner_of(&it.script_pubkey, &claims.keys).is_some());
+    // A finaliser removes the key hints, so the wallet's own signed inputs may look like others'.
+    let is_complete = inputs().all(|(_, (outer, claims))| {
+        claims.final_field.is_some()
+            || claims.claimed_output(outer).is_some_and(|it| super::is_anchor(&it.script_pubkey))
+    });
+    let released = Refusal::Field(field);
+    Err(if is_own || is_complete {
+        released.into()
+    } else {
+        DecodeError::new(released, Unsupported::Payjoin { input })
+    })
+}
+
+/// Adds the script type to the refusal of an input, if the wallet cannot spend that type.
+pub(super) fn explain_input(
+    released: Refusal,
+    input: usize,
+    (outer, claims): (&bitcoin::TxIn, &psbt::Input),
+    wallet: &Wallet<'_>,
+) -> DecodeError {
+    let spent = claims.claimed_output(outer);
+    let Some(found) = spent.and_then(|it| script_type(&it.script_pubkey, claims, wallet)) else {
+        return released.into();
+    };
+    let supported = match wallet.scheme {
+        Scheme::Bip340 => "single-key P2TR (Taproot) outputs",
+        Scheme::Ecdsa | Scheme::Ed25519 => "P2WPKH (native SegWit) outputs",
+    };
+    DecodeError::new(released, Unsupported::InputType { input, found, supported })
+}
+
+/// Names a script type that the wallet cannot spend. It relies on key hints, because clients remove
+/// redeem and witness scripts before they submit a PSBT.
+fn script_type(script: &Script, claims: &psbt::Input, wallet: &Wallet<'_>) -> Option<&'static str> {
+    let has_several_keys = claims.keys.len() > 1;
+    let is_taproot_wallet = wallet.scheme == Scheme::Bip340;
+    Some(if script.is_p2pkh() {
+        "P2PKH (legacy)"
+    } else if script.is_p2pk() {
+        "P2PK (legacy)"
+    } else if script.is_multisig() {
+        "bare multisig"
+    } else if script.is_p2sh() {
+        let mut keys = claims.keys.iter().map(|hint| &hint.key).chain([&wallet.own.key]);
+        let nested = |key: &[u8]| ScriptBuf::new_p2wpkh(&WPubkeyHash::hash(key)).to_p2sh();
+        match (keys.any(|key| *nested(key) == *script), has_several_keys) {
+            (true, _) => "P2SH-P2WPKH (nested SegWit)",
+            (false, true) => "multisig (P2SH)",
+            (false, false) => "P2SH (nested SegWit, multisig or another script)",
+        }
+    } else if script.is_p2wsh() {
+        if has_several_keys { "multisig (P2WSH)" } else { "P2WSH (multisig or another script)" }
+    } else if script.is_p2wpkh() && is_taproot_wallet {
+        "P2WPKH (native SegWit)"
+    } else if script.is_p2tr() && !is_taproot_wallet {
+        "P2TR (Taproot)"
+    } else if script.is_p2tr()
+        && wallet.owner_of(script, &claims.keys).is_none()
+        && (has_several_keys || claims.keys.iter().any(|hint| wallet.find(hint).is_some()))
+    {
+        "P2TR with a script tree or several keys (multisig)"
+    } else {
+        return None;
+    })
+}

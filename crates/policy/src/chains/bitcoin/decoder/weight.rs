@@ -1,0 +1,51 @@
+//! The size of a transaction once it is signed.
+
+use bitcoin::{Transaction, TxIn};
+
+use super::MAX_WEIGHT;
+use crate::transaction::Scheme;
+
+/// The weight of a signed transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SignedWeight {
+    /// With 71-byte ECDSA signatures, as wallets estimate it. Summaries use this one.
+    pub(super) usual: u64,
+    /// With 72-byte ECDSA signatures. Half of all signatures have that size.
+    pub(super) highest: u64,
+    signed_inputs: u64,
+    /// The highest weight of one signed input.
+    per_input: u64,
+}
+
+impl SignedWeight {
+    /// Computes the weight of a transaction in which all inputs but `anchors` get a signature.
+    pub(super) fn of(tx: &Transaction, scheme: Scheme, anchors: usize) -> Self {
+        // The size of one witness: an item count, then each item with its length.
+        let (usual, highest): (u64, u64) = match scheme {
+            Scheme::Bip340 => (66, 66),
+            Scheme::Ecdsa | Scheme::Ed25519 => (107, 108),
+        };
+        let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        let signed_inputs = number(tx.input.len().saturating_sub(anchors));
+        // The segwit marker and flag add two units, and an anchor's empty witness one.
+        let base = tx.weight().to_wu().saturating_add(2).saturating_add(number(anchors));
+        let with = |witness: u64| base.saturating_add(witness.saturating_mul(signed_inputs));
+        Self {
+            usual: with(usual),
+            highest: with(highest),
+            signed_inputs,
+            per_input: TxIn::default().legacy_weight().to_wu().saturating_add(highest),
+        }
+    }
+
+    /// Returns how many of the signed inputs can stay if the weight must be at most `limit`.
+    pub(super) fn inputs_within(self, limit: u64) -> u64 {
+        let excess = self.highest.saturating_sub(limit);
+        self.signed_inputs.saturating_sub(excess.div_ceil(self.per_input))
+    }
+
+    /// Returns how many of the signed inputs fit in a transaction that Bitcoin nodes relay.
+    pub(super) fn relayable_inputs(self) -> u64 {
+        self.inputs_within(MAX_WEIGHT.into())
+    }
+}
