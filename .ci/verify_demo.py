@@ -1,15 +1,17 @@
 """Verifies the transactions that `quorate demo` signed, in any mode, with independent third-party libraries.
 
 solders reads the Solana transactions, eth-account recovers the senders of the Ethereum transactions, embit reads the Bitcoin ones and
-verifies their signatures, bip-utils derives the wallets' addresses from the root keys by BIP 32. Where one transaction replaces another
+verifies their signatures, tronpy recovers the sender of the Tron transaction,
+bip-utils derives the wallets' addresses from the root keys by BIP 32. Where one transaction replaces another
 one, both are checked against the chain's replacement rules. Bitcoin's own consensus code runs the Bitcoin transactions in the end-to-end
 tests (bitcoinconsensus).
 """
 
+import hashlib
 import json
 import sys
 
-from bip_utils import Bip32KeyData, Bip32Slip10Secp256k1, EthAddrEncoder, P2TRAddrEncoder, P2WPKHAddrEncoder
+from bip_utils import Bip32KeyData, Bip32Slip10Secp256k1, EthAddrEncoder, P2TRAddrEncoder, P2WPKHAddrEncoder, TrxAddrEncoder
 from embit.ec import PublicKey, SchnorrSig
 from embit.psbt import PSBT
 from embit.transaction import Transaction
@@ -23,11 +25,14 @@ from solders.pubkey import Pubkey
 from solders.token import ID as TOKEN
 from solders.token.associated import get_associated_token_address
 from solders.transaction import VersionedTransaction
+from tronpy.abi import trx_abi
+from tronpy.keys import Signature, to_base58check_address, to_raw_address
 
 # Minimum fee increase for a replacement: in satoshi per virtual byte on Bitcoin, and in per cent on Ethereum.
 RELAY_FEE = 1
 PRICE_BUMP = 10
 USDC = Pubkey.from_string("EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v")
+USDT = "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t"
 HRP = {"bitcoin:mainnet": "bc", "bitcoin:testnet": "tb", "bitcoin:signet": "tb", "bitcoin:regtest": "bcrt"}
 
 
@@ -42,6 +47,8 @@ def derived(wallet):
     chain = wallet["chain"]
     if chain.startswith("ethereum:"):
         return EthAddrEncoder.EncodeKey(public)
+    if chain.startswith("tron:"):
+        return TrxAddrEncoder.EncodeKey(public)
     encoder = P2TRAddrEncoder if wallet["scheme"] == "bip340" else P2WPKHAddrEncoder
     return encoder.EncodeKey(public, hrp=HRP[chain])
 
@@ -109,6 +116,21 @@ def ethereum(request, wallets):
         "recovers to a wallet of the demo": sender in {wallet["address"] for wallet in wallets},
         "is for the wallet's chain": "ethereum:%d" % int(fields["chainId"]) == request["chain"],
         "s is in the lower half": int(fields["s"]) <= 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0,
+    }
+
+
+def tron(request: dict[str, str], wallets: list[dict[str, str]]) -> dict[str, bool]:
+    """Checks that the transaction pays 250 USDT, and that the wallet signed its id."""
+    raw, signed = bytes.fromhex(request["unsigned_tx"]), bytes.fromhex(request["signed_tx"])
+    signature = signed[-65:]
+    signer = Signature(signature[:64] + bytes([signature[64] - 27])).recover_public_key_from_msg_hash(hashlib.sha256(raw).digest())
+    data = bytes.fromhex("a9059cbb") + trx_abi.encode_single("(address,uint256)", [to_base58check_address("41" + "ee" * 20), 250_000_000])
+    # The fields owner_address, contract_address and data of TriggerSmartContract.
+    call = b"\x0a\x15" + to_raw_address(signer.to_base58check_address()) + b"\x12\x15" + to_raw_address(USDT) + b"\x22\x44" + data
+    return {
+        "recovers to a wallet of the demo": signer.to_base58check_address() in {wallet["address"] for wallet in wallets},
+        "carries the submitted transaction": signed == bytes([0x0A, len(raw) % 128 + 128, len(raw) // 128]) + raw + b"\x12\x41" + signature,
+        "pays 250 USDT from the signer's account": call in raw,
     }
 
 
@@ -203,6 +225,8 @@ def main(path: str) -> int:
             good = good and ok
 
     families = {"solana": solana, "ethereum": ethereum, "bitcoin": bitcoin}
+    if any(wallet["chain"].startswith("tron:") for wallet in demo["wallets"]):
+        families["tron"] = tron
     replaced = {"ethereum": replaced_on_ethereum, "bitcoin": replaced_on_bitcoin}
     requests = {request["name"]: request for request in demo["requests"]}
     counts = dict.fromkeys(families, 0)
@@ -235,7 +259,7 @@ def main(path: str) -> int:
     elif not steps:
         found = {r["chain"].split(":")[0] for r in demo["requests"] if r["replaces"]}
         report("demo", {"raised a fee on both chains that have replacements": found == set(replaced)})
-        report("demo", {f"released {name}": name in requests for name in CLAIMS})
+        report("demo", {f"released {name}": name in requests for name in [*CLAIMS, "tron-usdt"]})
     report("demo", {f"released something on {family}": count > 0 for family, count in counts.items()})
     report("demo", {check["name"]: check["ok"] for check in demo["checks"]})
     return 0 if good else 1

@@ -15,7 +15,8 @@ use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
 use quorate_core::session::{Held, Write};
 use quorate_policy::evaluate::Approved;
-use quorate_policy::transaction::{Hash, Scheme, Task};
+use quorate_policy::internal::{EcdsaHash, ecdsa_hash};
+use quorate_policy::transaction::Task;
 use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 
@@ -89,10 +90,11 @@ pub(crate) fn ecdsa_request(
     signers: &BTreeSet<NodeId>,
 ) -> Result<ecdsa::SigningRequest, Refusal> {
     let task = task_of(approved, task)?;
-    let payload = match (task.scheme, task.hash) {
-        (Scheme::Ecdsa, Hash::DoubleSha256) => Payload::DoubleSha256(&task.message),
-        (Scheme::Ecdsa, Hash::Keccak256) => Payload::Keccak256(&task.message),
-        _ => return Err(Refusal::malformed("this signature is not an ECDSA one")),
+    let payload = match ecdsa_hash(task) {
+        Some(EcdsaHash::DoubleSha256) => Payload::DoubleSha256(&task.message),
+        Some(EcdsaHash::Keccak256) => Payload::Keccak256(&task.message),
+        Some(EcdsaHash::Sha256) => Payload::Sha256(&task.message),
+        None => return Err(Refusal::malformed("this signature is not an ECDSA one")),
     };
     let path = DerivationPath::new(task.path.clone()).map_err(Refusal::malformed)?;
     let id = RequestId::from_bytes(*approved.digest());

@@ -8,6 +8,7 @@ use quorate_policy::{
     internal::{
         Units,
         address_book::{AddressList, Entry, Recipient},
+        implementation, token_address, token_at,
     },
 };
 
@@ -110,6 +111,7 @@ fn matching_chains(
         ("", _) | ("bitcoin" | "btc", Family::Bitcoin) | ("solana" | "sol", Family::Solana) => true,
         // Other EVM chains are other networks with the same addresses, so they need their id.
         ("ethereum" | "eth", _) => *chain == Chain::Ethereum(1),
+        (name, family) if name == implementation(family).info().prefix => true,
         _ => Chain::parse(&lower) == Ok(*chain),
     };
     let named: Vec<Chain> = list.chains.iter().copied().filter(is_named).collect();
@@ -146,19 +148,19 @@ pub fn read_recipients(
 fn default_assets(document: &Document, list: &AddressList, chain: Chain) -> BTreeSet<Asset> {
     let exists = |asset: &Asset| {
         let mut named = document.assets().iter().filter(|it| it.asset == *asset).peekable();
-        let family = match asset {
-            Asset::Native => return true,
-            Asset::Erc20(_) => Family::Ethereum,
-            Asset::SplMint(_) => Family::Solana,
-        };
-        family == chain.family() && (named.peek().is_none() || named.any(|it| it.chain == chain))
+        token_address(*asset).is_none_or(|token| {
+            token.is_on(chain) && (named.peek().is_none() || named.any(|it| it.chain == chain))
+        })
     };
     list.assets.iter().copied().filter(exists).collect()
 }
 
 fn read_asset(units: &Units<'_>, text: &str) -> Result<Asset, FieldError> {
-    let id = match Address::read(text) {
-        Ok(Address::Solana(_)) => format!("spl:{text}"),
+    let address = Address::read(text);
+    if let Some(token) = address.ok().and_then(token_at) {
+        return Ok(token);
+    }
+    let id = match address {
         Err(Misspelt::Unknown(_)) if text.eq_ignore_ascii_case("native") => "native".to_owned(),
         Err(Misspelt::Unknown(_)) => text.to_owned(),
         _ => format!("erc20:{text}"),

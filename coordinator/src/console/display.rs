@@ -10,6 +10,7 @@ use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain, Kind},
     document::{Clause, Document, Requirement},
+    internal::kind_class,
     reading::{Labels, amount_in_words, unit},
     time::{Period, format_utc},
 };
@@ -170,7 +171,7 @@ impl Summary {
         let amounts = sums.into_iter().map(|((kind, asset), sum)| {
             let (amount, what) =
                 (amount_in_words(document, chain, asset, sum), t.name("kind", kind.as_str()));
-            match kind {
+            match kind_class(kind) {
                 Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer => amount,
                 _ if sum.is_zero() => what.to_owned(),
                 _ if sum == Amount::MAX => {

@@ -22,7 +22,10 @@ use quorate_core::{
     hd::DerivationPath,
     id::{NodeId, SessionId},
 };
-use quorate_policy::transaction::{Hash, Task};
+use quorate_policy::{
+    internal::{EcdsaHash, ecdsa_hash},
+    transaction::Task,
+};
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
@@ -221,10 +224,11 @@ impl<'a> Run<'a> {
     }
 
     fn request(&self, set: &SignerSet) -> Result<SigningRequest, SigningFailure> {
-        let payload = match self.task.hash {
-            Hash::DoubleSha256 => Payload::DoubleSha256(&self.task.message),
-            Hash::Keccak256 => Payload::Keccak256(&self.task.message),
-            Hash::None => return Err(SigningFailure::internal("ECDSA requires a hashed message")),
+        let payload = match ecdsa_hash(self.task) {
+            Some(EcdsaHash::DoubleSha256) => Payload::DoubleSha256(&self.task.message),
+            Some(EcdsaHash::Keccak256) => Payload::Keccak256(&self.task.message),
+            Some(EcdsaHash::Sha256) => Payload::Sha256(&self.task.message),
+            None => return Err(SigningFailure::internal("ECDSA requires a hashed message")),
         };
         let path = DerivationPath::new(self.task.path.as_slice())
             .map_err(|error| SigningFailure::internal(error.to_string()))?;
@@ -292,9 +296,11 @@ impl<'a> Run<'a> {
         let rounds = [plain(openings), plain(responses)];
         let [openings, responses] = &rounds;
         match combine(roster, request, entry, openings, responses) {
-            Ok(signature) => AttemptOutcome::Done(match self.task.hash {
-                Hash::Keccak256 => signature.to_recoverable_bytes().to_vec(),
-                Hash::DoubleSha256 | Hash::None => signature.to_bytes().to_vec(),
+            Ok(signature) => AttemptOutcome::Done(match ecdsa_hash(self.task) {
+                Some(EcdsaHash::Keccak256 | EcdsaHash::Sha256) => {
+                    signature.to_recoverable_bytes().to_vec()
+                }
+                Some(EcdsaHash::DoubleSha256) | None => signature.to_bytes().to_vec(),
             }),
             Err(error) => {
                 if !self.is_explained(set, entry, request, &rounds, &error).await {

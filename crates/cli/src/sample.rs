@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use quorate_policy::{cluster::ClusterFile, credential::CredentialKey, time};
+use quorate_policy::{
+    chain::Chain, cluster::ClusterFile, credential::CredentialKey, internal::implementation, time,
+};
 
 /// The group that all sample approvers belong to.
 pub const GROUP: &str = "treasury";
@@ -210,8 +212,7 @@ impl SampleWallet {
             self.path
         )?;
         writeln!(to, "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"", self.max_fee)?;
-        // Solana has no transaction replacement.
-        if !chain.starts_with("solana:") {
+        if Chain::parse(chain).is_ok_and(|it| implementation(it.family()).info().has_replacements) {
             writeln!(to, "max_replacement_fee = \"{}\"", self.max_fee)?;
         }
         for (label, address) in &self.addresses {

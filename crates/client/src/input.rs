@@ -9,6 +9,7 @@
 //! | Bitcoin | a PSBT |
 //! | Ethereum | the signing payload, or a transaction with empty signature fields |
 //! | Solana | a message, or a transaction in which the wallet's signature slot is empty |
+//! | Tron | `Transaction.raw`, a `Transaction` without signatures, or the JSON of tronweb or a node |
 //! | typed data (EIP-712) | the JSON that ethers, MetaMask or web3signer take: alone, in a string, or in one of their calls |
 //! | encoding | raw bytes; hexadecimal, with or without `0x`, in either case; base64 in both alphabets, with or without padding |
 //! | text | may be line-wrapped, quoted, in UTF-16, have a byte-order mark, or be embedded in other text if there is only one transaction |
@@ -24,7 +25,8 @@ use std::fmt;
 
 use quorate_policy::{
     chain::{Chain, Family},
-    internal::{families, implementation},
+    intent::MAX_RAW_TX,
+    internal::{FileContents, families, implementation},
     message,
 };
 
@@ -67,6 +69,8 @@ pub enum Kind {
     SolanaMessage,
     /// Typed data (EIP-712).
     TypedData,
+    /// An unsigned transaction of a family that is added through a cargo feature.
+    Unsigned,
 }
 
 /// The encoding of a file's contents.
@@ -126,6 +130,16 @@ pub enum Refusal {
         /// The wallet's chain.
         wanted: Family,
     },
+    /// A transaction that is too large for a request, even without the parts that nodes ignore.
+    #[error(
+        "the transaction has {bytes} bytes, and a request holds at most {MAX_RAW_TX}; {advice}"
+    )]
+    TooLarge {
+        /// Its size.
+        bytes: usize,
+        /// How to split it.
+        advice: String,
+    },
     /// The wallet's chain is unknown to this build.
     #[error("the chain {chain} of wallet {wallet} is not known here")]
     UnknownChain {
@@ -133,6 +147,12 @@ pub enum Refusal {
         chain: String,
         /// The wallet.
         wallet: String,
+    },
+    /// The JSON of a transaction that is incomplete or contradicts itself.
+    #[error("the JSON transaction cannot be used: {reason}")]
+    Json {
+        /// The problem and its remedy.
+        reason: &'static str,
     },
 }
 
@@ -148,10 +168,19 @@ enum Found {
     Bare,
 }
 
+impl From<FileContents> for Found {
+    fn from(contents: FileContents) -> Self {
+        match contents {
+            FileContents::Signed => Self::Signed,
+            FileContents::Unsigned(raw_tx) => Self::Unsigned(Kind::Unsigned, raw_tx),
+        }
+    }
+}
+
 type Recogniser = fn(&[u8], &Wallet) -> Option<Found>;
 
-/// The recognisers of formats that chain-specific tools write. A family without one accepts its
-/// unsigned transaction as raw bytes or in hexadecimal.
+/// The recognisers of formats that chain-specific tools write. Optional families have their own,
+/// behind `ChainFamily::file_formats`.
 const RECOGNISERS: &[(Family, Recogniser)] = &[
     #[cfg(feature = "bitcoin")]
     (Family::Bitcoin, |bytes, _| bitcoin::recognise(bytes)),
@@ -180,6 +209,9 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     #[cfg(feature = "ethereum")]
     if let Some(raw_tx) = text.as_deref().and_then(message::typed::find) {
         return typed_data(raw_tx, wanted, wallet);
+    }
+    if let Some(input) = text.as_deref().and_then(|text| json(text, wanted)) {
+        return input;
     }
     let mut decodings = vec![(Encoding::Raw, file.to_vec())];
     decodings.extend(text.as_deref().map(text::whole).unwrap_or_default());
@@ -224,6 +256,17 @@ fn typed_data(raw_tx: Vec<u8>, wanted: Family, wallet: &Wallet) -> Result<Input,
     Ok(Input { raw_tx, kind: Kind::TypedData, encoding: Encoding::Json })
 }
 
+/// Reads a transaction in the JSON of the family's tools, if the text is one.
+fn json(text: &str, family: Family) -> Option<Result<Input, Refusal>> {
+    Some(match implementation(family).file_formats()?.read_json(text)? {
+        Ok(FileContents::Unsigned(raw_tx)) => {
+            Ok(Input { raw_tx, kind: Kind::Unsigned, encoding: Encoding::Json })
+        }
+        Ok(FileContents::Signed) => Err(Refusal::Signed),
+        Err(reason) => Err(Refusal::Json { reason }),
+    })
+}
+
 const fn other(encoding: Encoding, raw_tx: Vec<u8>) -> Input {
     Input { raw_tx, kind: Kind::Other, encoding }
 }
@@ -250,6 +293,11 @@ fn unsigned(
             return Err(Refusal::Several { count });
         }
     }
+    if let Some(Input { raw_tx, .. }) = found.first().filter(|it| it.raw_tx.len() > MAX_RAW_TX)
+        && let Some(advice) = implementation(wanted).split_advice(raw_tx)
+    {
+        return Err(Refusal::TooLarge { bytes: raw_tx.len(), advice });
+    }
     Ok(found.pop())
 }
 
@@ -273,6 +321,9 @@ fn cause(decodings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> 
 fn recognise(family: Family, bytes: &[u8], wallet: &Wallet) -> Option<Found> {
     if message::is_text(family, bytes) {
         return Some(Found::Unsigned(Kind::Message, bytes.to_vec()));
+    }
+    if let Some(formats) = implementation(family).file_formats() {
+        return formats.recognise(bytes).map(Found::from);
     }
     let (_, recognise) = RECOGNISERS.iter().find(|(it, _)| *it == family)?;
     recognise(bytes, wallet)
@@ -305,6 +356,7 @@ impl fmt::Display for Kind {
             Self::SolanaEmptySignature => "a Solana transaction with room for signatures",
             Self::SolanaMessage => "a Solana message",
             Self::TypedData => "typed data (EIP-712)",
+            Self::Unsigned => "an unsigned transaction",
         })
     }
 }

@@ -4,6 +4,7 @@
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
 
 pub mod bitcoin;
+pub(crate) mod calls;
 pub(crate) mod context;
 pub mod evm;
 #[cfg(feature = "extension-chains")]
@@ -17,10 +18,12 @@ mod secp256k1;
 pub mod solana;
 #[cfg(feature = "testchain")]
 mod testchain;
+#[cfg(feature = "tron")]
+mod tron;
 pub(crate) mod types;
 
 use self::family::ChainFamily;
-use self::types::{Address, Asset, Chain, Coin, Family};
+use self::types::{Address, Asset, Chain, Coin, Family, Kind};
 
 /// Declares the registry. Each argument is an optional family: its cargo feature, which is also its
 /// chain prefix, and its implementation.
@@ -38,6 +41,7 @@ macro_rules! registry {
 
 registry! {
     "testchain" => testchain::TestChain,
+    "tron" => tron::Tron,
 }
 
 /// Parses a chain name in a policy. If the family exists but is not in this build, the error names
@@ -80,12 +84,37 @@ pub fn family_of_address(address: &Address) -> &'static dyn ChainFamily {
 
 /// Returns the contract or mint of a token, or `None` for a native coin.
 #[must_use]
-pub const fn token_address(asset: Asset) -> Option<Address> {
+pub fn token_address(asset: Asset) -> Option<Address> {
     match asset {
         Asset::Erc20(contract) => Some(Address::Ethereum(contract)),
         Asset::Native => None,
         Asset::SplMint(mint) => Some(Address::Solana(mint)),
+        #[cfg(feature = "extension-chains")]
+        Asset::Extension(token) => token.address(),
     }
+}
+
+/// Returns the token with this contract or mint, or `None` if the address's family has no tokens.
+#[must_use]
+pub fn token_at(address: Address) -> Option<Asset> {
+    match address {
+        Address::Bitcoin(_) => None,
+        Address::Ethereum(contract) => Some(Asset::Erc20(contract)),
+        Address::Solana(mint) => Some(Asset::SplMint(mint)),
+        #[cfg(feature = "extension-chains")]
+        Address::Extension(_) => extension::asset::ExtensionAsset::at(&address),
+    }
+}
+
+/// Returns the released kind that a kind acts like, which for a released kind is itself.
+#[must_use]
+pub const fn kind_class(kind: Kind) -> Kind {
+    kind.class()
+}
+
+/// Returns every transfer kind of this build, the released ones first.
+pub fn all_kinds() -> impl Iterator<Item = Kind> {
+    Kind::all()
 }
 
 /// Derives the token accounts of `owner` for `mint`, one for each token program. Yields nothing if

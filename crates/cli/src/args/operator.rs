@@ -166,7 +166,7 @@ pub enum KeyCommand {
     Create(KeyCreateArgs),
     /// Import an existing key. Anyone who kept a copy of it can still sign alone
     #[command(
-        after_help = "Examples:\n  quorate key import eth-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/60'/0'/0/0\"\n  quorate key import btc-old --scheme bip340 --mnemonic-file words.txt --path \"m/86'/0'/0'\" --expect-address bc1p…\n  quorate key import sol-old --scheme ed25519 --seed-file id.json --dry-run\nThe file may be - for standard input."
+        after_help = "Examples:\n  quorate key import eth-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/60'/0'/0/0\"\n  quorate key import btc-old --scheme bip340 --mnemonic-file words.txt --path \"m/86'/0'/0'\" --expect-address bc1p…\n  quorate key import tron-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/195'/0'/0/0\" --expect-address T…\n  quorate key import sol-old --scheme ed25519 --seed-file id.json --dry-run\nThe file may be - for standard input."
     )]
     Import(KeyImportArgs),
     /// List the keys, with the age of their shares and their next refresh
@@ -215,7 +215,7 @@ pub enum KeyCommand {
     /// Derive a child key's address locally from public data; Bitcoin watch-only descriptors go to
     /// standard error
     #[command(
-        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20"
+        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20\n  quorate key address --wallet deposits --count 100000 --csv --state cluster.state"
     )]
     Address(KeyAddressArgs),
 }
@@ -310,9 +310,10 @@ pub enum PolicyCommand {
     /// Check a policy document and print its hash
     #[command(after_help = "Examples:\n  quorate policy lint policy.toml")]
     Lint(PolicyLintArgs),
-    /// Evaluate a signed intent against a policy document, offline and with an empty ledger
+    /// Evaluate a signed intent against a policy document and its restrictions, locally and with an
+    /// empty ledger
     #[command(
-        after_help = "Examples:\n  quorate policy eval policy.toml --intent payout-7.intent --public-key 4f2a…"
+        after_help = "Examples:\n  quorate policy eval policy.toml --intent payout-7.intent --state cluster.state\n  quorate policy eval policy.toml --intent payout-7.intent --public-key 4f2a… --restriction sanctions.toml"
     )]
     Eval(PolicyEvalArgs),
     /// Ask the coordinator what activating a policy document would do, without activating it
@@ -378,7 +379,7 @@ pub struct PolicyEvalArgs {
     /// A signed intent, from `request submit --save`
     #[arg(long, value_name = "FILE")]
     pub intent: PathBuf,
-    /// The wallet's public key in hex: 32 bytes, or 33 for secp256k1
+    /// The public key at the wallet's path, in hex: 32 bytes, or 33 for secp256k1
     #[arg(long, value_name = "HEX")]
     pub public_key: String,
     /// The signature scheme [default: ed25519 for 32 bytes, ecdsa for 33]

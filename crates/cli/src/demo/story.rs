@@ -5,6 +5,7 @@ pub(in crate::demo) mod chains;
 mod limits;
 pub(in crate::demo) mod settlement;
 mod takeover;
+mod tron;
 
 use std::time::{Duration, Instant};
 
@@ -75,7 +76,9 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
 
     report.title("Installing a policy signed by two governors");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
-    let hash = install(cluster, &policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref())).await?;
+    let mut sample = policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref());
+    sample.wallets.extend(tron::is_supported().then(|| tron::wallet(&ecdsa)));
+    let hash = install(cluster, &sample).await?;
     report.check(
         "policy-installed",
         true,
@@ -83,8 +86,8 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     );
 
     let client = cluster.client("client").await?;
-    for wallet in [WALLET, chains::ETHEREUM, chains::BITCOIN, limits::VAULT, settlement::WALLET] {
-        let wallet = client.wallet(wallet).await?;
+    for wallet in &sample.wallets {
+        let wallet = client.wallet(&wallet.id).await?;
         report.say(&format!(
             "wallet {} (path {}): {} on {}",
             wallet.id, wallet.path, wallet.address, wallet.chain
@@ -101,6 +104,9 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     story.late_approval().await?;
     story.new_recipient().await?;
     story.other_chains().await?;
+    if tron::is_supported() {
+        story.usdt_on_tron().await?;
+    }
     story.freeze().await?;
     story.node_killed().await?;
     story.rest_without_a_node().await?;
@@ -144,13 +150,16 @@ pub(super) async fn install(
         (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
         (&ethereum, Asset::Erc20(chains::TOKEN).to_string(), "USDC", 6),
         (CHAIN, format!("spl:{}", settlement::USDC), "USDC", 6),
+        (tron::CHAIN, tron::usdt(), "USDT", 6),
     ];
+    let has_wallet = |chain: &str| sample.wallets.iter().any(|wallet| wallet.chain == chain);
+    let assets = assets.into_iter().filter(|(chain, ..)| has_wallet(chain));
     let table = |(chain, asset, name, decimals)| {
         format!(
             "\n[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
         )
     };
-    let text = sample.render() + &assets.map(table).concat();
+    let text = sample.render() + assets.map(table).collect::<String>().as_str();
     cluster.install_text(sample, &text).await
 }
 

@@ -42,6 +42,7 @@ const CHECKS: &[&str] = &[
     "ethereum-not-on-allow-list",
     "ethereum-unlimited-approve",
     "bitcoin-over-limit",
+    "tron-usdt",
     "freeze",
     "frozen",
     "unfreeze-needs-quorum",
@@ -97,7 +98,9 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
         .iter()
         .map(|c| c["name"].as_str().expect("a name"))
         .collect();
-    assert_eq!(names, CHECKS);
+    let has_tron = quorate_policy::chain::Chain::parse("tron:nile").is_ok();
+    let expected = CHECKS.iter().copied().filter(|name| has_tron || *name != "tron-usdt");
+    assert_eq!(names, expected.collect::<Vec<_>>());
     assert_eq!(run.status.code(), Some(0));
     assert_eq!(told["cluster"], serde_json::json!({"nodes": 3, "threshold": 2}));
 
@@ -128,6 +131,11 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
                     if !replaced(&request["name"]) {
                         to_mine.push(signed);
                     }
+                    continue;
+                }
+                // The list of checks covers it, and `.ci/verify_demo.py` verifies it with tronpy.
+                "tron:nile" => {
+                    outcomes.pop();
                     continue;
                 }
                 chain => assert_eq!(chain, wallet["chain"]),

@@ -250,3 +250,31 @@ fn unrecognised_bytes_reach_the_decoder_unchanged() {
         }
     }
 }
+
+#[test]
+fn tron_transactions_are_read_from_json_and_protobuf() {
+    if Chain::parse("tron:nile").is_err() {
+        return;
+    }
+    let vectors = include_str!("../../../../vectors/tron/transactions.json");
+    let vectors: serde_json::Value = serde_json::from_str(vectors).unwrap();
+    let (json, vector) = (&vectors["json"], &vectors["accepted"]["trc20"]);
+    let [raw, signed] = ["raw", "signed"].map(|name| vector[name].as_str().unwrap());
+    let of = |text: &str| read(text.as_bytes(), &wallet("tron:nile", &[])).map(|it| it.raw_tx);
+    let without_signature = signed.get(..signed.len() - 2 * 67).unwrap();
+    for text in [&json.to_string(), &format!("{{\"transaction\":{json}}}"), raw, without_signature]
+    {
+        assert_eq!(of(text), Ok(hex::decode(raw).unwrap()), "{text}");
+    }
+    let with = |field: &str, value: serde_json::Value| {
+        let mut json = json.clone();
+        json[field] = value;
+        of(&json.to_string())
+    };
+    assert_eq!(with("signature", ["00"].into()), Err(Refusal::Signed));
+    assert_eq!(of(signed), Err(Refusal::Signed));
+    assert!(matches!(with("txID", "00".into()), Err(Refusal::Json { .. })));
+    assert!(matches!(with("raw_data_hex", ().into()), Err(Refusal::Json { .. })));
+    let on_ethereum = read(json.to_string().as_bytes(), &wallet("ethereum:1", &[]));
+    assert!(matches!(on_ethereum, Err(Refusal::OtherChain { .. })), "{on_ethereum:?}");
+}

@@ -5,7 +5,7 @@ use alloy_primitives::keccak256;
 use bitcoin::{
     NetworkKind,
     bip32::{ChildNumber, Xpriv},
-    hashes::{Hash as _, sha256d},
+    hashes::{Hash as _, sha256, sha256d},
     key::TapTweak as _,
     secp256k1::{Message, Secp256k1},
 };
@@ -15,7 +15,8 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId},
     keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
 };
-use quorate_policy::transaction::{Hash, Scheme, Task};
+use quorate_policy::internal::{EcdsaHash, ecdsa_hash};
+use quorate_policy::transaction::{Scheme, Task};
 use quorate_proto::{keys::DerivationPath, v1};
 use serde_json::{Value, json};
 
@@ -74,10 +75,11 @@ impl Holder {
         let secp = Secp256k1::new();
         let steps: Vec<ChildNumber> = task.path.iter().copied().map(Into::into).collect();
         let child = self.master.derive_priv(&secp, &steps).unwrap();
-        let digest = Message::from_digest(match task.hash {
-            Hash::DoubleSha256 => sha256d::Hash::hash(&task.message).to_byte_array(),
-            Hash::Keccak256 => keccak256(&task.message).0,
-            Hash::None => task.message.as_slice().try_into().unwrap(),
+        let digest = Message::from_digest(match ecdsa_hash(task) {
+            Some(EcdsaHash::DoubleSha256) => sha256d::Hash::hash(&task.message).to_byte_array(),
+            Some(EcdsaHash::Keccak256) => keccak256(&task.message).0,
+            Some(EcdsaHash::Sha256) => sha256::Hash::hash(&task.message).to_byte_array(),
+            None => task.message.as_slice().try_into().unwrap(),
         });
         if task.scheme == Scheme::Bip340 {
             let key = child.to_keypair(&secp).tap_tweak(&secp, None).to_keypair();

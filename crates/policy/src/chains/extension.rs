@@ -4,10 +4,14 @@
 //! feature `extension-chains` they become non-exhaustive and gain one last variant, `Extension`,
 //! which all further families share.
 
+pub(crate) mod asset;
+pub(crate) mod kind;
+
 use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
+use self::asset::TokenStandard;
 use super::family::ChainFamily;
 use super::types::{Address, Chain, Family};
 
@@ -18,6 +22,11 @@ const MAX_ADDRESS: usize = 64;
 pub(super) trait Extension: ChainFamily {
     /// Returns the canonical text of an address with these bytes.
     fn format_address(&self, bytes: &[u8]) -> String;
+
+    /// Returns the family's token standard, if it has tokens.
+    fn token_standard(&self) -> Option<TokenStandard> {
+        None
+    }
 }
 
 /// The identifier of an extension family. It compares by the family's prefix.
@@ -60,12 +69,26 @@ impl ExtensionId {
         Some(Address::Extension(ExtensionAddress { family: self, bytes, len }))
     }
 
+    /// Returns the address with these bytes, whose number is checked at compile time.
+    pub(super) fn fixed_address<const N: usize>(self, address: [u8; N]) -> Address {
+        const { assert!(N <= MAX_ADDRESS) };
+        let bytes = core::array::from_fn(|index| address.get(index).copied().unwrap_or(0));
+        let [len, ..] = N.to_le_bytes();
+        Address::Extension(ExtensionAddress { family: self, bytes, len })
+    }
+
     pub(super) fn implementation(self) -> &'static dyn ChainFamily {
         self.0
     }
 
     fn prefix(self) -> &'static str {
         self.0.info().prefix
+    }
+}
+
+impl ExtensionAddress {
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.bytes.get(..usize::from(self.len)).unwrap_or_default()
     }
 }
 
@@ -109,7 +132,6 @@ impl fmt::Display for ExtensionChain {
 
 impl fmt::Display for ExtensionAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = self.bytes.get(..usize::from(self.len)).unwrap_or_default();
-        f.write_str(&self.family.0.format_address(bytes))
+        f.write_str(&self.family.0.format_address(self.bytes()))
     }
 }

@@ -3,7 +3,9 @@
 use core::panic::RefUnwindSafe;
 
 use super::context::DecodeContext;
-use super::hooks::{ContractCalls, LateBinding, MessageFormat, TokenAccounts};
+use super::hooks::{
+    ContractCalls, FileFormats, LateBinding, MessageFormat, Syntax, TokenAccounts, Validity,
+};
 use super::refusal::DecodeError;
 use super::types::{Address, Chain, Coin, Family, Kind, Misspelt};
 use crate::address::AddressError;
@@ -22,6 +24,20 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
 
     /// Returns the native coin of a chain.
     fn coin(&self, chain: Chain) -> Coin;
+
+    /// Returns the name of a chain in version 2 of transaction summaries. No two chains may have
+    /// the same name. It is signed, so it must not change once released.
+    fn network_name(&self, chain: Chain) -> String {
+        let id = chain.to_string();
+        let network = id.split_once(':').map_or(id.as_str(), |(_, network)| network);
+        format!("{} {network}", self.info().name)
+    }
+
+    /// Returns the symbol of the native coin in version 2 of transaction summaries, unless the
+    /// policy gives it one. It is signed, so it must not change once released.
+    fn coin_symbol(&self, chain: Chain) -> &'static str {
+        self.coin(chain).name
+    }
 
     /// Decodes an address. The caller rejects the result unless it displays as exactly `text`.
     ///
@@ -84,6 +100,39 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
     /// policy may not use one key on both.
     fn shares_transactions(&self, _one: Chain, _other: Chain) -> bool {
         true
+    }
+
+    /// Returns whether a signature of another family's wallet can move funds on this family's
+    /// chains. If so, a policy may not use one key in both.
+    fn accepts_signatures_of(&self, _other: Family) -> bool {
+        false
+    }
+
+    /// Returns the period in which the chain accepts an unsigned transaction, if it states one as a
+    /// time. Decoders have no clock, so evaluation checks it.
+    fn validity(&self, _raw: &[u8]) -> Option<Validity> {
+        None
+    }
+
+    /// Returns whether the chain charges fees that no field of a transaction bounds, for which a
+    /// wallet may state a `fee_allowance`.
+    fn has_fee_allowance(&self) -> bool {
+        false
+    }
+
+    /// Returns the notation of its names, if it is an optional family.
+    fn syntax(&self) -> Option<Syntax> {
+        None
+    }
+
+    /// Returns the hook for reading the files of the family's tools.
+    fn file_formats(&self) -> Option<&dyn FileFormats> {
+        None
+    }
+
+    /// Says how to split a transaction that is too large for a request.
+    fn split_advice(&self, _raw: &[u8]) -> Option<String> {
+        None
     }
 
     /// Returns whether the decoder reports a destination tag or memo, which an entry of an address

@@ -2,7 +2,7 @@
 
 use super::family::{Decoded, WalletRef};
 use super::refusal::DecodeError;
-use super::types::{Address, Selector};
+use super::types::{Address, Chain, Selector};
 use crate::transaction::{AssembleError, Refusal, Task};
 
 /// Token accounts whose addresses are derived from an owner and a mint.
@@ -71,6 +71,25 @@ pub trait ContractCalls {
 
     /// Returns whether contracts use this address to mean "none".
     fn is_null(&self, address: &Address) -> bool;
+
+    /// Returns the address that contracts write as these 20 bytes.
+    fn address_from(&self, account: [u8; 20]) -> Address;
+
+    /// Returns the name of a function that the decoder knows, and that a rule may still name by its
+    /// selector.
+    fn built_in_function(
+        &self,
+        _: Chain,
+        _contract: &Address,
+        _: Selector,
+    ) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns whether a contract takes calldata without a selector, so that a rule names it alone.
+    fn has_no_selectors(&self, _contract: &Address) -> bool {
+        false
+    }
 }
 
 /// Transactions that are approved without a recent blockhash and get one just before signing.
@@ -97,4 +116,44 @@ pub trait LateBinding {
 pub struct Bound<'a> {
     pub(crate) raw: &'a [u8],
     pub(crate) path: &'a [u32],
+}
+
+/// The period in which a chain accepts a transaction, in Unix milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Validity {
+    /// The earliest time.
+    pub from_ms: u64,
+    /// The expiration.
+    pub until_ms: u64,
+}
+
+/// The notation of an optional family's names, for the errors of parsing them.
+#[derive(Clone, Copy, Debug)]
+pub struct Syntax {
+    /// Its chains.
+    pub chain: &'static str,
+    /// Its addresses.
+    pub address: &'static str,
+    /// Its tokens; empty if it has none.
+    pub asset: &'static str,
+}
+
+/// The formats in which a family's tools write transactions. Clients use it to read files; nodes
+/// decode the result again.
+pub trait FileFormats {
+    /// Recognises a binary transaction by its shape, even if the decoder refuses it.
+    fn recognise(&self, bytes: &[u8]) -> Option<FileContents>;
+
+    /// Reads a transaction from JSON. Returns `None` if the text is not in the family's format, and
+    /// the reason if it is but cannot be used.
+    fn read_json(&self, text: &str) -> Option<Result<FileContents, &'static str>>;
+}
+
+/// The transaction in a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileContents {
+    /// A transaction that has a signature.
+    Signed,
+    /// The payload of a request.
+    Unsigned(Vec<u8>),
 }

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use super::types::{Address, Family};
-use super::{OPTIONAL_FAMILIES, families, implementation};
+use super::types::{Address, Asset, Family, Kind};
+use super::{OPTIONAL_FAMILIES, families, implementation, token_address};
 use crate::document::restriction::{Measure, Restriction};
 use crate::document::{Destinations, Document, Rule};
 
@@ -39,7 +39,11 @@ impl OptionalFamilies {
         let assets = document.assets().iter().map(|entry| entry.chain);
         let lists = document.address_lists().values().flat_map(|list| &list.chains).copied();
         let chains = wallets.chain(addresses).chain(assets).chain(lists).map(|it| it.family());
-        Self::among(chains.chain(document.rules().iter().flat_map(families_in_rule)))
+        let kinds = document.wallets().values().flat_map(|wallet| &wallet.kinds);
+        let listed = document.address_lists().values().flat_map(|list| &list.assets);
+        let tokens = document.addresses().iter().flat_map(|entry| &entry.assets).chain(listed);
+        let named = kinds.filter_map(family_of_kind).chain(tokens.filter_map(family_of_asset));
+        Self::among(chains.chain(named).chain(document.rules().iter().flat_map(families_in_rule)))
     }
 
     /// Returns the optional families that a build needs in order to read a restriction.
@@ -79,5 +83,19 @@ fn families_in_rule(rule: &Rule) -> impl Iterator<Item = Family> {
         Destinations::Addresses(addresses) => Some(addresses),
         Destinations::Allowlist | Destinations::Any => None,
     };
-    destinations.into_iter().chain(&rule.matches.contracts).flatten().map(Address::family)
+    let addresses = destinations.into_iter().chain(&rule.matches.contracts).flatten();
+    let limited = rule.limits.iter().filter_map(|limit| limit.asset.as_ref());
+    let tokens = rule.matches.assets.iter().flatten().chain(limited).filter_map(family_of_asset);
+    let kinds = rule.matches.kinds.iter().flatten().filter_map(family_of_kind);
+    addresses.map(Address::family).chain(tokens).chain(kinds)
+}
+
+fn family_of_asset(asset: &Asset) -> Option<Family> {
+    token_address(*asset).map(|token| token.family())
+}
+
+/// Returns the family that defines a kind, unless every build knows the kind.
+fn family_of_kind(kind: &Kind) -> Option<Family> {
+    let info = families().map(|family| family.info()).find(|info| info.kinds.contains(kind))?;
+    (!Kind::ALL.contains(kind)).then_some(info.family)
 }

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 pub use self::address::Address;
 pub use self::coin::Coin;
 pub use self::spelling::Misspelt;
-use super::families;
+use super::hooks::Syntax;
+use super::{families, token_at};
 
 /// A blockchain network.
 ///
@@ -65,6 +66,7 @@ pub enum Family {
 
 /// The coin or token that a transfer moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Asset {
     /// An ERC-20 token by the 20 bytes of its contract: `erc20:<address>`.
     Erc20([u8; 20]),
@@ -72,10 +74,14 @@ pub enum Asset {
     Native,
     /// An SPL token by the 32 bytes of its mint: `spl:<base58>`.
     SplMint([u8; 32]),
+    /// A token of a family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Extension(super::extension::asset::ExtensionAsset),
 }
 
 /// The kind of a transfer, as wallets and rules name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Kind {
     /// A call whose effect the decoder does not know; a rule must name contract and selector:
     /// `contract_call`.
@@ -98,6 +104,9 @@ pub enum Kind {
     Transfer,
     /// Typed data with an unknown effect; a rule must name contract and type: `typed_data`.
     TypedData,
+    /// A kind of a family that is added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Extension(super::extension::kind::ExtensionKind),
 }
 
 /// A function selector: the first four bytes of calldata, shown as `0x` and 8 digits.
@@ -109,17 +118,20 @@ pub struct Selector(pub [u8; 4]);
 pub enum ChainError {
     /// The text is not an address.
     #[error(
-        "address must be base58 of 32 bytes (Solana), 0x and 40 digits in the case of EIP-55 (Ethereum), or a Bitcoin address in lower case"
+        "address must be base58 of 32 bytes (Solana), 0x and 40 digits in the case of EIP-55 (Ethereum), or a Bitcoin address in lower case{}",
+        alternatives(|syntax| syntax.address)
     )]
     BadAddress,
     /// The text names no asset.
     #[error(
-        "asset must be \"native\", \"spl:<mint in base58>\" or \"erc20:<contract address in the case of EIP-55>\""
+        "asset must be \"native\", \"spl:<mint in base58>\" or \"erc20:<contract address in the case of EIP-55>\"{}",
+        alternatives(|syntax| syntax.asset)
     )]
     BadAsset,
     /// The text names no chain.
     #[error(
-        "chain must be one of \"solana:mainnet|devnet|localnet\", \"ethereum:<chain id>\", \"bitcoin:mainnet|testnet|signet|regtest\""
+        "chain must be one of \"solana:mainnet|devnet|localnet\", \"ethereum:<chain id>\", \"bitcoin:mainnet|testnet|signet|regtest\"{}",
+        alternatives(|syntax| syntax.chain)
     )]
     BadChain,
     /// The text is not a selector.
@@ -127,9 +139,16 @@ pub enum ChainError {
     BadSelector,
     /// The text names no kind.
     #[error(
-        "kind must be \"transfer\", \"stake\", \"own_account\", \"spl_transfer\", \"erc20_transfer\", \"erc20_approve\", \"contract_call\", \"message\" or \"typed_data\""
+        "kind must be \"transfer\", \"stake\", \"own_account\", \"spl_transfer\", \"erc20_transfer\", \"erc20_approve\", \"contract_call\", \"message\" or \"typed_data\"{}",
+        Kind::all().skip(Kind::ALL.len()).map(|kind| format!(", or \"{kind}\"")).collect::<String>()
     )]
     BadKind,
+}
+
+/// Lists the notations of the optional families, to end the text of a [`ChainError`].
+fn alternatives(part: fn(&Syntax) -> &'static str) -> String {
+    let notations = families().filter_map(|family| family.syntax().map(|it| part(&it)));
+    notations.filter(|it| !it.is_empty()).map(|it| format!(", or {it}")).collect()
 }
 
 impl Network {
@@ -150,7 +169,7 @@ impl Network {
 
 impl Chain {
     /// Parses a name such as `solana:mainnet`, `ethereum:1` or `bitcoin:regtest`. Each chain has
-    /// exactly one.
+    /// exactly one, except that `bitcoin:testnet4` is an alias of `bitcoin:testnet`.
     ///
     /// # Errors
     /// [`ChainError::BadChain`] for any other text.
@@ -172,15 +191,19 @@ impl Chain {
         }
     }
 
-    /// Returns whether a transaction for this chain is also valid on the other one.
+    /// Returns whether something that is signed for one of the two chains can be valid on the other.
     #[must_use]
     pub fn shares_transactions_with(self, other: Self) -> bool {
-        self.family() == other.family() && self.implementation().shares_transactions(self, other)
+        if self.family() == other.family() {
+            return self.implementation().shares_transactions(self, other);
+        }
+        self.implementation().accepts_signatures_of(other.family())
+            || other.implementation().accepts_signatures_of(self.family())
     }
 }
 
 impl Kind {
-    /// Every kind.
+    /// Every kind, except those of families that are added through a cargo feature.
     pub const ALL: [Self; 9] = [
         Self::ContractCall,
         Self::Erc20Approve,
@@ -206,7 +229,24 @@ impl Kind {
             Self::Stake => "stake",
             Self::Transfer => "transfer",
             Self::TypedData => "typed_data",
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(kind) => kind.name(),
         }
+    }
+
+    /// Returns every kind of this build, the released ones first.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let kinds = families().flat_map(|family| family.info().kinds).copied();
+        Self::ALL.into_iter().chain(kinds.filter(|kind| !Self::ALL.contains(kind)))
+    }
+
+    /// Returns the released kind that this one acts like, which for a released kind is itself.
+    pub(crate) const fn class(self) -> Self {
+        #[cfg(feature = "extension-chains")]
+        if let Self::Extension(kind) = self {
+            return kind.class();
+        }
+        self
     }
 
     /// Reads a name.
@@ -214,7 +254,7 @@ impl Kind {
     /// # Errors
     /// [`ChainError::BadKind`] for any other text.
     pub fn parse(text: &str) -> Result<Self, ChainError> {
-        Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ChainError::BadKind)
+        Self::all().find(|kind| kind.as_str() == text).ok_or(ChainError::BadKind)
     }
 
     /// Adds the kinds that `transfer` implies. It lets coins go anywhere, so it also covers those
@@ -244,12 +284,14 @@ impl Kind {
             | Self::TypedData => matches!(asset, Asset::Native),
             Self::Erc20Approve | Self::Erc20Transfer => matches!(asset, Asset::Erc20(_)),
             Self::SplTransfer => matches!(asset, Asset::SplMint(_)),
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(kind) => kind.moves(asset),
         }
     }
 }
 
 impl Asset {
-    /// Reads `native`, `spl:<base58>` or `erc20:<address>`.
+    /// Reads `native`, or a token such as `spl:<base58>` or `erc20:<address>`.
     ///
     /// # Errors
     /// [`ChainError::BadAsset`] for any other text.
@@ -257,12 +299,14 @@ impl Asset {
         if text == "native" {
             return Ok(Self::Native);
         }
-        let (kind, name) = text.split_once(':').ok_or(ChainError::BadAsset)?;
-        match (kind, Address::parse(name)) {
-            ("spl", Ok(Address::Solana(mint))) => Ok(Self::SplMint(mint)),
-            ("erc20", Ok(Address::Ethereum(contract))) => Ok(Self::Erc20(contract)),
-            _ => Err(ChainError::BadAsset),
-        }
+        let (prefix, name) = text.split_once(':').ok_or(ChainError::BadAsset)?;
+        let token = Address::parse(name).ok().and_then(token_at);
+        let has_prefix = |token: &Self| match token {
+            Self::Erc20(_) => prefix == "erc20",
+            Self::SplMint(_) => prefix == "spl",
+            _ => token.to_string() == text,
+        };
+        token.filter(has_prefix).ok_or(ChainError::BadAsset)
     }
 }
 
@@ -313,6 +357,8 @@ impl fmt::Display for Asset {
             Self::Erc20(contract) => write!(f, "erc20:{}", Address::Ethereum(*contract)),
             Self::Native => f.write_str("native"),
             Self::SplMint(mint) => write!(f, "spl:{}", Address::Solana(*mint)),
+            #[cfg(feature = "extension-chains")]
+            Self::Extension(token) => write!(f, "{token}"),
         }
     }
 }
@@ -337,7 +383,7 @@ mod tests {
         ] {
             assert_eq!(Chain::parse(text).unwrap().to_string(), text);
         }
-        for kind in Kind::ALL {
+        for kind in Kind::all() {
             assert_eq!(Kind::parse(kind.as_str()), Ok(kind));
         }
         for asset in [Asset::Native, Asset::SplMint([7; 32]), Asset::Erc20([7; 20])] {

@@ -67,7 +67,7 @@ fn check_assets(
     let makes = |kind: Kind| {
         let wanted = rule.matches.kinds.as_ref();
         let calls = rule.matches.contracts.is_some() && rule.matches.types.is_none();
-        (kind == Kind::ContractCall) == calls
+        ((kind == Kind::ContractCall) == calls || super::calls::defines_kind(document, rule, kind))
             && !matches!(kind, Kind::Message | Kind::TypedData)
             && wanted.is_none_or(|kinds| kinds.contains(&kind))
             && wallets.iter().any(|wallet| wallet.kinds.contains(&kind))
@@ -79,16 +79,19 @@ fn check_assets(
         }
         assets
     };
+    let defined = super::calls::defined_assets(document, rule);
     let named = match (&rule.matches.assets, &rule.matches.to) {
         (Some(assets), _) => Some(assets.clone()),
+        (None, _) if defined.is_some() => defined,
         (None, Destinations::Allowlist) => Some(listed()),
         (None, _) => document.list_of(rule).map(|list| list.assets.clone()),
     };
     let tokens = [Kind::Erc20Approve, Kind::Erc20Transfer, Kind::SplTransfer];
-    let any_token = named.is_none() && tokens.into_iter().any(makes);
+    let any_token =
+        named.is_none() && Kind::all().any(|kind| tokens.contains(&kind.class()) && makes(kind));
     let with_max = limits.iter().filter(|limit| limit.max.is_some());
     let bounded: BTreeSet<Asset> = with_max.filter_map(|limit| limit.asset).collect();
-    let made: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| makes(*kind)).collect();
+    let made: Vec<Kind> = Kind::all().filter(|kind| makes(*kind)).collect();
     for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
         if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
             report(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));

@@ -3,7 +3,7 @@
 //! Each family keeps sample payments in `src/chains/<folder>/samples.txt`; the format is in
 //! `docs/internals/adding-a-chain.md`.
 
-mod payment;
+pub(crate) mod payment;
 mod samples;
 
 use std::collections::BTreeSet;
@@ -11,9 +11,10 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use quorate_policy::address::{self, AddressError};
 use quorate_policy::amount::Amount;
-use quorate_policy::chain::{Address, Chain, Kind};
+use quorate_policy::chain::{Address, Asset, Chain, Kind};
 use quorate_policy::internal::{
-    ChainFamily, families, family_of_address, implementation, token_accounts,
+    ChainFamily, all_kinds, families, family_of_address, implementation, kind_class,
+    token_accounts, token_address, token_at,
 };
 use quorate_policy::message;
 use quorate_policy::transaction::{AssembleError, Refusal, Scheme, WalletKeys, assemble, decode};
@@ -81,11 +82,8 @@ fn families_have_distinct_names_that_round_trip() {
             assert_eq!((chain.to_string().as_str(), chain.family()), (*name, info.family));
             for other in families().flat_map(networks) {
                 let shares = chain.shares_transactions_with(other);
-                assert!(if chain == other {
-                    shares
-                } else {
-                    !shares || other.family() == info.family
-                });
+                assert!(shares || chain != other);
+                assert_eq!(shares, other.shares_transactions_with(chain));
             }
         }
         assert_eq!(family.parse_network(""), None);
@@ -112,6 +110,25 @@ fn addresses_round_trip_and_belong_to_one_family() {
         assert!(address.is_on(chain));
         let mut others = families().flat_map(networks).filter(|it| it.family() != chain.family());
         assert!(others.all(|other| !address.is_on(other)), "{address}");
+    }
+}
+
+#[test]
+fn tokens_and_kinds_round_trip_and_belong_to_their_family() {
+    // Every ledger entry holds an asset.
+    assert!(size_of::<Asset>() <= 35);
+    for (chain, address) in addresses(9) {
+        let Some(token) = token_at(address) else { continue };
+        assert_eq!(token_address(token), Some(address));
+        assert_eq!(Asset::parse(&token.to_string()), Ok(token));
+        for info in families().map(|family| family.info()) {
+            let moves = info.kinds.iter().any(|kind| kind.moves(&token));
+            assert_eq!(moves, info.family == chain.family(), "{token} on {}", info.name);
+        }
+    }
+    for kind in all_kinds() {
+        assert_eq!(Kind::parse(kind.as_str()), Ok(kind));
+        assert!(Kind::ALL.contains(&kind_class(kind)));
     }
 }
 

@@ -29,6 +29,12 @@ impl Local {
         Some(child.private_key)
     }
 
+    fn sign_recoverable(&self, digest: [u8; 32], secret: &SecretKey) -> Vec<u8> {
+        let signature = self.secp.sign_ecdsa_recoverable(&Message::from_digest(digest), secret);
+        let (id, both) = signature.serialize_compact();
+        [&both[..], &[u8::try_from(id.to_i32()).unwrap()]].concat()
+    }
+
     /// Signs one task the way its scheme does.
     pub(crate) fn sign(&self, task: &Task) -> Vec<u8> {
         assert_eq!(task.scheme, self.scheme);
@@ -40,10 +46,12 @@ impl Local {
                 signature.serialize_compact().to_vec()
             }
             (Scheme::Ecdsa, Hash::Keccak256, Tweak::None) => {
-                let message = Message::from_digest(alloy_primitives::keccak256(&task.message).0);
-                let (id, both) =
-                    self.secp.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
-                [&both[..], &[u8::try_from(id.to_i32()).unwrap()]].concat()
+                self.sign_recoverable(alloy_primitives::keccak256(&task.message).0, &secret)
+            }
+            #[cfg(feature = "extension-chains")]
+            (Scheme::Ecdsa, Hash::Sha256, Tweak::None) => {
+                let digest = bitcoin::hashes::sha256::Hash::hash(&task.message).to_byte_array();
+                self.sign_recoverable(digest, &secret)
             }
             (Scheme::Bip340, Hash::None, Tweak::TaprootKeyPath) => {
                 let digest = <[u8; 32]>::try_from(task.message.as_slice()).unwrap();

@@ -2,7 +2,7 @@
 
 use bitcoin::{
     XOnlyPublicKey,
-    hashes::{Hash as _, sha256d},
+    hashes::{Hash as _, sha256, sha256d},
     key::TapTweak as _,
     secp256k1::{
         Message, PublicKey, Secp256k1, ecdsa,
@@ -12,7 +12,8 @@ use bitcoin::{
 };
 
 use crate::digest::keccak256;
-use crate::transaction::{Hash, Task, Tweak};
+use crate::transaction::hash::{EcdsaHash, ecdsa_hash};
+use crate::transaction::{Task, Tweak};
 
 impl Task {
     pub(super) fn verify_bip340(&self, key: &[u8], signature: &[u8]) -> Option<()> {
@@ -30,10 +31,10 @@ impl Task {
     pub(super) fn verify_ecdsa(&self, key: &[u8], signature: &[u8]) -> Option<()> {
         let secp = Secp256k1::verification_only();
         let key = PublicKey::from_slice(key).ok()?;
-        let message = Message::from_digest(match self.hash {
-            Hash::DoubleSha256 => sha256d::Hash::hash(&self.message).to_byte_array(),
-            Hash::Keccak256 => keccak256(&self.message),
-            Hash::None => return None,
+        let message = Message::from_digest(match ecdsa_hash(self)? {
+            EcdsaHash::DoubleSha256 => sha256d::Hash::hash(&self.message).to_byte_array(),
+            EcdsaHash::Keccak256 => keccak256(&self.message),
+            EcdsaHash::Sha256 => sha256::Hash::hash(&self.message).to_byte_array(),
         });
         let (compact, recovery) = signature.split_at_checked(64)?;
         match recovery {

@@ -13,25 +13,23 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::{OptionalFamilies, implementation};
 use quorate_policy::ledger::Ledger;
 use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::transaction::WalletKeys;
 use quorate_policy::transaction_hash::transaction_hash;
 
 use super::samples::{Sample, samples};
 
 /// 2026-12-01T00:00:00Z.
-const NOW: u64 = 1_796_083_200_000;
-const HOUR: u64 = 3_600_000;
+pub(crate) const NOW: u64 = 1_796_083_200_000;
+pub(crate) const HOUR: u64 = 3_600_000;
 
 /// The key of the only person, who governs and initiates.
 fn alice() -> SigningKey {
     SigningKey::from_bytes(&[1; 32])
 }
 
-/// Returns a policy with the sample's wallet on `chain`, and one rule with this match and limit.
-fn policy(sample: &Sample, chain: &str, to: &str, max: Amount) -> String {
+/// Returns a policy without wallets or rules.
+pub(crate) fn header() -> String {
     let key = hex::encode(alice().verifying_key());
-    let key_id = "11".repeat(32);
-    let path: String = sample.path.iter().map(|step| format!("/{step}")).collect();
-    let (recipient, max_fee) = (sample.to, Amount::MAX);
     format!(
         r#"schema = 1
 policy_id = "treasury"
@@ -47,7 +45,17 @@ unfreeze = {{ quorum = [{{ group = "security", min = 1 }}], delay = "4h" }}
 id = "alice"
 groups = ["security"]
 credential = [{{ id = "laptop", kind = "ed25519", key = "{key}" }}]
-[[wallet]]
+"#
+    )
+}
+
+/// Returns a policy with the sample's wallet on `chain`, and one rule with this match and limit.
+fn policy(sample: &Sample, chain: &str, to: &str, max: Amount) -> String {
+    let (header, key_id) = (header(), "11".repeat(32));
+    let path: String = sample.path.iter().map(|step| format!("/{step}")).collect();
+    let (recipient, max_fee) = (sample.to, Amount::MAX);
+    format!(
+        r#"{header}[[wallet]]
 id = "hot"
 key_id = "{key_id}"
 path = "m{path}"
@@ -70,7 +78,7 @@ limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "{max}" }
     )
 }
 
-fn installed(text: String) -> Installed {
+pub(crate) fn installed(text: String) -> Installed {
     let governor = Governor {
         person: PersonId::parse("alice").unwrap(),
         credential: CredentialId::parse("laptop").unwrap(),
@@ -109,31 +117,42 @@ fn installed(text: String) -> Installed {
 fn verdict(sample: &Sample, to: &str, max: Amount) -> Verdict {
     let chain = sample.chain.to_string();
     let policy = installed(policy(sample, &chain, to, max));
+    decide(&policy, &sample.signer, ("hot", &chain), &sample.raw, NOW)
+}
+
+/// Evaluates a request that is made at `now_ms` and lasts three days.
+pub(crate) fn decide(
+    policy: &Installed,
+    keys: &dyn WalletKeys,
+    (wallet, chain): (&str, &str),
+    raw: &[u8],
+    now_ms: u64,
+) -> Verdict {
     let intent = Intent {
         cluster_id: "c-01".to_owned(),
         key_id: [0x11; 32],
-        wallet: "hot".to_owned(),
-        chain,
-        raw_tx: sample.raw.clone(),
+        wallet: wallet.to_owned(),
+        chain: chain.to_owned(),
+        raw_tx: raw.to_vec(),
         initiator: "alice".to_owned(),
         idempotency_key: "invoice 7".to_owned(),
-        created_ms: NOW,
-        expires_ms: NOW + HOUR,
+        created_ms: now_ms,
+        expires_ms: now_ms + 72 * HOUR,
         note: String::new(),
     };
     let intent = SignedIntent::sign(intent, &alice()).unwrap();
     let ledger = Ledger::new();
     let facts = Facts {
-        now_ms: NOW,
+        now_ms,
         first_seen_ms: None,
         frozen: false,
         ledger: &ledger.view(intent.digest()),
         share_of_limit: Fraction::WHOLE,
     };
-    evaluate(&policy, &sample.signer, &intent, &[], &facts)
+    evaluate(policy, keys, &intent, &[], &facts)
 }
 
-fn denial(verdict: Verdict) -> Vec<Code> {
+pub(crate) fn denial(verdict: Verdict) -> Vec<Code> {
     match verdict {
         Verdict::Denied(denied) => denied.reasons.iter().map(|reason| reason.code).collect(),
         other => panic!("expected a denial, found {other:?}"),

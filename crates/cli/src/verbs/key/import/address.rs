@@ -48,7 +48,7 @@ impl ImportedKey<'_> {
         let same = |public_key: &[u8]| {
             let networks = families().flat_map(|family| family.info().address_networks);
             let mut addresses = networks.filter_map(|chain| self.address(chain, public_key));
-            // Case is significant only on Solana; elsewhere it is at most a checksum.
+            // With secp256k1 keys, case is either a checksum or covered by one.
             addresses.any(|address| {
                 if self.purpose == Purpose::Ed25519 {
                     address == expected

@@ -1,9 +1,9 @@
 //! `quorate asset add`: lets a wallet pay a token as it pays its coin.
 
 use quorate_policy::{
-    chain::{Address, Asset, Kind},
+    chain::{Asset, Kind},
     document::{Destinations, Document, Effect, Rule, Wallet},
-    internal::Units,
+    internal::{Units, all_kinds, kind_class, token_at},
     time::Period,
 };
 
@@ -77,18 +77,16 @@ pub(in crate::verbs) async fn run(
 fn token(document: &Document, wallet: &Wallet, args: &AssetAddArgs) -> Result<(Asset, Kind), Fail> {
     let chain = wallet.chain;
     let asset = match args.token {
-        Some(Address::Solana(mint)) if Address::Solana(mint).is_on(chain) => Asset::SplMint(mint),
-        Some(Address::Ethereum(at)) if Address::Ethereum(at).is_on(chain) => Asset::Erc20(at),
-        Some(other) => {
-            return Err(Fail::invalid(format_args!("{other} is not a token on {chain}")));
-        }
+        Some(address) => token_at(address)
+            .filter(|_| address.is_on(chain))
+            .ok_or_else(|| Fail::invalid(format_args!("{address} is not a token on {chain}")))?,
         None => Units::of_chain(document, chain).asset_named(&args.name).map_err(|_| {
             let message = format!("the policy has no token {} on {chain}", printable(&args.name));
             Fail::new(Exit::Usage, message).hint("pass --token and --decimals")
         })?,
     };
-    let mut kinds = [Kind::SplTransfer, Kind::Erc20Transfer].into_iter();
-    let kind = kinds.find(|kind| kind.moves(&asset));
+    let is_payment = |kind| matches!(kind_class(kind), Kind::SplTransfer | Kind::Erc20Transfer);
+    let kind = all_kinds().find(|kind| is_payment(*kind) && kind.moves(&asset));
     kind.map(|kind| (asset, kind)).ok_or_else(|| {
         Fail::invalid(format_args!("{} is the coin of {chain}, not a token", args.name))
             .hint("`quorate limit set` changes its limit")
