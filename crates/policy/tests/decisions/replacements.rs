@@ -112,7 +112,7 @@ fn yes(
 }
 
 /// Evaluates a request that replaces one approved by alice and bob.
-fn decide_after(
+pub(crate) fn decide_after(
     policy: &Installed,
     keys: &dyn WalletKeys,
     first: &SignedIntent,

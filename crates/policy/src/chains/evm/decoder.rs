@@ -1,31 +1,38 @@
 //! The transaction decoder. The parent module lists what it accepts.
 
-mod call;
+mod delegation;
+mod error;
 mod render;
 pub(crate) mod replacement;
 
-pub(crate) use self::call::{PERMIT2, is_understood, permit2_allowance, raises_allowance};
-pub(crate) use self::render::allowance_text;
+pub use self::error::TransactionError;
 
 use alloy_consensus::{
-    SignableTransaction, TxEip1559, TxEip2930, TxLegacy,
+    SignableTransaction, TxEip1559, TxEip2930, TxEip7702, TxLegacy,
     transaction::{RlpEcdsaDecodableTx, RlpEcdsaEncodableTx},
 };
 use alloy_primitives::{Signature, TxKind, U256};
 use alloy_rlp::{Decodable, Encodable as _, Header};
 
-use self::call::Call;
-use crate::address;
+use super::calls::{self, Call, CallReader, Effects, MAX_CALLDATA, token};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::chains::calls::Decoding;
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::family::{Decoded, WalletRef};
+use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
-use crate::digest::{self, Tag};
+use crate::digest::{self, Tag, keccak256};
+use crate::reading::Wording;
 use crate::transaction::{
-    AssembleError, Caveats, Hash, Scheme, Task, Transaction, Transfer, Tweak,
+    self, AssembleError, Hash, RootKey, Scheme, Task, Transaction, Transfer, Tweak,
 };
 
-/// The maximum length of calldata in bytes, so that an approver can review it.
+/// The maximum length of calldata in bytes that [`decode`] accepts. Requests may have more.
 pub const MAX_DATA: usize = 4096;
+
+/// The type of EIP-7702 transactions.
+const DELEGATING_TYPE: u8 = 4;
 
 /// The reason for refusing a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +52,9 @@ pub enum Refusal {
         got: u64,
     },
     /// It creates a contract.
-    #[error("the transaction creates a contract; deploy with another key")]
+    #[error(
+        "the transaction creates a contract, which needs init code and a rule that names its hash"
+    )]
     Creation,
     /// The calldata has one to three bytes, too few for a selector.
     #[error("the data has {len} bytes, fewer than a selector")]
@@ -53,8 +62,8 @@ pub enum Refusal {
         /// The length in bytes.
         len: usize,
     },
-    /// The calldata is longer than [`MAX_DATA`].
-    #[error("the data has {len} bytes; at most {max} are signed")]
+    /// The calldata is too long.
+    #[error("the data has {len} bytes; at most {max} are signed, so split the call")]
     DataTooLong {
         /// The length in bytes.
         len: usize,
@@ -82,9 +91,11 @@ pub enum Refusal {
         why: &'static str,
     },
     /// A call of a token function carries a value, which the token contract would keep.
-    #[error("{value} wei are sent along with a call of {function}")]
+    #[error(
+        "{value} base units of the coin are sent along with a call of {function}; set the value to 0"
+    )]
     ValueWithToken {
-        /// The value in wei.
+        /// The value in base units of the coin.
         value: Amount,
         /// The function's name.
         function: &'static str,
@@ -96,22 +107,21 @@ pub enum Refusal {
 enum Unsigned {
     Eip1559(TxEip1559),
     Eip2930(TxEip2930),
+    Eip7702(TxEip7702),
     Legacy(TxLegacy),
 }
 
 impl Unsigned {
-    fn parse(raw: &[u8]) -> Result<Self, Refusal> {
-        let refuse = |number, why| Err(Refusal::Type { number, why });
+    fn parse(raw: &[u8]) -> Result<Self, DecodeError> {
         let parsed = match raw.split_first() {
             Some((1, body)) => Self::Eip2930(whole(body)?),
             Some((2, body)) => Self::Eip1559(whole(body)?),
-            Some((3, _)) => return refuse(3, "they carry blobs"),
-            Some((4, _)) => return refuse(4, "they hand the account over to a contract"),
+            Some((&DELEGATING_TYPE, body)) => Self::Eip7702(whole(body)?),
             Some((0xc0.., _)) => Self::Legacy(legacy(raw)?),
-            Some((number @ ..0x80, _)) => return refuse(*number, "the type is not supported"),
-            Some(_) | None => return Err(Refusal::Malformed),
+            Some((number @ ..0x80, _)) => return Err(error::unsupported_type(*number)),
+            Some(_) | None => return Err(Refusal::Malformed.into()),
         };
-        if parsed.encode() == raw { Ok(parsed) } else { Err(Refusal::Malformed) }
+        if parsed.encode() == raw { Ok(parsed) } else { Err(Refusal::Malformed.into()) }
     }
 
     /// The signing payload.
@@ -119,6 +129,7 @@ impl Unsigned {
         match self {
             Self::Eip1559(tx) => tx.encoded_for_signing(),
             Self::Eip2930(tx) => tx.encoded_for_signing(),
+            Self::Eip7702(tx) => tx.encoded_for_signing(),
             Self::Legacy(tx) => tx.encoded_for_signing(),
         }
     }
@@ -127,6 +138,7 @@ impl Unsigned {
         match self {
             Self::Eip1559(tx) => tx,
             Self::Eip2930(tx) => tx,
+            Self::Eip7702(tx) => tx,
             Self::Legacy(tx) => tx,
         }
     }
@@ -137,6 +149,7 @@ impl Unsigned {
         match self {
             Self::Eip1559(tx) => tx.eip2718_encode(signature, &mut out),
             Self::Eip2930(tx) => tx.eip2718_encode(signature, &mut out),
+            Self::Eip7702(tx) => tx.eip2718_encode(signature, &mut out),
             Self::Legacy(tx) => tx.eip2718_encode(signature, &mut out),
         }
         out
@@ -169,7 +182,9 @@ fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, Refusal> {
     Ok(tx)
 }
 
-/// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes).
+/// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes), as
+/// version 1 of the transaction summary does. [`transaction::decode`] also accepts batches, contract
+/// creation and EIP-7702.
 ///
 /// Does not panic on any input. An accepted payload re-encodes to exactly the same bytes, and their
 /// hash is signed.
@@ -177,56 +192,105 @@ fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, Refusal> {
 /// # Errors
 /// [`Refusal`], the first reason found.
 pub fn decode(raw: &[u8], chain_id: u64, key: &[u8], path: &[u32]) -> Result<Transaction, Refusal> {
-    let from =
-        address::at(Chain::Ethereum(chain_id), Scheme::Ecdsa, key).map_err(|_| Refusal::Key)?;
+    let wallet = WalletRef {
+        chain: Chain::Ethereum(chain_id),
+        keys: &RootKey { scheme: Scheme::Ecdsa, public_key: key.to_vec() },
+        path: &[],
+        context: DecodeContext::without_policy(SummaryVersion::V1),
+    };
+    match decode_for(&wallet, raw).map_err(|error| error.released()) {
+        Ok(decoded) => Ok(Transaction { tasks: vec![task(path, raw)], ..decoded.transaction }),
+        Err(transaction::Refusal::Ethereum(refusal)) => Err(refusal),
+        Err(_) => Err(Refusal::Key),
+    }
+}
+
+/// Decodes the signing payload of a transaction from the wallet.
+pub(crate) fn decode_for(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
+    let mut reader = CallReader::new(wallet)?;
+    let (chain_id, from) = (reader.chain_id, reader.wallet);
+    if reader.is_v1() && raw.first() == Some(&DELEGATING_TYPE) {
+        return Err(error::DELEGATION.into());
+    }
     let unsigned = Unsigned::parse(raw)?;
     let tx = unsigned.fields();
     let got = tx.chain_id().ok_or(Refusal::NoChainId)?;
     if got != chain_id {
-        return Err(Refusal::ChainId { expected: chain_id, got });
+        return Err(Refusal::ChainId { expected: chain_id, got }.into());
     }
-    let TxKind::Call(to) = tx.kind() else {
-        return Err(Refusal::Creation);
-    };
+    if tx.is_create() && (reader.is_v1() || tx.input().is_empty()) {
+        return Err(Refusal::Creation.into());
+    }
     if tx.max_priority_fee_per_gas().is_some_and(|priority| priority > tx.max_fee_per_gas()) {
-        return Err(Refusal::Priority);
+        return Err(Refusal::Priority.into());
+    }
+    let delegates = matches!(unsigned, Unsigned::Eip7702(_));
+    if let Unsigned::Eip7702(tx) = &unsigned {
+        delegation::read(&mut reader, wallet, tx)?;
+    }
+    let (value, data) = (amount(tx.value()), tx.input().as_ref());
+    match tx.kind() {
+        TxKind::Call(to) => reader.read(&Call { from, to: to.into_array(), value, data })?,
+        TxKind::Create => {
+            let to = alloy_primitives::Address::from(from).create(tx.nonce()).into_array();
+            read_creation(&mut reader, &Call { from, to, value, data })?;
+        }
     }
     // 64 bits times 128 bits fit 256.
     let fee = U256::from(tx.gas_limit()).saturating_mul(U256::from(tx.max_fee_per_gas()));
     let fee_max = amount(fee);
-    let to = Address::Ethereum(to.into_array());
-    let (transfer, mut rendering) = call(from, to, amount(tx.value()), tx.input())?;
-    rendering.push(render::fee(fee_max, tx, &from));
-    rendering.push(render::envelope(chain_id, tx));
-    let mut caveats = Caveats::default();
-    if raises_allowance(tx.input()) {
-        caveats.raises.insert(transfer.instruction);
-    }
-    Ok(Transaction {
-        transfers: vec![transfer],
+    let trailer = render::trailer(&reader, tx, fee_max);
+    let Effects { transfers, lines, caveats, mut remarks } = reader.finish(trailer);
+    let is_plain = !delegates && !tx.is_create();
+    remarks.is_plain_transfer = is_plain && (data.is_empty() || token::is_transfer(data));
+    // A zero transfer to oneself cancels the pending transaction with the same nonce.
+    let cancels = is_plain && data.is_empty() && transfers.iter().all(Transfer::is_empty);
+    remarks.purpose = (!cancels).then(|| purpose(&unsigned));
+    let account = Address::Ethereum(from);
+    let transaction = Transaction {
+        transfers,
         fee_max,
         rent: Amount::ZERO,
-        conflicts: vec![ConflictKey::Nonce {
-            chain: Chain::Ethereum(chain_id),
-            account: from,
-            nonce: tx.nonce(),
-        }],
-        rendering,
+        conflicts: vec![ConflictKey::Nonce { chain: wallet.chain, account, nonce: tx.nonce() }],
+        rendering: lines,
         caveats,
-        tasks: vec![Task {
-            scheme: Scheme::Ecdsa,
-            path: path.to_vec(),
-            hash: Hash::Keccak256,
-            message: raw.to_vec(),
-            tweak: Tweak::None,
-        }],
+        tasks: vec![task(wallet.path, raw)],
+    };
+    Ok(Decoded { transaction, remarks })
+}
+
+fn task(path: &[u32], raw: &[u8]) -> Task {
+    let (path, message) = (path.to_vec(), raw.to_vec());
+    Task { scheme: Scheme::Ecdsa, path, hash: Hash::Keccak256, message, tweak: Tweak::None }
+}
+
+/// Records a contract creation, given as a call of the future address with the init code as data.
+fn read_creation(reader: &mut CallReader<'_>, creation: &Call<'_>) -> Result<(), DecodeError> {
+    let Call { from, to, value, data: code } = *creation;
+    if code.len() > MAX_CALLDATA {
+        return Err(Refusal::DataTooLong { len: code.len(), max: MAX_CALLDATA }.into());
+    }
+    let (hash, contract) = (keccak256(code), Address::Ethereum(to));
+    let line = format!(
+        "create contract {contract} with {} from {} and {} bytes of init code, whose Keccak-256 hash is 0x{}",
+        reader.coins(value),
+        Address::Ethereum(from),
+        code.len(),
+        hex::encode(hash),
+    );
+    reader.caveats.requires_v2 = true;
+    reader.mention("the init code".to_owned(), code);
+    // Init code has no selector.
+    reader.within(&Call { data: &[], ..*creation }, |reader| {
+        reader.classify(Decoding::Creation(hash), None);
+        let transfer = creation.transfer(Kind::ContractCall, Asset::Native, to, value);
+        let wording = Wording::new(format!("creation of contract {contract} with {{amount}}"));
+        reader.push_worded(transfer, vec![line], wording)
     })
 }
 
-/// Hashes the effect of a transaction, leaving out its fee and nonce. Returns `None` if it does not
-/// decode.
-pub(crate) fn purpose(raw: &[u8]) -> Option<[u8; 32]> {
-    let unsigned = Unsigned::parse(raw).ok()?;
+/// Hashes the effect of a transaction, leaving out its fee and nonce.
+fn purpose(unsigned: &Unsigned) -> [u8; 32] {
     let tx = unsigned.fields();
     // The gas limit of a call is part of its effect, because it can run out of gas midway.
     let gas = if tx.input().is_empty() { 0 } else { tx.gas_limit() };
@@ -234,83 +298,40 @@ pub(crate) fn purpose(raw: &[u8]) -> Option<[u8; 32]> {
     if let Some(list) = tx.access_list() {
         list.encode(&mut listed);
     }
-    Some(digest::hash(
+    if let Unsigned::Eip7702(tx) = unsigned {
+        tx.authorization_list.encode(&mut listed);
+    }
+    let to = tx.to();
+    digest::hash(
         Tag::PURPOSE,
         &[
             b"ethereum",
             &tx.chain_id().unwrap_or_default().to_be_bytes(),
-            tx.to().unwrap_or_default().as_slice(),
+            // Empty for a creation, which differs from a call of the zero address.
+            to.as_ref().map_or(&[], |to| to.as_slice()),
             &tx.value().to_be_bytes::<32>(),
             tx.input(),
             &gas.to_be_bytes(),
             &listed,
         ],
-    ))
+    )
 }
 
-/// Decodes a call of `contract` by `from` into its transfer and summary lines.
-pub(crate) fn call(
-    from: Address,
-    contract: Address,
-    value: Amount,
-    data: &[u8],
-) -> Result<(Transfer, Vec<String>), Refusal> {
-    if data.len() > MAX_DATA {
-        return Err(Refusal::DataTooLong { len: data.len(), max: MAX_DATA });
-    }
-    let transfer = transfer(from, contract, value, data)?;
-    let lines = render::transfer(&transfer, &contract, data);
-    Ok((transfer, lines))
+/// Returns the name of a function that is decoded although a rule may name its selector.
+pub(crate) fn built_in_function(
+    chain: Chain,
+    contract: &Address,
+    selector: Selector,
+) -> Option<&'static str> {
+    let (Chain::Ethereum(chain_id), Address::Ethereum(contract)) = (chain, contract) else {
+        return None;
+    };
+    calls::built_in_function(chain_id, *contract, selector.0)
 }
 
-fn transfer(
-    from: Address,
-    contract: Address,
-    value: Amount,
-    data: &[u8],
-) -> Result<Transfer, Refusal> {
-    let native = Transfer {
-        kind: Kind::Transfer,
-        asset: Asset::Native,
-        from,
-        to: contract,
-        amount: value,
-        instruction: 0,
-        selector: None,
-    };
-    let Address::Ethereum(called) = contract else {
-        return Err(Refusal::Key);
-    };
-    let without_coin = |function| {
-        if value.is_zero() { Ok(()) } else { Err(Refusal::ValueWithToken { value, function }) }
-    };
-    match Call::read(called, data)? {
-        Call::None => Ok(native),
-        Call::Approve { function, token, spender, amount } => {
-            without_coin(function)?;
-            Ok(Transfer {
-                kind: Kind::Erc20Approve,
-                asset: Asset::Erc20(token.unwrap_or(called)),
-                to: Address::Ethereum(spender),
-                amount,
-                ..native
-            })
-        }
-        Call::Transfer { function, from: owner, to, amount } => {
-            without_coin(function)?;
-            Ok(Transfer {
-                kind: Kind::Erc20Transfer,
-                asset: Asset::Erc20(called),
-                from: owner.map_or(from, Address::Ethereum),
-                to: Address::Ethereum(to),
-                amount,
-                ..native
-            })
-        }
-        Call::Unknown { selector } => {
-            Ok(Transfer { kind: Kind::ContractCall, selector: Some(Selector(selector)), ..native })
-        }
-    }
+/// Returns whether this is the contract of EIP-7002, whose calls have no selector.
+pub(crate) fn is_withdrawal_request_contract(contract: &Address) -> bool {
+    *contract == Address::Ethereum(calls::WITHDRAWAL_REQUESTS)
 }
 
 fn amount(value: U256) -> Amount {
@@ -322,7 +343,7 @@ fn amount(value: U256) -> Amount {
 /// # Errors
 /// [`AssembleError`].
 pub(crate) fn assemble(raw: &[u8], signature: &[u8]) -> Result<Vec<u8>, AssembleError> {
-    let unsigned = Unsigned::parse(raw).map_err(crate::transaction::Refusal::from)?;
+    let unsigned = Unsigned::parse(raw).map_err(|error| error.released())?;
     Ok(unsigned.sign(&self::signature(signature)?))
 }
 

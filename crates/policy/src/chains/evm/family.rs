@@ -4,15 +4,21 @@ use super::address;
 #[cfg(feature = "ethereum")]
 use super::decoder;
 use super::message::EvmMessages;
+use super::networks;
 use crate::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::{ContractCalls, MessageFormat};
 use crate::chains::refusal::DecodeError;
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Misspelt, Selector};
 use crate::digest::keccak256;
-use crate::transaction::{AssembleError, Refusal, Scheme};
+use crate::transaction::{AssembleError, Scheme};
 
 pub(in crate::chains) struct Evm;
+
+/// Returns the id of one of this family's chains.
+pub(super) const fn chain_id(chain: Chain) -> u64 {
+    if let Chain::Ethereum(id) = chain { id } else { 0 }
+}
 
 impl ChainFamily for Evm {
     fn info(&self) -> &'static FamilyInfo {
@@ -24,6 +30,8 @@ impl ChainFamily for Evm {
             payload: "an Ethereum transaction",
             address_networks: &["ethereum:1"],
             schemes: &[Scheme::Ecdsa],
+            // `Stake` is left out so that a wallet's `transfer` does not imply it. A deposit can top
+            // up a third party's validator, so a wallet must name that kind itself.
             kinds: &[
                 Kind::ContractCall,
                 Kind::Erc20Approve,
@@ -43,10 +51,18 @@ impl ChainFamily for Evm {
         name.parse().ok().filter(|id: &u64| *id > 0 && id.to_string() == name).map(Chain::Ethereum)
     }
 
-    /// The coins of other EVM chains are not known here, but all have 18 decimals.
+    /// Stored policies and version 1 of the summary name only Ethereum's coin. All have 18 decimals.
     fn coin(&self, chain: Chain) -> Coin {
         let name = if chain == Chain::Ethereum(1) { "ETH" } else { Coin::UNNAMED };
         Coin { decimals: 18, name, base_unit: "wei" }
+    }
+
+    fn network_name(&self, chain: Chain) -> String {
+        networks::name(chain_id(chain))
+    }
+
+    fn coin_symbol(&self, chain: Chain) -> &'static str {
+        networks::coin(chain_id(chain))
     }
 
     fn parse_address(&self, text: &str) -> Option<Address> {
@@ -79,17 +95,7 @@ impl ChainFamily for Evm {
 
     #[cfg(feature = "ethereum")]
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
-        use crate::transaction::{Remarks, Transfer};
-
-        let Chain::Ethereum(chain_id) = wallet.chain else {
-            return Err(Refusal::Key.into());
-        };
-        let key = wallet.public_key(Scheme::Ecdsa)?;
-        let transaction = decoder::decode(raw, chain_id, &key, wallet.path)?;
-        // A zero transfer to oneself cancels the pending transaction with the same nonce.
-        let cancels = transaction.transfers.iter().all(Transfer::is_empty);
-        let purpose = if cancels { None } else { decoder::purpose(raw) };
-        Ok(Decoded { transaction, remarks: Remarks { purpose, ..Remarks::default() } })
+        decoder::decode_for(wallet, raw)
     }
 
     #[cfg(not(feature = "ethereum"))]
@@ -106,7 +112,7 @@ impl ChainFamily for Evm {
     #[cfg(feature = "ethereum")]
     fn assemble(
         &self,
-        wallet: &WalletRef<'_>,
+        _: &WalletRef<'_>,
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
@@ -144,13 +150,30 @@ impl ChainFamily for Evm {
 impl ContractCalls for Evm {
     #[cfg(feature = "ethereum")]
     fn is_decoded(&self, contract: &Address, selector: Selector) -> bool {
-        matches!(contract, Address::Ethereum(at) if decoder::is_understood(*at, selector.0))
+        matches!(contract, Address::Ethereum(at) if super::calls::token::is_understood(*at, selector.0))
     }
 
     /// Without the decoder, treats every call as decoded, so no `contract_call` rule can name it.
     #[cfg(not(feature = "ethereum"))]
     fn is_decoded(&self, _: &Address, _: Selector) -> bool {
         true
+    }
+
+    fn address_from(&self, account: [u8; 20]) -> Address {
+        Address::Ethereum(account)
+    }
+
+    fn built_in_function(
+        &self,
+        chain: Chain,
+        contract: &Address,
+        selector: Selector,
+    ) -> Option<&'static str> {
+        super::built_in_function(chain, contract, selector)
+    }
+
+    fn has_no_selectors(&self, contract: &Address) -> bool {
+        super::is_withdrawal_request_contract(contract)
     }
 
     fn is_null(&self, address: &Address) -> bool {

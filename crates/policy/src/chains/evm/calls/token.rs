@@ -1,11 +1,11 @@
-//! Decodes calldata. Token functions are checked bit by bit; all others are unknown calls.
+//! Decodes the calldata of ERC-20 functions and of Permit2's `approve`, bit by bit.
 
-use super::Refusal;
 use crate::amount::Amount;
+use crate::chains::evm::Refusal;
 
 /// The meaning of a transaction's calldata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Call {
+pub(crate) enum TokenCall {
     /// There is no data.
     None,
     /// An allowance for a spender.
@@ -15,6 +15,8 @@ pub(super) enum Call {
         token: Option<[u8; 20]>,
         spender: [u8; 20],
         amount: Amount,
+        /// The end of a Permit2 allowance, in Unix seconds.
+        expiration: Option<Amount>,
     },
     /// A token transfer.
     Transfer {
@@ -48,8 +50,8 @@ pub(crate) const PERMIT2: [u8; 20] = [
 /// The functions that ERC-721 shares with ERC-20. There the last argument is a token id.
 const ALSO_ERC721: [[u8; 4]; 2] = [APPROVE, TRANSFER_FROM];
 
-impl Call {
-    pub(super) fn read(contract: [u8; 20], data: &[u8]) -> Result<Self, Refusal> {
+impl TokenCall {
+    pub(crate) fn read(contract: [u8; 20], data: &[u8]) -> Result<Self, Refusal> {
         if data.is_empty() {
             return Ok(Self::None);
         }
@@ -72,6 +74,7 @@ impl Call {
                     token: None,
                     spender: account(function, operator)?,
                     amount: all_or_nothing(function, on)?,
+                    expiration: None,
                 })
             }
             TRANSFER => {
@@ -105,6 +108,7 @@ impl Call {
             token: None,
             spender: account(function, spender)?,
             amount: number(amount),
+            expiration: None,
         })
     }
 
@@ -120,7 +124,13 @@ impl Call {
         };
         account(function, owner)?;
         narrow::<1>(function, v)?;
-        Ok(Self::Approve { function, token: None, spender: account(function, spender)?, amount })
+        Ok(Self::Approve {
+            function,
+            token: None,
+            spender: account(function, spender)?,
+            amount,
+            expiration: None,
+        })
     }
 
     /// Decodes Permit2's `approve`, which grants an allowance for any token.
@@ -134,6 +144,7 @@ impl Call {
             token: Some(account(function, token)?),
             spender: account(function, spender)?,
             amount: permit2_allowance(number(amount)),
+            expiration: Some(number(expiration)),
         })
     }
 }
@@ -141,7 +152,7 @@ impl Call {
 /// Returns whether the decoder knows this function of this contract, so that it is never an unknown
 /// call.
 pub(crate) fn is_understood(contract: [u8; 20], selector: [u8; 4]) -> bool {
-    !matches!(Call::read(contract, &selector), Ok(Call::Unknown { .. }))
+    !matches!(TokenCall::read(contract, &selector), Ok(TokenCall::Unknown { .. }))
 }
 
 /// Returns whether a call adds to an allowance instead of replacing it.
@@ -149,8 +160,13 @@ pub(crate) fn raises_allowance(data: &[u8]) -> bool {
     matches!(data.first_chunk::<4>(), Some(&(INCREASE_ALLOWANCE | INCREASE_APPROVAL)))
 }
 
+/// Returns whether a call is ERC-20's `transfer`.
+pub(crate) fn is_transfer(data: &[u8]) -> bool {
+    data.starts_with(&TRANSFER)
+}
+
 /// Returns whether an ERC-721 contract would also accept the call.
-pub(super) fn may_be_erc721(data: &[u8]) -> bool {
+pub(crate) fn may_be_erc721(data: &[u8]) -> bool {
     data.first_chunk().is_some_and(|selector| ALSO_ERC721.contains(selector))
 }
 
@@ -228,8 +244,8 @@ mod tests {
         let mut good = TRANSFER.to_vec();
         good.extend([[0; 12].as_slice(), &[9; 20], &[0; 31], &[5]].concat());
         assert_eq!(
-            Call::read([7; 20], &good),
-            Ok(Call::Transfer {
+            TokenCall::read([7; 20], &good),
+            Ok(TokenCall::Transfer {
                 function: "transfer",
                 from: None,
                 to: [9; 20],
@@ -238,19 +254,19 @@ mod tests {
         );
         let refused = Err(Refusal::Arguments { function: "transfer" });
         for end in 4..good.len() {
-            assert_eq!(Call::read([7; 20], &good[..end]), refused, "{end} bytes");
+            assert_eq!(TokenCall::read([7; 20], &good[..end]), refused, "{end} bytes");
         }
         for extra in [1, 31, 32] {
             let long = [&good[..], &vec![0; extra]].concat();
-            assert_eq!(Call::read([7; 20], &long), refused, "{extra} more");
+            assert_eq!(TokenCall::read([7; 20], &long), refused, "{extra} more");
         }
         for at in 4..16 {
             let mut dirty = good.clone();
             dirty[at] = 1;
-            assert_eq!(Call::read([7; 20], &dirty), refused, "dirty byte {at}");
+            assert_eq!(TokenCall::read([7; 20], &dirty), refused, "dirty byte {at}");
         }
         for len in 1..4 {
-            assert_eq!(Call::read([7; 20], &good[..len]), Err(Refusal::DataTooShort { len }));
+            assert_eq!(TokenCall::read([7; 20], &good[..len]), Err(Refusal::DataTooShort { len }));
         }
     }
 }

@@ -1,0 +1,116 @@
+//! Contracts that hold the chain's own coin: its ERC-20 interface, and its wrapped form.
+
+use ruint::aliases::U256;
+
+use super::call::{UINT, arguments, number};
+use super::contracts::{CoinContract, coin_contract, wrapped_coin};
+use super::{Call, CallReader};
+use crate::amount::Amount;
+use crate::chain::{Address, Asset, Kind};
+use crate::chains::refusal::DecodeError;
+use crate::document::{Document, Effect, Rule, Wallet};
+use crate::reading::Wording;
+use crate::transaction::{Transfer, Violation};
+
+/// `deposit()` and `withdraw(uint256)`.
+const WRAP: [u8; 4] = [0xd0, 0xe3, 0x0d, 0xb0];
+const UNWRAP: [u8; 4] = [0x2e, 0x1a, 0x7d, 0x4d];
+
+/// Returns the name of a function of the chain's wrapped coin.
+pub(super) fn function(
+    chain_id: u64,
+    contract: [u8; 20],
+    selector: [u8; 4],
+) -> Option<&'static str> {
+    match selector {
+        _ if wrapped_coin(chain_id) != Some(contract) => None,
+        WRAP => Some("deposit"),
+        UNWRAP => Some("withdraw"),
+        _ => None,
+    }
+}
+
+impl CallReader<'_> {
+    /// Reads a call for which [`function`] has a name.
+    ///
+    /// Both directions count as payments to the contract. Otherwise wrapping would move value from
+    /// under the coin's limit to under the token's for free, and unwrapping the reverse.
+    pub(super) fn read_wrapping(&mut self, call: &Call<'_>) -> Result<(), DecodeError> {
+        let (from, contract) = (Address::Ethereum(call.from), Address::Ethereum(call.to));
+        if call.selector() == Some(WRAP) {
+            let [] = arguments("deposit", &[], call)?;
+            let line = format!(
+                "wrap {} of {from} into token {contract}; counted as spent",
+                self.coins(call.value)
+            );
+            let transfer = call.transfer(Kind::Transfer, Asset::Native, call.to, call.value);
+            let wording = Wording::new("{amount} wrapped by {to}").counted_as("wrapped");
+            return self.push_worded(transfer, vec![line], wording);
+        }
+        call.without_value("withdraw")?;
+        let [amount] = arguments("withdraw", &[UINT], call)?;
+        let amount = number(&amount);
+        let line = format!(
+            "unwrap token {contract} of {from} into {}; the tokens are counted as spent",
+            self.coins(amount)
+        );
+        let transfer = call.transfer(Kind::Erc20Transfer, Asset::Erc20(call.to), call.to, amount);
+        let wording = Wording::new("{amount} unwrapped by {to}").counted_as("unwrapped");
+        self.push_worded(transfer, vec![line], wording)
+    }
+
+    /// Returns the ERC-20 interface to the chain's coin, if it is this contract. Version 1 treats it
+    /// as any other token.
+    pub(super) fn coin_contract(&self, contract: [u8; 20]) -> Option<CoinContract> {
+        coin_contract(self.chain_id).filter(|coin| coin.address == contract && !self.is_v1())
+    }
+
+    /// Turns a transfer of the coin's ERC-20 interface into a transfer of the coin, so that it meets
+    /// the coin's rules and limits. Returns the line that explains this.
+    pub(super) fn count_as_coin(&mut self, transfer: &mut Transfer) -> Option<String> {
+        let token @ Asset::Erc20(contract) = transfer.asset else {
+            return None;
+        };
+        let scale = U256::from(self.coin_contract(contract)?.scale);
+        transfer.asset = Asset::Native;
+        transfer.amount = Amount::from_u256(transfer.amount.to_u256().saturating_mul(scale));
+        if transfer.kind == Kind::Erc20Transfer {
+            transfer.kind = Kind::Transfer;
+        } else if let Some((document, wallet)) = self.context.policy
+            && let Some(rule) = restricts_token_only(document, wallet, token)
+        {
+            self.remarks.violation = Some(Violation {
+                message: format!(
+                    "rule {} restricts {token}, but that token is the chain's coin and counts as native",
+                    rule.id
+                ),
+                remedy: "name the asset \"native\" in that rule".to_owned(),
+            });
+        }
+        let amount = match transfer.amount {
+            Amount::MAX => "an unlimited amount".to_owned(),
+            amount => self.coins(amount),
+        };
+        Some(format!("that token is the chain's coin; counted as {amount}"))
+    }
+}
+
+/// Finds a rule that restricts the coin only under its token's name. It would no longer restrict an
+/// allowance. Transfers need no such check, because they meet the rules of plain payments.
+fn restricts_token_only<'d>(
+    document: &'d Document,
+    wallet: &Wallet,
+    token: Asset,
+) -> Option<&'d Rule> {
+    super::rules_of(document, wallet).find(|rule| {
+        let limits = |asset| rule.limits.iter().any(|limit| limit.asset == Some(asset));
+        let assets = rule.matches.assets.as_ref();
+        let matches = |asset| assets.is_some_and(|assets| assets.contains(&asset));
+        let has_conditions = rule.effect == Effect::Deny
+            || !rule.require.is_empty()
+            || !rule.limits.is_empty()
+            || rule.delay.as_ms() > 0;
+        (limits(token) && !limits(Asset::Native))
+            || (has_conditions && matches(token) && !matches(Asset::Native))
+    })
+}

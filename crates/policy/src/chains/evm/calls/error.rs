@@ -1,0 +1,74 @@
+//! Reasons for refusing a call that the released [`Refusal`] has no variant for.
+
+use crate::chain::Address;
+use crate::chains::evm::Refusal;
+use crate::chains::evm::abi::AbiError;
+use crate::chains::refusal::DecodeError;
+
+/// The reason for refusing a contract call.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CallError {
+    /// The arguments of a built-in function are not canonically encoded.
+    #[error("the arguments of {function} are malformed: {cause}")]
+    Arguments {
+        /// The function's name.
+        function: &'static str,
+        /// The fault in the encoding.
+        cause: AbiError,
+    },
+    /// A staking deposit has withdrawal credentials of an unknown form.
+    #[error(
+        "the withdrawal credentials of the deposit have an unknown form; use 0x01 or 0x02, 11 zero bytes and the withdrawal address"
+    )]
+    Credentials,
+    /// A field of a built-in call has the wrong length.
+    #[error("{field} has {len} bytes instead of {expected}; rebuild the call")]
+    Length {
+        /// The field and its call.
+        field: &'static str,
+        /// Its length in bytes.
+        len: usize,
+        /// The required length.
+        expected: usize,
+    },
+    /// An ERC-1155 batch has lists of different lengths, or empty ones.
+    #[error(
+        "safeBatchTransferFrom has {ids} ids and {amounts} amounts; give one amount per id, and at least one id"
+    )]
+    NftBatch {
+        /// The number of ids.
+        ids: usize,
+        /// The number of amounts.
+        amounts: usize,
+    },
+    /// Calls are nested too deeply.
+    #[error("the call of {contract} is nested more than {max} calls deep; flatten the batch")]
+    TooDeep {
+        /// The contract of the first call that is too deep.
+        contract: Address,
+        /// The maximum depth.
+        max: usize,
+    },
+    /// There are too many calls or transfers.
+    #[error("the batch has more than {max} calls or transfers; split it")]
+    TooMany {
+        /// The maximum number.
+        max: usize,
+    },
+}
+
+impl From<CallError> for DecodeError {
+    fn from(error: CallError) -> Self {
+        let released = match error {
+            CallError::Arguments { function, .. } => Refusal::Arguments { function },
+            CallError::Credentials => Refusal::Arguments { function: "deposit" },
+            CallError::NftBatch { .. } => Refusal::Arguments { function: "safeBatchTransferFrom" },
+            CallError::Length { .. } => Refusal::Arguments { function: "a staking contract" },
+            CallError::TooDeep { .. } | CallError::TooMany { .. } => {
+                Refusal::Arguments { function: "a batch" }
+            }
+        };
+        Self::new(released, error)
+    }
+}
