@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::address_list::read_reference;
 use super::notation::{AmountContext, only};
 use super::problem::Problems;
-use super::reader::Value;
+use super::reader::{Table, Value};
+use super::target::{NO_TARGET, RuleTarget, add_transfers};
 use super::typed::{Allowed, parse_type, read_fields};
 use crate::amount::{Amount, Units};
 use crate::chain::{Address, Asset, Kind, Misspelt, Selector};
@@ -53,15 +54,16 @@ pub struct Match {
     pub to: Destinations,
     /// The people and machines that started the request.
     pub initiators: Option<BTreeSet<PrincipalId>>,
-    /// The called contracts. Together with [`selectors`](Self::selectors), this allows calls with
-    /// an unknown effect. Other transfers match only if it is absent.
+    /// The called contracts. Together with [`selectors`](Self::selectors), this allows calls of
+    /// these functions. The set is empty in a rule that names creation code, or only the domain of
+    /// typed data.
     pub contracts: Option<BTreeSet<Address>>,
-    /// The function selectors of such calls.
+    /// The function selectors of such calls, also if the rule gives a signature.
     pub selectors: Option<BTreeSet<Selector>>,
     /// The primary types of typed data that the [`contracts`](Self::contracts) verify. A rule with
     /// types matches only such messages.
     pub types: Option<BTreeSet<String>>,
-    /// The allowed values of such a message's fields, by path.
+    /// The allowed values of such a message's fields, or of a function's arguments, by path.
     pub fields: BTreeMap<String, Allowed>,
     /// The assets.
     pub assets: Option<BTreeSet<Asset>>,
@@ -145,7 +147,7 @@ pub(super) fn read_rule(
     value: &Value<'_, '_>,
     context: &AmountContext,
     problems: &mut Problems<'_>,
-) -> Option<Rule> {
+) -> Option<(Rule, RuleTarget)> {
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, RuleId::parse));
     let effect = table.required("effect", problems, |v, p| {
@@ -155,9 +157,11 @@ pub(super) fn read_rule(
             _ => Err("effect must be \"allow\" or \"deny\""),
         })
     });
-    let matches = table.required("match", problems, |v, p| read_match(v, context, p));
+    let mut matches = table.required("match", problems, |v, p| read_rule_match(v, context, p));
     let units =
-        matches.as_ref().map_or_else(|| context.on([]), |it| context.of(it.wallets.as_ref()));
+        matches.as_ref().map_or_else(|| context.on([]), |(it, _)| context.of(it.wallets.as_ref()));
+    let transfers =
+        table.optional("transfers", problems, |v, p| add_transfers(v, matches.as_mut()?, p));
     let denies = effect == Some(Effect::Deny);
     for key in ["limits", "require", "delay", "expires"] {
         if denies && let Some(found) = table.take(key) {
@@ -173,10 +177,11 @@ pub(super) fn read_rule(
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
     table.finish(problems);
+    let (matches, target) = transfers.and(matches)?;
     let rule = Rule {
         id: id?,
         effect: effect?,
-        matches: matches?,
+        matches,
         limits: limits?.unwrap_or_default(),
         require: require?.unwrap_or_default(),
         delay: delay?.unwrap_or_default(),
@@ -194,6 +199,12 @@ pub(super) fn read_rule(
             problems,
         );
     }
+    if let Some(signature) = target.signature.as_ref().filter(|_| denies) {
+        let selector = signature.selector();
+        let message =
+            format!("a deny rule cannot define a function; write selector = \"{selector}\"");
+        return value.fault(message, problems);
+    }
     if denies && !rule.matches.fields.is_empty() {
         return value.fault(
             "a deny rule cannot name fields; restrict field values in an allow rule instead",
@@ -204,15 +215,35 @@ pub(super) fn read_rule(
         return value
             .fault("expires must be longer than delay, or nothing can ever be signed", problems);
     }
-    Some(rule)
+    Some((rule, target))
 }
 
+fn read_rule_match(
+    value: &Value<'_, '_>,
+    context: &AmountContext,
+    problems: &mut Problems<'_>,
+) -> Option<(Match, RuleTarget)> {
+    let mut table = value.table(problems)?;
+    let target = RuleTarget::read(&mut table, problems);
+    let (matches, target) = read_match_keys(table, context, problems).zip(target)?;
+    Some((check_match(value, matches, &target, problems)?, target))
+}
+
+/// Reads the match of a restriction, which cannot have a [`RuleTarget`].
 pub(super) fn read_match(
     value: &Value<'_, '_>,
     context: &AmountContext,
     problems: &mut Problems<'_>,
 ) -> Option<Match> {
-    let mut table = value.table(problems)?;
+    let matches = read_match_keys(value.table(problems)?, context, problems)?;
+    check_match(value, matches, &NO_TARGET, problems)
+}
+
+fn read_match_keys(
+    mut table: Table<'_, '_>,
+    context: &AmountContext,
+    problems: &mut Problems<'_>,
+) -> Option<Match> {
     let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
     let kinds = table.optional("kind", problems, |v, p| v.one_or_more(p, Kind::parse));
     let to = table.optional("to", problems, read_destinations);
@@ -236,7 +267,7 @@ pub(super) fn read_match(
     // to.
     let only_typed = |kinds: &BTreeSet<Kind>| kinds.iter().eq([&Kind::TypedData]);
     let named = kinds?.filter(|kinds| types.is_none() || !only_typed(kinds));
-    let matches = Match {
+    Some(Match {
         wallets: wallets?,
         kinds: named.map(Kind::meant_by),
         to: to?.unwrap_or_default(),
@@ -247,8 +278,27 @@ pub(super) fn read_match(
         fields: fields?.unwrap_or_default(),
         assets: assets?,
         amount_over: amount_over?,
+    })
+}
+
+/// Checks the keys of a match against each other.
+fn check_match(
+    value: &Value<'_, '_>,
+    mut matches: Match,
+    target: &RuleTarget,
+    problems: &mut Problems<'_>,
+) -> Option<Match> {
+    if let Err(why) = target.complete(&mut matches) {
+        return value.fault(why, problems);
+    }
+    let has_no_functions = |contract: &Address| {
+        family_of_address(contract).contracts().is_some_and(|hook| hook.has_no_selectors(contract))
     };
-    if matches.types.is_some() {
+    if let Some(signature) = &target.signature {
+        if is_token_function(signature.selector(), matches.contracts.as_ref()) {
+            return value.fault(TOKEN_FUNCTION, problems);
+        }
+    } else if matches.types.is_some() {
         if matches.contracts.is_none() || matches.selectors.is_some() {
             return value.fault(
                 "type requires contract and excludes selector: typed data is identified by its primary type and verifying contract",
@@ -256,8 +306,11 @@ pub(super) fn read_match(
             );
         }
     } else if !matches.fields.is_empty() {
-        return value
-            .fault("fields applies only to typed data: also set type and contract", problems);
+        return value.fault("fields needs contract, and either function or type", problems);
+    } else if matches.selectors.is_none()
+        && matches.contracts.as_ref().is_some_and(|all| all.iter().all(has_no_functions))
+    {
+        problems.note_decoding_syntax();
     } else if matches.contracts.is_some() != matches.selectors.is_some() {
         return value
             .fault("contract and selector must be set together to identify a function", problems);
@@ -312,21 +365,24 @@ fn parse_contract(text: &str) -> Result<Address, String> {
     }
 }
 
-/// Parses a selector, rejecting those that the decoder knows for any of these contracts.
+/// The problem of a rule that names a token function.
+const TOKEN_FUNCTION: &str = "calls of this function are decoded and never match a selector; match them by the kind erc20_transfer or erc20_approve";
+
+/// Returns whether a selector is that of a token function, for any of these contracts.
+fn is_token_function(selector: Selector, contracts: Option<&BTreeSet<Address>>) -> bool {
+    contracts.into_iter().flatten().any(|contract| {
+        let hook = family_of_address(contract).contracts();
+        hook.is_some_and(|hook| hook.is_decoded(contract, selector))
+    })
+}
+
+/// Parses a selector, rejecting those of token functions.
 fn parse_selector(
     text: &str,
     contracts: Option<&BTreeSet<Address>>,
 ) -> Result<Selector, &'static str> {
-    let is_understood = |selector| {
-        contracts.into_iter().flatten().any(|contract| {
-            let hook = family_of_address(contract).contracts();
-            hook.is_some_and(|hook| hook.is_decoded(contract, selector))
-        })
-    };
     match Selector::parse(text) {
-        Ok(selector) if is_understood(selector) => Err(
-            "calls of this function are decoded and never match a selector; match them by the kind erc20_transfer or erc20_approve",
-        ),
+        Ok(selector) if is_token_function(selector, contracts) => Err(TOKEN_FUNCTION),
         Ok(selector) => Ok(selector),
         Err(_) => Err("selector must be 0x and eight lower-case hexadecimal digits"),
     }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::reach::{Recipient, recipients};
+use super::mentions::Scanner;
+use super::reach::{Recipient, field_addresses, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
 use crate::chain::Address;
+use crate::chains::calls::Decoding;
 use crate::chains::token_address;
 use crate::document::Document;
 use crate::document::restriction::Blocked;
@@ -35,9 +37,6 @@ pub(super) fn check(document: &Document, request: &Request<'_>, denials: &mut Ve
                 Recipient::Destination(address) => {
                     note(&|| "the destination".to_owned(), lists.blocked(address));
                 }
-                Recipient::Field { path, address } => {
-                    note(&|| format!("field {path}:"), lists.blocked(address));
-                }
                 Recipient::Owner { mint } if is_allowed => {
                     let role = || format!("token account {to}: its owner");
                     note(&role, lists.blocked_owner(to, mint));
@@ -57,7 +56,30 @@ pub(super) fn check(document: &Document, request: &Request<'_>, denials: &mut Ve
     }
     if let Some(typed) = &request.remarks.typed {
         let role = || "the verifying contract".to_owned();
-        note(&role, lists.blocked(typed.contract));
+        note(&role, typed.contract.and_then(|contract| lists.blocked(contract)));
+    }
+    for (address, path) in field_addresses(request) {
+        note(&|| format!("field {path}:"), lists.blocked(address));
+    }
+    let calls = &request.remarks.calls;
+    for frame in calls.frames() {
+        note(&|| "the called contract".to_owned(), lists.blocked(frame.contract));
+        note(&|| "the calling account".to_owned(), lists.blocked(frame.caller));
+    }
+    let fields = request.remarks.typed.iter().map(|typed| ("field", &typed.fields));
+    let arguments = calls.frames().iter().filter_map(|frame| match &frame.decoding {
+        Decoding::Defined(arguments) => Some(("argument", arguments)),
+        _ => None,
+    });
+    for (noun, fields) in fields.chain(arguments) {
+        for field in fields {
+            let role = || format!("{noun} {}:", field.path);
+            Scanner::new(|address| note(&role, lists.blocked(address))).scan_field(field);
+        }
+    }
+    for (place, bytes) in calls.opaque() {
+        let role = || format!("in {place}, the address");
+        Scanner::new(|address| note(&role, lists.blocked(address))).scan(bytes);
     }
     let named = found.into_values().take(MAX_NAMED);
     let reasons = named.map(|(role, Blocked { address, list })| {

@@ -16,10 +16,6 @@ pub(super) fn fit(
     transfer: &Transfer,
     now: &Moment,
 ) -> Fit {
-    // The wallet's own address need not be on its own list.
-    if transfer.is_empty() {
-        return Fit::Yes;
-    }
     let memo = request.transaction.caveats.memo.as_deref();
     let asset = (request.wallet.chain, transfer.asset);
     let found = document.address_index().find(list, asset, transfer.to, memo);
@@ -36,7 +32,7 @@ pub(super) fn ever_had(
     document: &Document,
     list: &AddressList,
     request: &Request<'_>,
-    (transfer, reached): (&Transfer, &[Recipient<'_>]),
+    (transfer, reached): (&Transfer, &[Recipient]),
     now: &Moment,
 ) -> bool {
     let (index, asset) = (document.address_index(), (request.wallet.chain, transfer.asset));

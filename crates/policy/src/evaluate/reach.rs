@@ -6,7 +6,7 @@ use core::ops::Range;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::recipients::{Recipient, recipients};
+pub(super) use self::recipients::{Recipient, field_addresses, recipients};
 use crate::chain::{Address, Asset, Chain};
 use crate::chains::{family_of_address, token_address};
 use crate::document::AddressEntry;
@@ -34,14 +34,12 @@ impl Reach {
         &self,
         addresses: &BTreeSet<Address>,
         to: Address,
-        recipients: &[Recipient<'_>],
+        recipients: &[Recipient],
     ) -> bool {
         recipients.iter().any(|recipient| match *recipient {
-            // In a field the zero address means "none": every Safe transaction has it twice.
-            Recipient::Field { address, .. } if is_null(&address) => false,
-            Recipient::Destination(address)
-            | Recipient::Field { address, .. }
-            | Recipient::SameKey(address) => addresses.contains(&address),
+            Recipient::Destination(address) | Recipient::SameKey(address) => {
+                addresses.contains(&address)
+            }
             Recipient::Owner { mint } => addresses.iter().any(|owner| self.owns(owner, to, mint)),
         })
     }
@@ -122,6 +120,7 @@ pub(super) fn has_token_accounts(asset: Asset) -> bool {
     !programs_of(asset).is_empty()
 }
 
-fn is_null(address: &Address) -> bool {
+/// Returns whether contracts use an address to mean "none".
+pub(super) fn is_null(address: &Address) -> bool {
     family_of_address(address).contracts().is_some_and(|hook| hook.is_null(address))
 }

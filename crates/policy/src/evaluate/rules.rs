@@ -1,15 +1,17 @@
 //! Matches rules against transfers.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::reach::{Reach, Recipient, has_token_accounts, recipients};
+use super::calls::{self, Authority, CallMatcher};
+use super::reach::{Reach, Recipient, field_addresses, has_token_accounts, is_null, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::{lists, messages};
 use crate::chain::{Address, Chain, Kind};
-use crate::document::{AddressEntry, Destinations, Document, Effect, Match, Rule};
-use crate::message::Typed;
+use crate::chains::calls::Decoding;
+use crate::document::target::NO_TARGET;
+use crate::document::{AddressEntry, Destinations, Document, Effect, Rule};
 use crate::records::Moment;
 use crate::time::{Period, format_utc};
 use crate::transaction::Transfer;
@@ -38,16 +40,20 @@ pub(super) enum Fit {
 pub(super) struct RuleMatch<'d> {
     pub(super) rule: &'d Rule,
     pub(super) transfers: BTreeSet<usize>,
-    /// The transfers that the rule does not allow, but that its conditions apply to.
+    /// The transfers that its conditions apply to, whether or not it allows them.
     indirect: BTreeSet<usize>,
 }
 
 /// The rules that match a request's transfers, and the near misses.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Matched<'d> {
     allow: Vec<RuleMatch<'d>>,
     deny: Vec<RuleMatch<'d>>,
     near: Vec<(usize, &'d Rule, Fit)>,
+    /// The transfers that a rule allows as part of a call or message, with the kind of that.
+    enclosed: BTreeSet<(usize, Kind)>,
+    /// For calls by their index, a rule that names the function and the argument that it rejects.
+    violations: BTreeMap<usize, (&'d Rule, &'d str)>,
 }
 
 impl<'d> Matched<'d> {
@@ -59,46 +65,59 @@ impl<'d> Matched<'d> {
         now_ms: u64,
         now: &Moment,
     ) -> Self {
-        let mut matched = Self { allow: Vec::new(), deny: Vec::new(), near: Vec::new() };
-        let reach = Reach::default();
+        let mut matched = Self::default();
+        let mut fields: BTreeSet<Address> = field_addresses(request).into_keys().collect();
+        // In a field the zero address means "none": every Safe transaction has it twice.
+        fields.retain(|address| !is_null(address));
+        let context = MatchContext { document, request, reach: Reach::default(), now_ms, now };
         let transfers = request.transaction.transfers.iter();
         let reached: Vec<_> = transfers.map(|_| OnceCell::new()).collect();
-        let denies = document.restrictions().denies();
-        for rule in document.rules().iter().chain(denies) {
+        let own = document.rules().iter().map(|rule| (rule, document.target_of(rule)));
+        let denies = document.restrictions().denies().map(|rule| (rule, &NO_TARGET));
+        for (rule, target) in own.chain(denies) {
+            if !in_set(rule.matches.wallets.as_ref(), &request.wallet.id)
+                || !in_set(rule.matches.initiators.as_ref(), &request.initiator)
+            {
+                continue;
+            }
+            let denies_field = rule.effect == Effect::Deny
+                && matches!(&rule.matches.to, Destinations::Addresses(to) if !to.is_disjoint(&fields));
+            let mut matcher = CallMatcher::new(rule, target, request);
             let (mut transfers, mut indirect) = (BTreeSet::new(), BTreeSet::new());
             let each = request.transaction.transfers.iter().zip(&reached);
             for (index, (transfer, reached)) in each.enumerate() {
-                let reached = || reached.get_or_init(|| recipients(request, transfer)).as_slice();
-                let direct = fit(rule, document, request, transfer, &reach, now_ms);
-                let fit = match (direct, document.list_of(rule)) {
-                    (Fit::OtherDestination, Some(list)) => {
-                        let fit = lists::fit(document, list, request, transfer, now);
-                        if fit != Fit::Yes
-                            && lists::ever_had(document, list, request, (transfer, reached()), now)
-                        {
-                            indirect.insert(index);
-                        }
-                        fit
-                    }
-                    (Fit::OtherDestination, None) => {
-                        let target = (request.wallet.chain, transfer, reached());
-                        fit_indirectly(rule, document, target, &reach, now_ms)
-                    }
-                    _ => direct,
-                };
-                match fit {
-                    Fit::Yes => {
-                        transfers.insert(index);
-                    }
-                    Fit::Indirect => {
+                let views = matcher.views(index, transfer);
+                let decoded = views.decoded.map(|authority| (transfer, authority, Some(reached)));
+                let enclosing =
+                    views.enclosing.iter().map(|(it, authority)| (it, *authority, None));
+                for (view, authority, reached) in decoded.into_iter().chain(enclosing) {
+                    let is_decoded = reached.is_some();
+                    let is_internal = is_decoded
+                        && (request.stays_in_wallet(view)
+                            || request.remarks.calls.is_exempt(index));
+                    let (fit, was_listed) = context.fit(rule, view, is_internal, reached);
+                    let fit = if denies_field && fit != Fit::No { Fit::Yes } else { fit };
+                    if was_listed || matches!(fit, Fit::Yes | Fit::Indirect) {
                         indirect.insert(index);
-                        matched.near.push((index, rule, fit));
                     }
-                    Fit::No => {}
-                    near if rule.effect == Effect::Allow => matched.near.push((index, rule, near)),
-                    Fit::Cooling(_) | Fit::OtherDestination => {}
+                    match (fit, authority) {
+                        (Fit::No, _) | (_, Authority::Conditions) => {}
+                        (Fit::Yes, Authority::Decides) => transfers.extend([index]),
+                        (Fit::Yes, Authority::DecidesAs(kind)) => {
+                            transfers.insert(index);
+                            matched.enclosed.insert((index, kind));
+                        }
+                        _ if is_decoded && rule.effect == Effect::Allow => {
+                            matched.near.push((index, rule, fit));
+                        }
+                        _ => {}
+                    }
                 }
             }
+            let violations = matcher.violations.into_iter();
+            matched
+                .violations
+                .extend(violations.filter_map(|(at, path)| Some((at, (rule, path?)))));
             if transfers.is_empty() && indirect.is_empty() {
                 continue;
             }
@@ -130,10 +149,43 @@ impl<'d> Matched<'d> {
         self.allow.iter().map(|found| found.rule)
     }
 
-    /// Adds a denial for each matching deny rule and for each transfer that no allow rule matches.
+    /// Denies each kind of transfer that the wallet does not have.
+    fn check_kinds(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        let wallet = request.wallet;
+        let is_enclosed = |index: &usize| {
+            wallet.kinds.iter().any(|kind| self.enclosed.contains(&(*index, *kind)))
+        };
+        let transfers = request.transaction.transfers.iter().enumerate();
+        let kinds = transfers.filter(|(index, _)| !is_enclosed(index)).map(|(_, it)| it.kind);
+        // A definition describes a contract that only the policy's author vouches for.
+        let mut frames = request.remarks.calls.frames().iter();
+        let has_defined = frames.any(|frame| matches!(frame.decoding, Decoding::Defined(_)));
+        let kinds: BTreeSet<Kind> =
+            kinds.chain(has_defined.then_some(Kind::ContractCall)).collect();
+        denials.extend(kinds.difference(&wallet.kinds).map(|kind| {
+            let message = format!("wallet {} may not make a {kind}", wallet.id);
+            let reason = Reason::new(Code::KindNotAllowed, message);
+            match kind {
+                Kind::Message | Kind::TypedData => reason
+                    .remedy(format!("\"{kind}\" must be added to the wallet's kinds to allow it")),
+                _ => reason,
+            }
+        }));
+    }
+
+    /// Adds a denial for each kind that the wallet lacks, for each matching deny rule, and for each
+    /// transfer that no allow rule matches.
     pub(super) fn check(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        self.check_kinds(request, denials);
         for found in &self.deny {
-            let message = "a deny rule matches and no other rule can overrule it";
+            let calls = found.transfers.first().map(|index| calls::describe(request, *index));
+            let calls = calls.filter(|calls| !calls.is_empty());
+            let message = match calls {
+                Some(calls) => {
+                    format!("a deny rule matches{calls}, and no other rule can overrule it")
+                }
+                None => "a deny rule matches and no other rule can overrule it".to_owned(),
+            };
             denials.push(Reason::new(Code::DeniedByRule, message).rule(&found.rule.id));
         }
         let transfers = request.transaction.transfers.iter().enumerate();
@@ -141,7 +193,11 @@ impl<'d> Matched<'d> {
             let mut allow = self.allow.iter();
             !allow.any(|found| found.transfers.contains(index))
         };
-        let mut unmatched = transfers.filter(unmatched);
+        let mut unmatched = transfers.filter(unmatched).peekable();
+        if unmatched.peek().is_none() {
+            let allowing = self.allow.iter().filter(|found| !found.transfers.is_empty());
+            denials.extend(messages::missing_domain(request, allowing.map(|found| found.rule)));
+        }
         let first = unmatched.by_ref().take(MAX_TRANSFERS_NAMED);
         denials.extend(first.map(|(index, transfer)| self.no_rule(index, transfer, request)));
         let more = unmatched.count();
@@ -171,16 +227,18 @@ impl<'d> Matched<'d> {
             let remedy = format!("usable from {}", format_utc(until_ms));
             return Reason::new(Code::AddressCoolingOff, message).rule(&rule.id).remedy(remedy);
         }
-        if let Some(reason) = messages::no_rule(transfer, request) {
+        let special = messages::no_rule(transfer, request);
+        if let Some(reason) = special.or_else(|| calls::no_creation_rule(request, index)) {
             return reason;
         }
         let message = format!(
-            "no rule allows the {} of {} from wallet {} to {} by {}",
+            "no rule allows the {} of {} from wallet {} to {} by {}{}",
             transfer.kind,
             request.format(transfer.asset, transfer.amount),
             request.wallet.id,
             transfer.to,
-            request.initiator
+            request.initiator,
+            calls::describe(request, index)
         );
         let reason = Reason::new(Code::NoRule, message);
         let owner = if has_token_accounts(transfer.asset) { " or its owner" } else { "" };
@@ -202,7 +260,15 @@ impl<'d> Matched<'d> {
         let change = request.remarks.maybe_change.contains(&index).then(|| {
             "this may be your change: the psbt has no derivation path for it; make your wallet include the paths of outputs".to_owned()
         });
-        let remedies: Vec<String> = change.into_iter().chain(listed).chain(in_list).collect();
+        let call = request.remarks.calls.path(index).next();
+        let argument = call.and_then(|(at, _)| self.violations.get(&at)).map(|(rule, path)| {
+            format!("rule {} names this function, but does not allow this value of {path}", rule.id)
+        });
+        let is_unknown = call.is_none_or(|(_, frame)| frame.decoding == Decoding::Unknown);
+        let unknown =
+            calls::unknown_call_remedy(transfer).filter(|_| is_unknown && near().next().is_none());
+        let remedies = [change, listed, in_list, argument, unknown];
+        let remedies: Vec<String> = remedies.into_iter().flatten().collect();
         if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }
     }
 
@@ -242,54 +308,63 @@ fn in_set<T: Ord>(set: Option<&BTreeSet<T>>, value: &T) -> bool {
     set.is_none_or(|set| set.contains(value))
 }
 
-/// Returns whether a rule covers the called function or the signed message. A call with an unknown
-/// effect is allowed only by a rule that names contract and selector, even if a Safe makes it.
-fn fits_call(rule: &Rule, transfer: &Transfer, typed: Option<&Typed>) -> bool {
-    let Match { contracts, selectors, types, .. } = &rule.matches;
-    let is_known = transfer.kind != Kind::ContractCall || rule.effect == Effect::Deny;
-    if types.is_some() {
-        return is_known && typed.is_some_and(|typed| messages::is_named(&rule.matches, typed));
-    }
-    match (contracts, selectors) {
-        (None, None) => is_known && messages::covers_kind(rule, transfer.kind),
-        _ => transfer.selector.is_some_and(|selector| {
-            in_set(contracts.as_ref(), &transfer.to) && in_set(selectors.as_ref(), &selector)
-        }),
-    }
+/// The inputs for matching one request.
+struct MatchContext<'a> {
+    document: &'a Document,
+    request: &'a Request<'a>,
+    reach: Reach,
+    now_ms: u64,
+    now: &'a Moment,
 }
 
-fn fit(
-    rule: &Rule,
-    document: &Document,
-    request: &Request<'_>,
-    transfer: &Transfer,
-    reach: &Reach,
-    now_ms: u64,
-) -> Fit {
-    let matches = &rule.matches;
-    let rest = fits_call(rule, transfer, request.remarks.typed.as_ref())
-        && in_set(matches.wallets.as_ref(), &request.wallet.id)
-        && in_set(matches.kinds.as_ref(), &transfer.kind)
-        && in_set(matches.initiators.as_ref(), &request.initiator)
-        && in_set(matches.assets.as_ref(), &transfer.asset)
-        && matches.amount_over.is_none_or(|over| request.total(transfer.asset) > over);
-    if !rest {
-        return Fit::No;
-    }
-    match &matches.to {
-        Destinations::Any => Fit::Yes,
-        // The wallet's own address need not be on its own list.
-        Destinations::Allowlist if transfer.is_empty() => Fit::Yes,
-        Destinations::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
-        Destinations::Addresses(_) => Fit::OtherDestination,
-        Destinations::Allowlist => {
-            let (entries, chain) = (document.addresses(), request.wallet.chain);
-            match reach.usable_after_ms(entries, chain, transfer, now_ms) {
-                None => Fit::OtherDestination,
-                Some(usable_after_ms) if now_ms < usable_after_ms => Fit::Cooling(usable_after_ms),
-                Some(_) => Fit::Yes,
+impl MatchContext<'_> {
+    /// Matches a transfer against a rule's kinds, assets, amount and destinations. Also returns
+    /// whether the rule's address list ever had a party that the transfer reaches. `reached` caches
+    /// those parties.
+    fn fit(
+        &self,
+        rule: &Rule,
+        transfer: &Transfer,
+        is_internal: bool,
+        reached: Option<&OnceCell<Vec<Recipient>>>,
+    ) -> (Fit, bool) {
+        let Self { document, request, ref reach, now_ms, now } = *self;
+        let (matches, chain) = (&rule.matches, request.wallet.chain);
+        let rest = in_set(matches.kinds.as_ref(), &transfer.kind)
+            && in_set(matches.assets.as_ref(), &transfer.asset)
+            && matches.amount_over.is_none_or(|over| request.total(transfer.asset) > over);
+        let list = document.list_of(rule);
+        let direct = match &matches.to {
+            _ if !rest => Fit::No,
+            Destinations::Any => Fit::Yes,
+            // The wallet's own address need not be on its own list.
+            to if is_internal && (list.is_some() || *to == Destinations::Allowlist) => Fit::Yes,
+            Destinations::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
+            Destinations::Addresses(_) => Fit::OtherDestination,
+            Destinations::Allowlist => {
+                match reach.usable_after_ms(document.addresses(), chain, transfer, now_ms) {
+                    None => Fit::OtherDestination,
+                    Some(from_ms) if now_ms < from_ms => Fit::Cooling(from_ms),
+                    Some(_) => Fit::Yes,
+                }
             }
+        };
+        if direct != Fit::OtherDestination {
+            return (direct, false);
         }
+        let uncached = OnceCell::new();
+        let reached = || reached.unwrap_or(&uncached).get_or_init(|| recipients(request, transfer));
+        let Some(list) = list else {
+            return (
+                fit_indirectly(rule, document, (chain, transfer, reached()), reach, now_ms),
+                false,
+            );
+        };
+        let fit = lists::fit(document, list, request, transfer, now);
+        (
+            fit,
+            fit != Fit::Yes && lists::ever_had(document, list, request, (transfer, reached()), now),
+        )
     }
 }
 
@@ -298,7 +373,7 @@ fn fit(
 fn fit_indirectly(
     rule: &Rule,
     document: &Document,
-    (chain, transfer, reached): (Chain, &Transfer, &[Recipient<'_>]),
+    (chain, transfer, reached): (Chain, &Transfer, &[Recipient]),
     reach: &Reach,
     now_ms: u64,
 ) -> Fit {

@@ -1,18 +1,20 @@
 //! The parties that a transfer reaches. Deny rules, restrictions and block lists all use this one
 //! definition.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::chain::{Address, Misspelt};
+use crate::chains::calls::Decoding;
 use crate::chains::{family_of_address, token_address};
 use crate::evaluate::request::Request;
+use crate::message::Field;
 use crate::transaction::Transfer;
 
 /// One way in which a transfer reaches a party.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::evaluate) enum Recipient<'r> {
+pub(in crate::evaluate) enum Recipient {
     /// The destination itself.
     Destination(Address),
-    /// An address field of an EIP-712 message; the verifying contract may pay it.
-    Field { path: &'r str, address: Address },
     /// The owner of the destination, if that is an associated token account of this mint. The owner
     /// cannot be computed from the account: the accounts of the candidates are derived instead.
     Owner { mint: Address },
@@ -20,11 +22,12 @@ pub(in crate::evaluate) enum Recipient<'r> {
     SameKey(Address),
 }
 
-/// Every party that a transfer of a request reaches. The sender and the token are not among them.
-pub(in crate::evaluate) fn recipients<'r>(
-    request: &'r Request<'_>,
+/// Every party that a transfer reaches, besides the [`field_addresses`] of its request. The sender
+/// and the token are not among them.
+pub(in crate::evaluate) fn recipients(
+    request: &Request<'_>,
     transfer: &Transfer,
-) -> Vec<Recipient<'r>> {
+) -> Vec<Recipient> {
     let mut all = vec![Recipient::Destination(transfer.to)];
     let family = family_of_address(&transfer.to);
     if let Some(token_accounts) = family.token_accounts()
@@ -39,22 +42,35 @@ pub(in crate::evaluate) fn recipients<'r>(
     }
     let same_key = family.same_key_address(&transfer.to, request.wallet.chain);
     all.extend(same_key.map(Recipient::SameKey));
-    all.extend(fields(request));
     all
 }
 
-fn fields<'r>(request: &'r Request<'_>) -> impl Iterator<Item = Recipient<'r>> {
-    let typed = request.remarks.typed.iter();
-    let fields = typed.flat_map(|typed| &typed.fields);
-    fields.filter(|field| field.is_bytes).filter_map(|field| {
-        // A contract may also interpret a 20-byte `bytes` value as an address.
-        let (Ok(address) | Err(Misspelt::Case(address))) = Address::read(&field.text) else {
-            return None;
-        };
-        let mut transfers = request.transaction.transfers.iter();
-        let is_source =
-            transfers.any(|it| it.from == address || token_address(it.asset) == Some(address));
-        let path = &field.path;
-        (!is_source).then_some(Recipient::Field { path, address })
-    })
+/// Returns the addresses in the fields of typed data and in the arguments of defined functions, each
+/// with its first path. The contract may pay any of them.
+pub(in crate::evaluate) fn field_addresses<'r>(
+    request: &'r Request<'_>,
+) -> BTreeMap<Address, &'r str> {
+    let transfers = &request.transaction.transfers;
+    let sources = transfers.iter().flat_map(|it| [Some(it.from), token_address(it.asset)]);
+    let sources: BTreeSet<Address> = sources.flatten().collect();
+    let destinations: BTreeSet<Address> = transfers.iter().map(|it| it.to).collect();
+    // A contract may also interpret a 20-byte `bytes` value as an address.
+    let address_in = |field: &'r Field| match Address::read(&field.text) {
+        Ok(address) | Err(Misspelt::Case(address)) => Some((address, field.path.as_str())),
+        Err(_) => None,
+    };
+    let fields = request.remarks.typed.iter().flat_map(|typed| &typed.fields);
+    let fields = fields.filter(|field| field.is_bytes).filter_map(address_in);
+    let arguments = request.remarks.calls.frames().iter().flat_map(|frame| match &frame.decoding {
+        Decoding::Defined(arguments) => arguments.as_slice(),
+        _ => &[],
+    });
+    // Recipients are matched with their own transfers, whose asset is known.
+    let arguments = arguments.filter(|field| field.amount.is_none()).filter_map(address_in);
+    let arguments = arguments.filter(|(address, _)| !destinations.contains(address));
+    let mut found = BTreeMap::new();
+    for (address, path) in fields.chain(arguments).filter(|(it, _)| !sources.contains(it)) {
+        found.entry(address).or_insert(path);
+    }
+    found
 }

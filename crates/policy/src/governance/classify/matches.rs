@@ -3,14 +3,19 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use super::definitions::overlap;
 use crate::chain::{Address, Kind};
 use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::document::address_list::ListId;
+use crate::document::target::RuleTarget;
 use crate::document::{Destinations, Document, Match, Rule};
 
 /// An absent set matches everything.
-fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
+pub(super) fn set_contains<T: Ord>(
+    wide: Option<&BTreeSet<T>>,
+    narrow: Option<&BTreeSet<T>>,
+) -> bool {
     match (wide, narrow) {
         (None, _) => true,
         (Some(_), None) => false,
@@ -18,7 +23,7 @@ fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>
     }
 }
 
-fn set_disjoint<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) -> bool {
+pub(super) fn set_disjoint<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) -> bool {
     matches!((one, other), (Some(one), Some(other)) if one.is_disjoint(other))
 }
 
@@ -53,6 +58,23 @@ fn rest_contains(wide: &Match, narrow: &Match) -> bool {
         && set_contains(wide.wallets.as_ref(), narrow.wallets.as_ref())
 }
 
+/// Returns whether one target covers the calls, creations or domains of another.
+fn target_contains(wide: &Selection<'_>, narrow: &Selection<'_>) -> bool {
+    let names = |wide: Option<&BTreeSet<String>>, narrow: Option<&BTreeSet<String>>| {
+        wide.is_some() == narrow.is_some() && set_contains(wide, narrow)
+    };
+    // A selector covers the calls of a defined function, but not the other way round.
+    wide.target.definition().is_none_or(|wide| Some(wide) == narrow.target.definition())
+        && names(wide.target.code_hashes.as_ref(), narrow.target.code_hashes.as_ref())
+        && names(wide.target.domains.as_ref(), narrow.target.domains.as_ref())
+        && names_no_contract(wide.matches) == names_no_contract(narrow.matches)
+}
+
+/// Returns whether a match is about creations, or about typed data without a verifying contract.
+fn names_no_contract(matches: &Match) -> bool {
+    matches.contracts.as_ref().is_some_and(BTreeSet::is_empty)
+}
+
 fn names_messages(matches: &Match) -> bool {
     let kinds = matches.kinds.as_ref();
     kinds.is_some_and(|kinds| kinds.contains(&Kind::Message))
@@ -66,6 +88,7 @@ pub(crate) fn rule_contains(document: &Document, wide: &Rule, narrow: &Rule) -> 
 /// A match that is compared with many others.
 pub(super) struct Selection<'m> {
     matches: &'m Match,
+    target: &'m RuleTarget,
     /// The address list that takes the place of the match's destinations.
     list: Option<&'m ListId>,
     names_possible_owner: OnceCell<bool>,
@@ -75,13 +98,15 @@ pub(super) struct Selection<'m> {
 
 impl<'m> Selection<'m> {
     pub(super) fn of(document: &'m Document, rule: &'m Rule) -> Self {
-        Self::new(&rule.matches, document.list_id_of(rule))
+        Self::narrowed(document, rule, &rule.matches)
     }
 
-    pub(super) const fn new(matches: &'m Match, list: Option<&'m ListId>) -> Self {
+    /// Returns the selection of a rule with another match.
+    pub(super) fn narrowed(document: &'m Document, rule: &Rule, matches: &'m Match) -> Self {
         Self {
             matches,
-            list,
+            target: document.target_of(rule),
+            list: document.list_id_of(rule),
             names_possible_owner: OnceCell::new(),
             names_possible_token_account: OnceCell::new(),
         }
@@ -97,7 +122,7 @@ impl<'m> Selection<'m> {
             }
             _ => false,
         };
-        destinations && rest_contains(self.matches, narrow.matches)
+        destinations && target_contains(self, narrow) && rest_contains(self.matches, narrow.matches)
     }
 
     /// Returns the named destinations whose family has token accounts.
@@ -119,8 +144,50 @@ impl<'m> Selection<'m> {
             })
     }
 
-    /// Returns whether no transfer can match both.
-    pub(super) fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
+    /// Returns whether this allow rule can allow a transfer to which the conditions of `other` apply.
+    ///
+    /// A rule that names an enclosing call or message matches the transfers inside it, whatever their
+    /// kind, asset and recipient. Older builds did not decode those, and classified two documents
+    /// that they can read without `sees_nesting`. That result must not change.
+    pub(super) fn may_allow_part_of(&self, other: &Selection<'_>, sees_nesting: bool) -> bool {
+        let (own, theirs) = (self.matches, other.matches);
+        let same_requests = !set_disjoint(own.wallets.as_ref(), theirs.wallets.as_ref())
+            && !set_disjoint(own.initiators.as_ref(), theirs.initiators.as_ref());
+        let may_enclose =
+            |it: &Selection<'_>| it.matches.contracts.is_some() && it.target.signature.is_none();
+        match (&self.target.code_hashes, &other.target.code_hashes) {
+            (Some(own), Some(theirs)) => return same_requests && !own.is_disjoint(theirs),
+            (Some(_), None) | (None, Some(_)) => return false,
+            (None, None) => {}
+        }
+        let names_calls = own.contracts.is_some() && own.types.is_none();
+        if other.target.signature.is_some() && !(names_calls && overlap(own, theirs)) {
+            return false;
+        }
+        let both_typed = own.types.is_some() && theirs.types.is_some();
+        if sees_nesting && both_typed {
+            return same_requests && !self.names_other_payloads(other);
+        }
+        if sees_nesting && (may_enclose(self) || may_enclose(other)) {
+            return same_requests;
+        }
+        !self.is_disjoint(other)
+    }
+
+    /// Returns whether the two name different functions or different typed data.
+    fn names_other_payloads(&self, selection: &Selection<'_>) -> bool {
+        let (one, other) = (self.matches, selection.matches);
+        // A message can have both a called and a verifying contract, so only contracts of the same
+        // role are compared.
+        (one.types.is_some() == other.types.is_some()
+            && !(names_no_contract(one) && names_no_contract(other))
+            && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
+            || set_disjoint(one.types.as_ref(), other.types.as_ref())
+            || set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
+    }
+
+    /// Returns whether no transfer can match both, apart from the calls that enclose it.
+    fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
         let (one, other) = (self.matches, selection.matches);
         let destinations = || match (&one.to, &other.to) {
             // Any address can be added to a list.
@@ -134,12 +201,7 @@ impl<'m> Selection<'m> {
             || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
             || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
             || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
-            // A message can have both a called and a verifying contract, so only contracts of the
-            // same role are compared.
-            || (one.types.is_some() == other.types.is_some()
-                && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
-            || set_disjoint(one.types.as_ref(), other.types.as_ref())
-            || set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
+            || self.names_other_payloads(selection)
             || destinations()
     }
 }

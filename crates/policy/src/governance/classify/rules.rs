@@ -3,17 +3,22 @@
 use std::collections::BTreeSet;
 
 use super::allow_list::Losses;
+use super::definitions::compare_definitions;
 use super::matches::Selection;
+use crate::document::notation::policy_needs_decoding;
 use crate::document::{Destinations, Document, Effect, Limit, Match, Rule};
 use crate::ledger::bucket_ms;
 
 pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    let (old_rules, new_rules) = (Rules::of(old), Rules::of(new));
+    compare_definitions(old, new, loosened);
+    let sees_nesting = policy_needs_decoding(old) || policy_needs_decoding(new);
+    let (old_rules, new_rules) = (Rules::of(old, sees_nesting), Rules::of(new, sees_nesting));
     let losses = Losses::between(old, new);
 
     for (deny, _) in &old_rules.deny {
-        let is_kept =
-            |reach: Match| has_container(&new_rules.deny, deny, &Selection::new(&reach, None));
+        let is_kept = |reach: Match| {
+            has_container(&new_rules.deny, deny, &Selection::narrowed(old, deny, &reach))
+        };
         if !reach(&deny.matches, new).is_none_or(is_kept) {
             loosened.push(format!("deny rule {} is removed or narrowed", deny.id));
         }
@@ -31,7 +36,7 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
             continue;
         };
         let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
-        let selection = Selection::new(&reach, old.list_id_of(allow));
+        let selection = Selection::narrowed(old, allow, &reach);
         let mut dropped = new_rules.dropped_conditions(allow, &selection, is_list_shorter);
         if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
             // Only entries of other chains or assets were lost, so this rule is not reported. The
@@ -57,15 +62,17 @@ type Selected<'d> = (&'d Rule, Selection<'d>);
 struct Rules<'d> {
     allow: Vec<Selected<'d>>,
     deny: Vec<Selected<'d>>,
+    /// See [`Selection::may_allow_part_of`].
+    sees_nesting: bool,
 }
 
 impl<'d> Rules<'d> {
-    fn of(document: &'d Document) -> Self {
+    fn of(document: &'d Document, sees_nesting: bool) -> Self {
         let all = document.rules().iter();
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
-        Self { allow, deny }
+        Self { allow, deny, sees_nesting }
     }
 
     /// The conditions of an old allow rule that these rules no longer impose on everything in its
@@ -81,7 +88,7 @@ impl<'d> Rules<'d> {
     ) -> Vec<String> {
         let overlapping = || {
             let allow = self.allow.iter();
-            allow.filter(|(_, other)| !other.is_disjoint(reach))
+            allow.filter(|(_, other)| other.may_allow_part_of(reach, self.sees_nesting))
         };
         let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
         let escapes_list = is_list_shorter && overlapping().any(|(rule, _)| !is_listed(rule));
@@ -114,7 +121,7 @@ fn has_container(rules: &[Selected<'_>], like: &Rule, narrow: &Selection<'_>) ->
 
 /// Narrows an old rule's match to the wallets and initiators that still exist; `None` if none do.
 /// Requests of any others are denied before rules are evaluated.
-fn reach(matches: &Match, new: &Document) -> Option<Match> {
+pub(super) fn reach(matches: &Match, new: &Document) -> Option<Match> {
     let mut left = matches.clone();
     if let Some(wallets) = &mut left.wallets {
         wallets.retain(|id| new.wallets().contains_key(id));

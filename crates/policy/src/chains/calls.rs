@@ -1,0 +1,104 @@
+//! Contract calls, on every family that has them: the calls that a payload makes, and the functions
+//! that a policy defines.
+
+pub(crate) mod definition;
+pub(crate) mod signature;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::chain::{Address, Selector};
+use crate::message::Field;
+
+/// The index of a call in its [`CallTrace`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FrameId(usize);
+
+/// One call, at any nesting level.
+#[derive(Clone, Debug)]
+pub(crate) struct CallFrame {
+    /// The call that makes this one.
+    pub(crate) parent: Option<FrameId>,
+    pub(crate) caller: Address,
+    /// The called contract, or the one that is created.
+    pub(crate) contract: Address,
+    /// The first four bytes of the calldata.
+    pub(crate) selector: Option<Selector>,
+    /// The name of the function, if it is known.
+    pub(crate) function: Option<String>,
+    pub(crate) decoding: Decoding,
+}
+
+/// The way in which a call was decoded. It decides which rules can allow its transfers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "ethereum"), expect(dead_code, reason = "no decoder reads calls"))]
+pub(crate) enum Decoding {
+    /// A payment, an ERC-20 function or the batch in typed data. No rule allows it by selector.
+    Token,
+    /// A function that the decoder knows, and that a rule may also allow by its selector.
+    BuiltIn,
+    /// A function with an unknown effect.
+    Unknown,
+    /// A function that the policy defines, with its arguments.
+    Defined(Vec<Field>),
+    /// A contract creation, with the Keccak-256 hash of its init code.
+    Creation([u8; 32]),
+}
+
+/// The calls of a payload, and the data in it that was not decoded.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CallTrace {
+    frames: Vec<CallFrame>,
+    /// The innermost call of each transfer, by the transfer's index.
+    origins: BTreeMap<usize, FrameId>,
+    exempt: BTreeSet<usize>,
+    opaque: Vec<(String, Vec<u8>)>,
+}
+
+#[cfg_attr(not(feature = "ethereum"), expect(dead_code, reason = "no decoder reads calls"))]
+impl CallTrace {
+    /// Records a call. Its parent must have been recorded before.
+    pub(crate) fn push(&mut self, frame: CallFrame) -> FrameId {
+        let id = FrameId(self.frames.len());
+        self.frames.push(frame);
+        id
+    }
+
+    /// Records the call that makes the transfer with this index.
+    pub(crate) fn attribute(&mut self, transfer: usize, frame: FrameId) {
+        self.origins.insert(transfer, frame);
+    }
+
+    /// Records that a transfer stays with its sender, so that limits do not count it.
+    pub(crate) fn exempt(&mut self, transfer: usize) {
+        self.exempt.insert(transfer);
+    }
+}
+
+impl CallTrace {
+    /// Records bytes or text in which block-listed addresses are searched.
+    pub(crate) fn mention(&mut self, place: impl Into<String>, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.opaque.push((place.into(), bytes.to_vec()));
+        }
+    }
+
+    pub(crate) fn is_exempt(&self, transfer: usize) -> bool {
+        self.exempt.contains(&transfer)
+    }
+
+    pub(crate) fn frames(&self) -> &[CallFrame] {
+        &self.frames
+    }
+
+    /// Returns the calls that lead to a transfer with their indices, the innermost first.
+    pub(crate) fn path(&self, transfer: usize) -> impl Iterator<Item = (usize, &CallFrame)> {
+        let get = |FrameId(index)| Some((index, self.frames.get(index)?));
+        let innermost = self.origins.get(&transfer).copied().and_then(get);
+        core::iter::successors(innermost, move |(_, frame)| frame.parent.and_then(get))
+    }
+
+    /// Returns the data that was not decoded, with a description of its place.
+    pub(crate) fn opaque(&self) -> &[(String, Vec<u8>)] {
+        &self.opaque
+    }
+}

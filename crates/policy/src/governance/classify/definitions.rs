@@ -1,0 +1,60 @@
+//! Compares the functions that two documents define. A definition decides what approvers see and
+//! what limits count, so no other definition is provably tighter.
+
+use super::matches::{set_contains, set_disjoint};
+use super::rules::reach;
+use crate::chains::calls::definition::FunctionDefinition;
+use crate::document::{Document, Effect, Match, Rule};
+
+pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    for (rule, definition) in definitions(new) {
+        if !defines(old, definition, &rule.matches) {
+            let function = definition.signature.name();
+            loosened
+                .push(format!("rule {}: the definition of {function} is new or changed", rule.id));
+        }
+    }
+    // Without its definition, a call that a selector still allows moves tokens uncounted.
+    let by_selector = new.rules().iter().filter(|rule| {
+        rule.effect == Effect::Allow
+            && rule.matches.contracts.is_some()
+            && rule.matches.types.is_none()
+            && new.target_of(rule).signature.is_none()
+    });
+    for (rule, definition) in definitions(old) {
+        // A definition holds for all initiators, whichever its rule names.
+        let all = Match { initiators: None, ..rule.matches.clone() };
+        let Some(lost) = reach(&all, new).filter(|it| !defines(new, definition, it)) else {
+            continue;
+        };
+        if let Some(other) = by_selector.clone().find(|other| overlap(&other.matches, &lost)) {
+            loosened.push(format!(
+                "rule {}: the definition of {} is removed while rule {} allows its calls",
+                rule.id,
+                definition.signature.name(),
+                other.id
+            ));
+        }
+    }
+}
+
+fn definitions(document: &Document) -> impl Iterator<Item = (&Rule, FunctionDefinition<'_>)> {
+    let rules = document.rules().iter();
+    rules.filter_map(|rule| Some((rule, document.target_of(rule).definition()?)))
+}
+
+/// Returns whether one rule has this definition for all wallets and contracts of a match.
+fn defines(document: &Document, definition: FunctionDefinition<'_>, matches: &Match) -> bool {
+    definitions(document).any(|(rule, own)| {
+        own == definition
+            && set_contains(rule.matches.contracts.as_ref(), matches.contracts.as_ref())
+            && set_contains(rule.matches.wallets.as_ref(), matches.wallets.as_ref())
+    })
+}
+
+/// Returns whether two matches name a common function for a common wallet.
+pub(super) fn overlap(one: &Match, other: &Match) -> bool {
+    !(set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
+        || set_disjoint(one.contracts.as_ref(), other.contracts.as_ref())
+        || set_disjoint(one.wallets.as_ref(), other.wallets.as_ref()))
+}
