@@ -123,6 +123,21 @@ test("an approval needs a threshold of nodes, and the risk gate is not an approv
   await page.fill("#fingerprint", fingerprint);
 });
 
+test("a receipt from a cluster with two builds shows both versions of the summary", async () => {
+  await page.fill("#fingerprint", "");
+  assert.equal(await verifyInPage(vector("upgrade/safe-over-limit")), "consistent", await page.innerText("#explanation"));
+  assert.ok(await page.isHidden("#older-summary"));
+  for (const name of ["upgrade/both-versions", "upgrade/mixed-cluster"]) {
+    const good = vector(name);
+    assert.equal(await verifyInPage(good), "consistent", await page.innerText("#explanation"));
+    assert.deepEqual(await page.locator("#lines-v1 li").allTextContents(), good.lines_v1);
+    for (const change of [{ lines_v1: undefined }, { lines_v1: ["another line"] }, { lines: ["another line"] }]) {
+      assert.equal(await verifyInPage({ ...good, ...change }), "refused");
+    }
+  }
+  await page.fill("#fingerprint", fingerprint);
+});
+
 /** Replaces text, and fails if that changes nothing. */
 function replaceExisting(text, pattern, replacement) {
   const changed = text.replace(pattern, replacement);

@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_policy::{
-    approval::summary_lines,
     conflict::{ConflictKey, exclusive_keys},
     document::Document,
     evaluate::{Code, Facts, Fraction, Reason, Verdict, evaluate},
     governance::Installed,
     intent::{MAX_SIGNED, SignedIntent},
+    internal::{
+        SummaryVersion,
+        deposit::{resolve_sender, wallet_id},
+        summary::{Summaries, decode_intent, details},
+    },
     statement::SignedStatement,
     time::Period,
-    transaction,
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
@@ -40,7 +43,7 @@ pub(crate) struct Intake {
     pub(crate) signed: Arc<SignedIntent>,
     /// The key of its wallet.
     pub(crate) key: Arc<Key>,
-    /// The transaction summary shown to approvers.
+    /// The details of its transaction summary.
     pub(crate) lines: Vec<String>,
     /// Digests of the nonce or the outpoints that the transaction uses.
     pub(crate) conflict_keys: Vec<[u8; 32]>,
@@ -91,12 +94,19 @@ pub(crate) fn read(
             "check the initiator's name and key",
         ));
     }
-    let wallet = document.wallets().values().find(|wallet| wallet.id.as_str() == intent.wallet);
-    let (wallet, key) =
-        wallet.and_then(|wallet| Some((wallet, keys.get(&wallet.key_id)?))).ok_or_else(|| {
-            let message = "the policy has no such wallet, or its key is not ready";
-            refuse(FailureCode::Unknown, message, "list the wallets")
-        })?;
+    let id = wallet_id(&intent.wallet);
+    let wallet = document.wallets().values().find(|wallet| wallet.id.as_str() == id);
+    let key = wallet.and_then(|wallet| keys.get(&wallet.key_id)).ok_or_else(|| {
+        let message = "the policy has no such wallet, or its key is not ready";
+        refuse(FailureCode::Unknown, message, "list the wallets")
+    })?;
+    resolve_sender(document, intent).map_err(|error| {
+        refuse(
+            FailureCode::Unknown,
+            error.to_string(),
+            "check the wallet's `children` in the policy",
+        )
+    })?;
     if key.ended {
         return Err(refuse(
             FailureCode::Denied,
@@ -106,12 +116,12 @@ pub(crate) fn read(
     }
     // The policy evaluation refuses an undecodable transaction later, with the decoder's message.
     let own = PackageKeys(&key.package);
-    let (lines, conflict_keys) =
-        transaction::decode(wallet.chain, &intent.raw_tx, &own, &wallet.path)
-            .map(|decoded| {
-                (summary_lines(intent, &decoded.rendering), exclusive_keys(&decoded.conflicts))
-            })
-            .unwrap_or_default();
+    let (lines, conflict_keys) = decode_intent(document, intent, &own)
+        .map(|decoded| {
+            let lines = details(intent, &decoded, SummaryVersion::V2).details().to_vec();
+            (lines, exclusive_keys(&decoded.conflicts))
+        })
+        .unwrap_or_default();
     Ok(Intake {
         id: RequestId::from_bytes(signed.digest()),
         bytes,
@@ -230,6 +240,28 @@ fn no_division() -> v1::Reason {
 }
 
 impl Intake {
+    /// Renders its details in the cluster's version. Older coordinators compare approvals with the
+    /// stored lines.
+    pub(crate) fn in_version(mut self, policy: &Installed, version: SummaryVersion) -> Self {
+        if version == SummaryVersion::V1
+            && let Ok(summaries) = self.summaries(policy)
+        {
+            self.lines = summaries.get(version).lines.details().to_vec();
+        }
+        self
+    }
+
+    /// Renders the coordinator's own summaries of the request.
+    ///
+    /// # Errors
+    /// `DENIED` for a transaction that does not decode.
+    pub(crate) fn summaries(&self, policy: &Installed) -> Result<Summaries, Failure> {
+        let keys = PackageKeys(&self.key.package);
+        Summaries::new(policy.document(), self.signed.intent(), &keys).map_err(|error| {
+            refuse(FailureCode::Denied, error.to_string(), "do not approve it; tell its initiator")
+        })
+    }
+
     /// Returns the row to store.
     pub(crate) fn row(&self, policy: &Installed, live_bound: usize) -> NewRequest {
         let intent = self.signed.intent();
@@ -237,7 +269,7 @@ impl Intake {
             id: self.id,
             initiator: intent.initiator.clone(),
             idempotency_key: intent.idempotency_key.clone(),
-            wallet: intent.wallet.clone(),
+            wallet: wallet_id(&intent.wallet).to_owned(),
             signed_intent: self.bytes.clone(),
             transaction: intent.raw_digest(),
             expires_ms: intent.expires_ms,

@@ -54,6 +54,8 @@ pub(crate) struct Links {
     roster: Arc<Roster>,
     config: config::Links,
     live: RwLock<BTreeMap<u16, Arc<Link>>>,
+    /// The frame version of each node's latest link, which outlasts the link.
+    last_versions: RwLock<BTreeMap<u16, u32>>,
     /// Nodes whose last handshake was refused because the two builds share no frame version.
     apart: RwLock<BTreeMap<u16, TooFarApart>>,
     /// Nodes that the policy in force has retired.
@@ -78,6 +80,7 @@ impl Links {
             roster,
             config,
             live,
+            last_versions: RwLock::default(),
             apart: RwLock::default(),
             retired: RwLock::default(),
             reports,
@@ -142,6 +145,12 @@ impl Links {
         self.get(index).map(|link| link.versions()).or_else(apart)
     }
 
+    /// Returns whether every member had at least this frame version when it last connected.
+    pub(crate) fn all_support(&self, needed: u32) -> bool {
+        let known = self.last_versions.read().unwrap_or_else(PoisonError::into_inner);
+        self.members().all(|index| known.get(&index.get()).is_some_and(|it| *it >= needed))
+    }
+
     /// Describes what a node's build cannot do, and the next step.
     pub(crate) fn behind(&self, index: u16) -> Option<(String, String)> {
         if let Some(apart) = self.incompatibility(index) {
@@ -175,6 +184,9 @@ impl Links {
 
     /// Registers an authenticated link, and closes the node's older link, if any.
     fn register(&self, link: &Arc<Link>) {
+        let mut versions = self.last_versions.write().unwrap_or_else(PoisonError::into_inner);
+        versions.insert(link.index(), link.version());
+        drop(versions);
         let old = {
             let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
             live.insert(link.index(), Arc::clone(link))

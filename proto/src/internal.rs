@@ -2,3 +2,4 @@
 //! change in any release.
 
 pub mod bounded;
+pub mod summary_version;

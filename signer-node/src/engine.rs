@@ -70,6 +70,7 @@ use std::sync::{Arc, RwLock};
 
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_policy::cluster::ClusterFile;
+use quorate_policy::internal::SummaryVersion;
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::evidence_files::EvidenceFiles;
 use quorate_proto::link::hello_digest;
@@ -362,7 +363,16 @@ impl Engine {
     /// [`Refusal`] if the policy does not know the request's initiator or wallet, or the request
     /// does not decode.
     pub fn read(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
-        self.0.announcements.summarize(call)
+        self.summarize(call, SummaryVersion::V1)
+    }
+
+    /// Like [`Self::read`], for either version of the summary.
+    pub(crate) fn summarize(
+        &self,
+        call: &ReadingCall,
+        version: SummaryVersion,
+    ) -> Result<SignedReading, Refusal> {
+        self.0.announcements.summarize(call, version)
     }
 
     /// Returns a receiver for the node's unsolicited frames, in [`FRAME_VERSION`]. It replaces any

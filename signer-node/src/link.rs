@@ -10,11 +10,11 @@ mod witness;
 use core::future::Future;
 use core::pin::Pin;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
-use quorate_policy::internal::OptionalFamilies;
+use quorate_policy::internal::{OptionalFamilies, SummaryVersion};
 use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
@@ -136,7 +136,7 @@ async fn follow(engine: &Engine, config: &Config) {
         config: Arc::new(config.clone()),
         coordinators,
         calls: Arc::new(Semaphore::new(most)),
-        with_readings: Arc::default(),
+        summary_versions: Arc::default(),
         addr: String::new(),
         number: 0,
     };
@@ -202,9 +202,9 @@ struct CoordinatorLink {
     coordinators: watch::Receiver<CoordinatorEntry>,
     /// Limits the concurrent calls of all coordinators together.
     calls: Arc<Semaphore>,
-    /// The addresses of the coordinators that supported the transaction summary stream when last
-    /// reached.
-    with_readings: Arc<Mutex<BTreeSet<String>>>,
+    /// The highest version of transaction summaries that each coordinator supported when last
+    /// reached, by address.
+    summary_versions: Arc<Mutex<BTreeMap<String, SummaryVersion>>>,
     addr: String,
     /// The link's number in the engine.
     number: u32,
@@ -243,13 +243,14 @@ impl CoordinatorLink {
             recorder.note_certificate(&leaf);
         }
         // Opened before the link, so that a node that appears connected can be asked for summaries.
-        let reader = timeout(GREETING, self.offer_readings(channel.clone()));
-        let reader = reader.await.map_err(|_| DisconnectReason::Silent)??;
+        let readers = timeout(GREETING, self.offer_readings(channel.clone()));
+        let [v1, v2] = readers.await.map_err(|_| DisconnectReason::Silent)??;
         tokio::select! {
             // If both end, report the link's error.
             biased;
             ended = self.link(channel.clone()) => ended,
-            ended = self.answer_readings(reader) => ended,
+            ended = self.answer_readings(v1) => ended,
+            ended = self.answer_readings(v2) => ended,
             never = self.witness(channel) => match never {},
         }
     }

@@ -8,7 +8,7 @@ export interface Policy {
   gate?: { id: string };
   machine?: { id: string; key: string }[];
   person?: { id: string; credential?: Credential[] }[];
-  wallet?: { id: string; key_id: string; chain: string; path?: string }[];
+  wallet?: { id: string; key_id: string; chain: string; path?: string; children?: string }[];
 }
 
 export interface PasskeyCredential {

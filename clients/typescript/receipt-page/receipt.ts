@@ -4,6 +4,7 @@ import { bytesToHex } from "@noble/hashes/utils.js";
 import { taggedHash } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
 import type { Intent } from "../src/intent.js";
+import { childPath, parseChildRange, parseSelector } from "../src/selector.js";
 import { COORDINATOR, type VerifiedEntry, verifyProof } from "./audit.js";
 import { fromHex, hasFields, isStringList, parseToml, sha256Of } from "./encoding.js";
 import { deriveKey, type KeyRecord, verifyKey } from "./key.js";
@@ -21,6 +22,8 @@ interface Receipt {
   cluster: Roster;
   request: string;
   lines: string[];
+  /** Version 1 of the summary, if `lines` has version 2 and a node or an approver used version 1. */
+  lines_v1?: string[];
   intent: string;
   replaced: string | null;
   statements: string[];
@@ -58,15 +61,20 @@ async function inField<T>(name: string, check: () => T | Promise<T>): Promise<T>
   }
 }
 
+function hashOfLines(lines: string[]): string {
+  return bytesToHex(sha256Of(lines.map((line) => `${line}\n`).join("")));
+}
+
 /** Checks the top-level fields. `cluster` and `key` are checked where they are verified. */
 async function parseReceipt(text: string): Promise<Receipt> {
   const json = await inField("it is not a receipt", () => JSON.parse(text));
+  const listFields = json?.lines_v1 === undefined ? LIST_FIELDS : [...LIST_FIELDS, "lines_v1"];
   ensure(
-    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...LIST_FIELDS]) &&
+    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) &&
       json.format === FORMAT &&
       STRING_FIELDS.every((name) => typeof json[name] === "string") &&
       NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") &&
-      LIST_FIELDS.every((name) => isStringList(json[name])),
+      listFields.every((name) => isStringList(json[name])),
     `it is not a receipt in the format ${FORMAT}`,
   );
   return json;
@@ -90,7 +98,8 @@ function checkApprovers(approvals: Approval[], attestations: VerifiedEntry[], th
 /** Throws if any check fails. `trustAnchor` is a fingerprint, the text of a cluster file, or empty. */
 export async function verifyReceipt(text: string, trustAnchor: string, distrusted: number[]): Promise<VerifiedReceipt> {
   const receipt = await parseReceipt(text);
-  const { cluster: roster, lines, key } = receipt;
+  const { cluster: roster, lines, lines_v1: linesV1, key } = receipt;
+  const summaries = linesV1 ? [lines, linesV1] : [lines];
   await inField("cluster", () => checkRoster(roster));
   const isTrusted = trustAnchor.trim() !== "";
   if (isTrusted) checkTrustAnchor(roster, trustAnchor);
@@ -106,7 +115,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     return remaining;
   };
 
-  const attestations = await inField("attestations", async () => {
+  const allAttestations = await inField("attestations", async () => {
     ensure(receipt.attestations.length <= roster.nodes.length, "there are more attestations than nodes");
     const all = await Promise.all(
       receipt.attestations.map((proof) => verifyProof(proof, roster, "share", receipt.request)),
@@ -115,8 +124,9 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
       roster,
       all.map(({ node }) => node),
     );
-    return trustedQuorum(all).map(withTrustedCosigners);
+    return all;
   });
+  const attestations = await inField("attestations", () => trustedQuorum(allAttestations).map(withTrustedCosigners));
   const details = attestations.map(({ entry }) => entry.details);
   const rootKey = await inField("key", () => verifyKey(roster, key));
   const confirmedBy = await inField("key", () => trustedQuorum(key.confirmations).map(({ node }) => node));
@@ -131,10 +141,14 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
   // Nodes that the receipt's own policy has retired never count.
   const retired = policy.retired_nodes ?? [];
   if (retired.some(isCounted)) return verifyReceipt(text, trustAnchor, [...distrusted, ...retired]);
+  const isLogged = (summary: string[]) =>
+    allAttestations.some(({ entry }) => entry.details.lines_sha256 === hashOfLines(summary));
   await inField("lines", () => {
-    const hash = bytesToHex(sha256Of(lines.map((line) => `${line}\n`).join("")));
+    const hashes: unknown[] = summaries.map(hashOfLines);
     ensure(
-      lines.every((line) => !line.includes("\n")) && details.every((logged) => logged.lines_sha256 === hash),
+      summaries.flat().every((line) => !line.includes("\n")) &&
+        isLogged(lines) &&
+        details.every((logged) => hashes.includes(logged.lines_sha256)),
       "the nodes logged a different transaction summary",
     );
   });
@@ -145,12 +159,15 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
       request.id === receipt.request && intent.cluster_id === roster.id,
       "it does not match the request ID or the cluster",
     );
-    const wallet = policy.wallet?.find(({ id }) => id === intent.wallet);
+    const { id: walletId, child } = parseSelector(intent.wallet);
+    const wallet = policy.wallet?.find(({ id }) => id === walletId);
     ensure(
       intent.key_id === key.id && wallet?.key_id === key.id && wallet.chain === intent.chain,
       "its wallet has another key or chain",
     );
-    return wallet.path ?? "m";
+    if (child === undefined) return wallet.path ?? "m";
+    ensure(wallet.children, "its wallet has no deposit addresses");
+    return ["m", ...childPath(parseChildRange(wallet.children), child)].join("/");
   });
   const replaced = await inField("replaced", async () => {
     if (receipt.replaced === null) return undefined;
@@ -160,8 +177,14 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     return earlier;
   });
   const { approvals, blockhashes } = await inField("statements", () =>
-    verifyStatements(receipt.statements, { policy, policyHash, request, replaced, lines }),
+    verifyStatements(receipt.statements, { policy, policyHash, request, replaced, summaries }),
   );
+  await inField("lines", () => {
+    ensure(
+      !linesV1 || isLogged(linesV1) || approvals.some(({ summary }) => summary === linesV1),
+      "no node or approver used version 1 of the summary",
+    );
+  });
   await inField("statements", () => checkApprovers(approvals, attestations, roster.threshold));
 
   const signatures = await inField("signatures", () => receipt.signatures.map((signature) => fromHex(signature)));

@@ -34,6 +34,8 @@ export interface Approval {
   issued: string;
   /** The ID of the replaced request, if the approval was given to that one. */
   carriedOverFrom: string | undefined;
+  /** The version of this request's summary that the approval covers. */
+  summary: string[] | undefined;
 }
 
 /** The verified data that statements must refer to. */
@@ -42,8 +44,8 @@ export interface StatementContext {
   policyHash: string;
   request: Prepared;
   replaced: Prepared | undefined;
-  /** The transaction summary. */
-  lines: string[];
+  /** The versions of the transaction summary. */
+  summaries: string[][];
 }
 
 /** Decodes an intent and verifies its initiator's signature. */
@@ -105,20 +107,23 @@ async function verifySignature(policy: Policy, { person, credential, body, signa
 
 async function verifyApproval(statement: Statement, context: StatementContext): Promise<Approval> {
   const { kind, person, credential, field } = statement;
-  const { policy, policyHash, request, replaced, lines } = context;
+  const { policy, policyHash, request, replaced, summaries } = context;
   ensure(kind === "quorate/approval/v1" && field("decision") === "approve", "a statement is not an approval");
   const keyType = await verifySignature(policy, statement);
   const carriedOverFrom = field("request") === replaced?.id ? replaced?.id : undefined;
   // The summary may be preceded by headlines that use names from the policy.
-  const summary = statement.lines.slice(-lines.length);
-  const coversSummary = summary.length === lines.length && summary.every((line, index) => line === lines[index]);
+  const covers = (lines: string[]) => {
+    const signed = statement.lines.slice(-lines.length);
+    return signed.length === lines.length && signed.every((line, index) => line === lines[index]);
+  };
+  const summary = field("request") === request.id ? summaries.find(covers) : undefined;
   ensure(
-    ((field("request") === request.id && coversSummary) || carriedOverFrom) && field("policy") === policyHash,
+    (summary || carriedOverFrom) && field("policy") === policyHash,
     `the approval by ${person} is for another request or policy`,
   );
   const issued = field("issued");
   ensure(issued !== undefined, `the approval by ${person} has no issue time`);
-  return { person, credential, keyType, issued, carriedOverFrom };
+  return { person, credential, keyType, issued, carriedOverFrom, summary };
 }
 
 /** Returns the approvals, and the late blockhashes that the initiator has signed. */

@@ -5,6 +5,7 @@ import * as bitcoin from "../src/chains/bitcoin.js";
 import type { Assemble, WalletKey } from "../src/chains/chain.js";
 import * as ethereum from "../src/chains/ethereum.js";
 import { lateBlockhash, solana } from "../src/chains/solana.js";
+import { tron } from "../src/chains/tron.js";
 import { startsWith } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
 import { readPsbt } from "./psbt.js";
@@ -38,6 +39,8 @@ export function verifyTransaction(key: WalletKey, payload: SignedPayload): strin
       ensure(blockhash === undefined || blockhashes.includes(blockhash), "the initiator did not sign the blockhash");
       return verify(solana.plan(key, raw));
     }
+    case "tron":
+      return verify(tron.plan(key, raw));
     default:
       throw new Error("this page does not support the wallet's chain; use the CLI");
   }

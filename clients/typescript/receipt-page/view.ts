@@ -59,6 +59,8 @@ export function showReceipt(verified: VerifiedReceipt): void {
   const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified;
   const { cluster, key, signed_tx: signedTx } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => createElement("li", line)));
+  element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
+  element("older-summary").hidden = !receipt.lines_v1;
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,

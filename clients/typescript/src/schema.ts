@@ -1059,6 +1059,11 @@ export interface components {
             summary: string;
             /** @description The lines that an approval carries. */
             to_sign: string[];
+            /**
+             * Format: int32
+             * @description The summary version. Older coordinators omit it and use version 1.
+             */
+            version?: number;
         };
         /** @description One reason of a verdict. */
         Reason: {
@@ -2102,7 +2107,10 @@ export interface operations {
     };
     getReadings: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description The highest summary version that the caller supports; 1 by default. */
+                max_version?: number;
+            };
             header?: never;
             path: {
                 /** @description 32 bytes. */

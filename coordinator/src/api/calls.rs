@@ -5,7 +5,8 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_policy::{
     governance::{Installed, MAX_STATEMENTS},
-    reading::Readings,
+    internal::SummaryVersion,
+    reading::{Lines, Readings},
     statement::StatementKind,
 };
 use quorate_proto::{
@@ -106,8 +107,16 @@ impl Calls {
         }
     }
 
-    pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
-        self.api.engine.requests.summaries(id).await
+    pub(crate) async fn readings(
+        &self,
+        id: RequestId,
+        highest: SummaryVersion,
+    ) -> Result<Readings, Failure> {
+        self.api.engine.requests.summaries(id, highest).await
+    }
+
+    pub(crate) async fn lines_v2(&self, id: RequestId) -> Result<Lines, Failure> {
+        self.api.engine.requests.lines_v2(id).await
     }
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {

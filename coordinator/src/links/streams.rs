@@ -11,8 +11,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use quorate_policy::internal::SummaryVersion;
 use quorate_proto::{
     channel::identity::{Peer, RoleKind},
+    internal::summary_version,
     v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
 };
 use tokio::sync::{mpsc, oneshot};
@@ -32,8 +34,28 @@ struct QueuedCall<C, A> {
 
 type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<QueuedCall<C, A>>>;
 
-/// Serves `NodeReader`.
-pub(crate) type SummaryStreams = Streams<ReadingCall, ReadingAnswer>;
+/// Serves `NodeReader`. A node opens one stream for each version of transaction summaries.
+#[derive(Clone, Debug)]
+pub(crate) struct SummaryStreams {
+    v1: Streams<ReadingCall, ReadingAnswer>,
+    v2: Streams<ReadingCall, ReadingAnswer>,
+}
+
+impl SummaryStreams {
+    pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
+        Self {
+            v1: Streams::new(tasks.clone(), stopping.clone()),
+            v2: Streams::new(tasks, stopping),
+        }
+    }
+
+    pub(crate) const fn of(&self, version: SummaryVersion) -> &Streams<ReadingCall, ReadingAnswer> {
+        match version {
+            SummaryVersion::V1 => &self.v1,
+            SummaryVersion::V2 => &self.v2,
+        }
+    }
+}
 
 /// The streams of one service, with its calls and answers; at most one for each connection.
 #[derive(Clone, Debug)]
@@ -103,7 +125,11 @@ impl NodeReader for SummaryStreams {
         &self,
         request: Request<Streaming<ReadingAnswer>>,
     ) -> Result<Response<Self::OfferStream>, Status> {
-        self.serve(request, "readings")
+        let version = summary_version::get(request.metadata());
+        let mut response = self.of(version).serve(request, "readings")?;
+        // Tells the node that it can open the stream of version 2.
+        summary_version::set(response.metadata_mut(), SummaryVersion::V2);
+        Ok(response)
     }
 }
 

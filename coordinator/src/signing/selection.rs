@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_core::id::Purpose;
-use quorate_policy::keepers::Keepers;
+use quorate_policy::{internal::deposit::wallet_id, keepers::Keepers};
 
 use super::{Signing, SigningJob};
 use crate::{clock, division::Nodes, keys::Key, links::Link};
@@ -100,7 +100,7 @@ impl Signing {
         let links = self.members(&job.key);
         let far_us = far_us(&links);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let wallet = &job.approved.intent().wallet;
+        let wallet = wallet_id(&job.approved.intent().wallet);
         let planned = &job.plan.signers;
         let mut ranked: Vec<_> = links
             .into_iter()
@@ -132,7 +132,8 @@ impl Signing {
 
     fn is_out_of_quota(&self, wallet: &str, index: u16, now_ms: u64) -> bool {
         let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (wallet.to_owned(), index);
+        // All deposit addresses of a wallet share its quota.
+        let key = (wallet_id(wallet).to_owned(), index);
         match out_of_quota.get(&key) {
             Some(until_ms) if *until_ms > now_ms => true,
             Some(_) => {
@@ -148,7 +149,8 @@ impl Signing {
     pub(crate) fn mark_out_of_quota(&self, wallet: &str, nodes: &BTreeSet<u16>) {
         let until_ms = clock::now_ms().saturating_add(OUT_OF_QUOTA_MS);
         let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
-        out_of_quota.extend(nodes.iter().map(|node| ((wallet.to_owned(), *node), until_ms)));
+        out_of_quota
+            .extend(nodes.iter().map(|node| ((wallet_id(wallet).to_owned(), *node), until_ms)));
     }
 }
 

@@ -15,7 +15,7 @@ use quorate_policy::{
 use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
-    versions::ADMINISTRATION,
+    versions::{ADMINISTRATION, DECODING},
 };
 use tonic::transport::Channel;
 
@@ -239,6 +239,21 @@ async fn a_policy_that_an_older_node_cannot_read_is_refused_when_it_is_opened() 
     drop(older);
     connected(&cluster, &running, false).await;
     assert_eq!(service.open(&next, "erin").await.expect("opened").effective_ms, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_policy_with_deposit_addresses_is_refused_while_an_older_node_is_connected() {
+    let (cluster, running, service, first) = founded().await;
+    let hello = v1::Hello { highest_version: DECODING - 1, ..hello(&cluster, 1, [7; 16]) };
+    let older =
+        greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
+    connected(&cluster, &running, true).await;
+    let next = with_limit(&first, 30_000_000)
+        .replace("[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n");
+    refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
+    drop(older);
+    connected(&cluster, &running, false).await;
+    service.open(&next, "erin").await.expect("opened");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,8 +43,11 @@ const MAX_FILE: u64 = 32 * 1024 * 1024;
 pub(crate) struct Receipt {
     format: String,
     request: Hex<[u8; 32]>,
-    /// The transaction summary that every attesting node produced.
+    /// The transaction summary, in the highest version that an attesting node logged.
     lines: Vec<String>,
+    /// Version 1 of the summary, if `lines` has version 2 and a node or an approver used version 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lines_v1: Option<Vec<String>>,
     pub(crate) cluster: Roster,
     intent: Hex,
     /// The earlier request whose approvals count for this one.

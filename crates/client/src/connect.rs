@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::cluster::ClusterFile;
+use quorate_policy::{cluster::ClusterFile, internal::SummaryVersion};
 use quorate_proto::{
     channel::{
         config::Files,
@@ -22,7 +22,7 @@ use quorate_proto::{
         event::Refusal,
         identity::SpkiPin,
     },
-    internal::bounded,
+    internal::{bounded, summary_version},
     v1::{
         self, operator_client::OperatorClient, quorate_client::QuorateClient,
         readings_client::ReadingsClient, restrictions_client::RestrictionsClient,
@@ -89,6 +89,9 @@ pub struct Client {
     cluster: Arc<ClusterFile>,
     timeout: Duration,
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
+    /// The last known range of each wallet that has deposit addresses.
+    pub(crate) child_ranges:
+        Arc<Mutex<BTreeMap<String, quorate_policy::internal::deposit::ChildRange>>>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
 }
@@ -123,6 +126,7 @@ impl Client {
             cluster: Arc::new(cluster),
             timeout: options.timeout,
             wallets: Arc::default(),
+            child_ranges: Arc::default(),
             saved: None,
         })
     }
@@ -192,13 +196,16 @@ impl Client {
     pub(crate) async fn call_readings(
         &self,
         query: v1::RequestQuery,
+        highest: SummaryVersion,
     ) -> Result<v1::ReadingList, Error> {
         if let Some(saved) = self.saved() {
             return saved.readings(&query);
         }
         let mut service = ReadingsClient::new(self.channel.clone());
+        let mut request = tonic::Request::new(query);
+        summary_version::set(request.metadata_mut(), highest);
         self.with_timeout(async move {
-            match service.get_readings(query).await {
+            match service.get_readings(request).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     Ok(tonic::Response::new(v1::ReadingList::default()))
                 }

@@ -2,14 +2,20 @@
 
 use quorate_policy::{
     approval::{Approval, Decision},
+    chain::Chain,
     cluster::{ClusterFile, MAX_NODES},
     document::{Document, PolicyHash},
     intent::Intent,
+    internal::{
+        DecodeContext, SummaryVersion, WalletRef, decode_payload, policy_needs_decoding,
+        summary::{Summaries, Summary, accepts_v1, details, version_of},
+    },
     reading::{Lines, Readings, SignedReading},
     statement::{Common, Statement},
 };
 
 use crate::{
+    admin::Wallet,
     connect::Client,
     error::{Error, Stop},
     requests::query,
@@ -23,25 +29,31 @@ pub struct Review {
     status: Status,
     intent: Intent,
     policy: [u8; 32],
-    lines: Lines,
+    summaries: Summaries,
+    /// The version that a decision signs, unless only version 2 counts for the request.
+    version: SummaryVersion,
+    /// The highest version that this client can render as the nodes do.
+    highest: SummaryVersion,
     readings: Option<Readings>,
     /// The cluster file without the nodes that the policy has retired.
     cluster: ClusterFile,
 }
 
 impl Review {
-    /// The lines that the approver must read and that a decision signs, rendered locally from the
-    /// raw transaction.
+    /// The lines that a decision signs, rendered locally from the raw transaction. While the
+    /// cluster has older builds they have version 1 of the summary, so also show
+    /// [`Self::rendered`].
     #[must_use]
     pub fn lines(&self) -> &[String] {
         let readings = self.readings.as_ref();
-        readings.map_or_else(|| self.lines.details(), Readings::to_sign)
+        readings.map_or_else(|| self.summaries.get(self.version).lines.details(), Readings::to_sign)
     }
 
-    /// The locally rendered headlines and details, regardless of which a decision signs.
+    /// The locally rendered headlines and details in the newest version of the summary, regardless
+    /// of which lines a decision signs. The coordinator cannot choose their version.
     #[must_use]
     pub const fn rendered(&self) -> &Lines {
-        &self.lines
+        &self.summaries.v2.lines
     }
 
     /// The comparison with the nodes' signed transaction summaries; present after
@@ -100,10 +112,32 @@ impl Review {
     /// # Errors
     /// [`Stop::WrongAnswer`] naming the field that differs.
     pub fn matches(&self, approval: &Approval) -> Result<(), Error> {
-        self.lines
+        self.summaries
             .check(approval, &self.intent, &self.policy)
+            .map(drop)
             .map_err(|e| Stop::WrongAnswer { message: e.to_string() }.into())
     }
+}
+
+/// Renders the details without the policy, which version 2 may need to be complete.
+fn without_policy(wallet: &Wallet, intent: &Intent) -> Result<Summaries, Error> {
+    let chain = Chain::parse(&wallet.chain).map_err(undecodable)?;
+    let context = DecodeContext::without_policy(SummaryVersion::V2);
+    let sender = WalletRef { chain, keys: wallet, path: wallet.path.indices(), context };
+    let summary = |transaction, version| Summary {
+        lines: details(intent, &transaction, version),
+        transaction,
+    };
+    let v2 = decode_payload(&sender, &intent.raw_tx).map_err(undecodable)?;
+    let v1 = wallet.decode(&intent.raw_tx).ok().filter(|_| accepts_v1(intent, &v2));
+    Ok(Summaries {
+        v1: v1.map(|v1| summary(v1, SummaryVersion::V1)),
+        v2: summary(v2, SummaryVersion::V2),
+    })
+}
+
+fn undecodable(why: impl core::fmt::Display) -> Error {
+    Error::wrong_answer(format_args!("failed to decode the transaction: {why}"))
 }
 
 impl Client {
@@ -120,9 +154,6 @@ impl Client {
             return Err(Error::wrong_answer("the intent is for another cluster"));
         }
         let wallet = self.wallet(&intent.wallet).await?;
-        let transaction = wallet.decode(&intent.raw_tx).map_err(|e| {
-            Error::wrong_answer(format_args!("failed to decode the transaction: {e}"))
-        })?;
         let info = self.policy(0).await?;
         let policy = *PolicyHash::of(&info.document).as_bytes();
         if policy[..] != info.hash[..] {
@@ -130,14 +161,22 @@ impl Client {
         }
         // A client that is older than the policy, or built without one of its chains or key types,
         // cannot parse the policy to get its names.
-        let (lines, cluster) = match Document::parse(&info.document) {
-            Ok(document) => (
-                Lines::new(&document, &intent, &transaction),
-                document.without_retired_nodes(self.cluster()),
-            ),
-            Err(_) => (Lines::without_headlines(&intent, &transaction), self.cluster().clone()),
+        let (summaries, version, highest, cluster) = match Document::parse(&info.document) {
+            Ok(document) => {
+                let summaries = Summaries::new(&document, &intent, &wallet).map_err(undecodable)?;
+                // The coordinator stores version 2 only if it counts at every node.
+                let is_upgraded = status.lines == summaries.v2.lines.details()
+                    || policy_needs_decoding(&document);
+                let version = if is_upgraded { SummaryVersion::V2 } else { SummaryVersion::V1 };
+                let cluster = document.without_retired_nodes(self.cluster());
+                (summaries, version, SummaryVersion::V2, cluster)
+            }
+            Err(_) => {
+                let summaries = without_policy(&wallet, &intent)?;
+                (summaries, SummaryVersion::V1, SummaryVersion::V1, self.cluster().clone())
+            }
         };
-        Ok(Review { status, intent, policy, lines, readings: None, cluster })
+        Ok(Review { status, intent, policy, summaries, version, highest, readings: None, cluster })
     }
 
     /// Like [`Self::review`], and also fetches each node's signed transaction summary, verifies it
@@ -148,7 +187,7 @@ impl Client {
     /// As [`Self::review`]. A differing or missing summary is not an error here.
     pub async fn review_with_readings(&self, id: RequestId) -> Result<Review, Error> {
         let mut review = self.review(id).await?;
-        let list = self.call_readings(query(id)).await?;
+        let list = self.call_readings(query(id), review.highest).await?;
         let verified = list.readings.iter().take(MAX_NODES).filter_map(|one| {
             SignedReading::verify(
                 self.cluster(),
@@ -157,11 +196,18 @@ impl Client {
                 &one.signature,
             )
         });
+        let mut verified: Vec<SignedReading> = verified.collect();
+        // The coordinator has chosen the version that counts at every node.
+        let version = |signed: &SignedReading| version_of(signed.reading().lines());
+        let offered = verified.iter().map(version).max().unwrap_or(review.version);
+        review.version = offered.min(review.highest);
+        let lines = review.summaries.get(review.version).lines.clone();
+        verified.retain(|signed| version(signed) == version_of(&lines));
         review.readings = Some(Readings::compare(
             &review.cluster,
             PolicyHash::from_bytes(review.policy),
-            review.lines.clone(),
-            &verified.collect::<Vec<_>>(),
+            lines,
+            &verified,
             // The coordinator can be trusted on this, since it could equally have omitted the
             // summary.
             |node| list.set_aside.contains(&node.into()),

@@ -339,6 +339,8 @@ pub struct Status {
     pub replaces: Option<RequestId>,
     pub(crate) signatures: Vec<Vec<u8>>,
     pub(crate) signed_tx: Vec<u8>,
+    /// The summary's details as the coordinator stored them; never shown or signed.
+    pub(crate) lines: Vec<String>,
 }
 
 impl Status {
@@ -454,6 +456,7 @@ impl TryFrom<v1::RequestStatus> for Status {
             replaces: <[u8; 32]>::try_from(&wire.replaces[..]).ok().map(RequestId),
             signatures: signatures(&wire.signature, &wire.signatures),
             signed_tx: wire.signed_tx.to_vec(),
+            lines: wire.intent_lines,
         })
     }
 }

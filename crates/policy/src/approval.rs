@@ -1,9 +1,10 @@
 //! An approver's vote on one intent, bound to everything that determines its effect.
 
+use crate::deposit::WalletSelector;
 use crate::digest::{self, Tag};
 use crate::intent::Intent;
 use crate::statement::text::{NOTE, TextReader, TextWriter, parse_hex};
-use crate::statement::{Common, StatementError, identifier, read_common};
+use crate::statement::{Common, StatementError, read_common};
 use crate::time::format_utc;
 
 /// An approver's decision. A rejection ends the request.
@@ -48,7 +49,7 @@ pub struct Approval {
     pub policy: [u8; 32],
     /// The tagged hash of the lines; [`Approval::new`] computes it.
     pub display: [u8; 32],
-    /// The wallet's id.
+    /// The request's [`Intent::wallet`].
     pub wallet: String,
     /// The lines shown to the approver.
     pub lines: Vec<String>,
@@ -129,7 +130,8 @@ impl Approval {
         let decision = Decision::parse(reader.value("decision")?)?;
         let policy = parse_hex("policy", reader.value("policy")?)?;
         let display = parse_hex("display", reader.value("display")?)?;
-        let wallet = identifier(reader, "wallet")?;
+        let wallet = reader.value("wallet")?.to_owned();
+        WalletSelector::parse(&wallet).map_err(|_| StatementError::BadValue { key: "wallet" })?;
         let common = read_common(cluster, reader)?;
         let lines = reader.values("line")?;
         if display != display_digest(&lines) {
@@ -146,11 +148,17 @@ pub fn display_digest(lines: &[String]) -> [u8; 32] {
 }
 
 /// Builds the lines that an approver sees and an approval carries: initiator, wallet, expiry, the
-/// transaction's effects (`rendering`, from the chain's decoder) and the note.
+/// transaction's effects (`rendering`, from the chain's decoder) and the note. These are the
+/// details of version 1 of the summary.
 #[must_use]
 pub fn summary_lines(intent: &Intent, rendering: &[String]) -> Vec<String> {
+    details_on(intent, &intent.chain, rendering)
+}
+
+/// Like [`summary_lines`], with this name for the chain.
+pub(crate) fn details_on(intent: &Intent, network: &str, rendering: &[String]) -> Vec<String> {
     let mut lines = vec![
-        format!("initiator {} asks wallet {} on {}", intent.initiator, intent.wallet, intent.chain),
+        format!("initiator {} asks wallet {} on {network}", intent.initiator, intent.wallet),
         format!("request valid until {}", format_utc(intent.expires_ms)),
     ];
     lines.extend(rendering.iter().cloned());

@@ -10,6 +10,7 @@
 use core::fmt;
 
 use crate::approval::{Approval, Decision};
+use crate::deposit::wallet_id;
 use crate::document::Gate;
 use crate::ed25519::verify_ed25519;
 use crate::intent::Intent;
@@ -91,7 +92,7 @@ pub fn question(intent: &Intent, transaction: &Transaction) -> String {
         r#"{{"version":1,"cluster":"{}","request":"{}","wallet":"{}","chain":"{}","initiator":"{}","idempotency_key":"{}","fee_max":"{}","transfers":[{}],"raw":"{}"}}"#,
         text(&intent.cluster_id),
         hex::encode(intent.digest()),
-        text(&intent.wallet),
+        text(wallet_id(&intent.wallet)),
         text(&intent.chain),
         text(&intent.initiator),
         text(&intent.idempotency_key),

@@ -1,22 +1,27 @@
 //! Transaction summaries for approvers, and their signed form for clear signing.
 //!
 //! A request's [`Lines`] consist of headlines, which use the policy's names, followed by details,
-//! which depend only on the intent. A node signs them as a [`Reading`], a signed transaction
+//! which state its whole effect. A node signs them as a [`Reading`], a signed transaction
 //! summary. [`Readings`] compares the summaries of all nodes with the locally decoded one.
 
 mod headlines;
 mod labels;
 mod signed;
+pub(crate) mod summary;
 mod tally;
 mod units;
+mod wording;
 
+use self::headlines::{HeadlineRenderer, Style};
 pub use self::labels::Labels;
 pub use self::signed::{Reading, SignedReading};
 pub use self::tally::{NodeReading, Readings, Verdict};
 pub use self::units::{amount_in_words, unit};
 pub(crate) use self::units::{grouped, in_unit};
-use crate::approval::{Approval, Mismatch, summary_lines};
+pub(crate) use self::wording::Wording;
+use crate::approval::{Approval, Mismatch};
 use crate::chain::Chain;
+use crate::chains::context::SummaryVersion;
 use crate::document::Document;
 use crate::intent::Intent;
 use crate::statement::MAX_BODY;
@@ -28,42 +33,47 @@ const HEAD: usize = 704;
 /// The transaction summary that approvers see for one request under one policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lines {
+    version: SummaryVersion,
     all: Vec<String>,
     /// The number of leading lines that are headlines.
     headlines: usize,
 }
 
 impl Lines {
-    /// Renders the summary of an intent whose raw bytes decode to `transaction`. Headlines are
-    /// limited to the space that the details leave in a statement.
+    /// Renders version 1 of the summary of an intent whose raw bytes decode to `transaction`.
     #[must_use]
     pub fn new(document: &Document, intent: &Intent, transaction: &Transaction) -> Self {
-        let details = summary_lines(intent, &transaction.rendering);
-        let sizes = details.iter().map(|line| signed::size(signed::LINE, line));
+        let details = Self::without_headlines(intent, transaction);
+        details.with_headlines(document, intent, transaction, Style::V1)
+    }
+
+    /// Adds headlines to the details, limited to the space that these leave in a statement.
+    fn with_headlines(
+        self,
+        document: &Document,
+        intent: &Intent,
+        transaction: &Transaction,
+        style: Style,
+    ) -> Self {
+        let sizes = self.all.iter().map(|line| signed::size(signed::LINE, line));
         let budget = MAX_BODY.saturating_sub(sizes.fold(HEAD, usize::saturating_add));
         let headlines = Chain::parse(&intent.chain).map(|chain| {
-            headlines::HeadlineRenderer::new(
-                document,
-                chain,
-                intent.created_ms,
-                &transaction.caveats,
-            )
-            .headlines(&transaction.transfers, budget)
+            HeadlineRenderer::new(document, chain, intent.created_ms, &transaction.caveats, style)
+                .headlines(&transaction.transfers, budget)
         });
-        Self::join(headlines.unwrap_or_default(), details)
+        Self::join(self.version, headlines.unwrap_or_default(), self.all)
     }
 
-    /// Renders only the details, for a party that cannot parse the policy or does not display the
-    /// summary.
+    /// Renders only the details of version 1, for a party that cannot parse the policy.
     #[must_use]
     pub fn without_headlines(intent: &Intent, transaction: &Transaction) -> Self {
-        Self::join(Vec::new(), summary_lines(intent, &transaction.rendering))
+        summary::details(intent, transaction, SummaryVersion::V1)
     }
 
-    fn join(mut all: Vec<String>, details: Vec<String>) -> Self {
+    fn join(version: SummaryVersion, mut all: Vec<String>, details: Vec<String>) -> Self {
         let headlines = all.len();
         all.extend(details);
-        Self { all, headlines }
+        Self { version, all, headlines }
     }
 
     /// The headlines, then the details.
@@ -78,7 +88,8 @@ impl Lines {
         self.all.get(..self.headlines).unwrap_or_default()
     }
 
-    /// Everything that the request does, in base units and addresses: see [`summary_lines`].
+    /// Everything that the request does, in base units and addresses: see
+    /// [`summary_lines`](crate::approval::summary_lines).
     #[must_use]
     pub fn details(&self) -> &[String] {
         self.all.get(self.headlines..).unwrap_or_default()
@@ -106,7 +117,8 @@ impl Lines {
     /// Returns whether another party's lines equal these. Headlines are compared only if they were
     /// rendered locally.
     fn confirm(&self, theirs: &Self) -> bool {
-        self.details() == theirs.details()
+        self.version == theirs.version
+            && self.details() == theirs.details()
             && (self.headlines == 0 || self.headlines() == theirs.headlines())
     }
 }

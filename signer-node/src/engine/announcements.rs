@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use quorate_audit::Kind;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::reading::{Lines, Reading};
-use quorate_policy::transaction;
+use quorate_policy::internal::SummaryVersion;
+use quorate_policy::internal::summary::{Summaries, Summary};
+use quorate_policy::reading::Reading;
 use quorate_proto::convert::array;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};
@@ -99,7 +100,11 @@ impl Announcements {
 
     /// Decodes a request under this node's own policy, and signs the transaction summary. This
     /// stores nothing and authorises nothing.
-    pub(crate) fn summarize(&self, call: &ReadingCall) -> Result<SignedReading, Refusal> {
+    pub(crate) fn summarize(
+        &self,
+        call: &ReadingCall,
+        version: SummaryVersion,
+    ) -> Result<SignedReading, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let intent = signed.intent();
         // Cloned, so that no signature waits for the lock while a large batch is decoded.
@@ -112,13 +117,20 @@ impl Announcements {
             (active.document().clone(), *active.hash(), public, now)
         };
         let wallet = wallet_of(&document, intent)?;
-        let decoded =
-            transaction::decode(wallet.chain, &intent.raw_tx, &PackageKeys(&public), &wallet.path);
-        let decoded = decoded.map_err(Refusal::malformed)?;
-        let lines = Lines::new(&document, intent, &decoded);
+        let keys = PackageKeys(&public);
+        let Summary { transaction, lines } = match version {
+            SummaryVersion::V1 => {
+                let both = Summaries::new(&document, intent, &keys).map_err(Refusal::malformed)?;
+                both.v1
+                    .ok_or_else(|| Refusal::malformed("the request has only a version 2 summary"))?
+            }
+            SummaryVersion::V2 => {
+                Summary::v2(&document, intent, &keys).map_err(Refusal::malformed)?
+            }
+        };
         let local = &self.local;
         let reading = Reading::new(local.index.get(), intent, policy, lines);
-        let reading = reading.with_labels(&document, (wallet.chain, &decoded), &now.into());
+        let reading = reading.with_labels(&document, (wallet.chain, &transaction), &now.into());
         Ok(SignedReading {
             text: String::from_utf8_lossy(&reading.render()).into_owned(),
             signature: local.identity.sign(&reading.digest()).to_vec().into(),

@@ -1,45 +1,63 @@
-//! The second stream of a connection, on which a coordinator requests signed transaction summaries.
+//! The streams on which a coordinator requests signed transaction summaries, one for each version.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
+use quorate_policy::internal::SummaryVersion;
+use quorate_proto::internal::summary_version;
 use quorate_proto::limits;
 use quorate_proto::v1::node_reader_client::NodeReaderClient;
 use quorate_proto::v1::{ReadingAnswer, ReadingCall};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
-use tonic::{Code, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 use super::{CoordinatorLink, DisconnectReason};
 use crate::failure::Refusal;
 
 /// Both directions of the stream.
 pub(super) struct Reader {
+    version: SummaryVersion,
     calls: Streaming<ReadingCall>,
     answers: mpsc::Sender<ReadingAnswer>,
 }
 
+impl Reader {
+    /// Opens the stream of one version. Also returns the coordinator's highest version.
+    async fn open(
+        channel: Channel,
+        version: SummaryVersion,
+    ) -> Result<(Self, SummaryVersion), Status> {
+        let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
+        let (answers, outgoing) = mpsc::channel(1);
+        let mut request = Request::new(ReceiverStream::new(outgoing));
+        summary_version::set(request.metadata_mut(), version);
+        let response = client.offer(request).await?;
+        let highest = summary_version::get(response.metadata());
+        Ok((Self { version, calls: response.into_inner(), answers }, highest))
+    }
+}
+
 impl CoordinatorLink {
-    /// Opens the stream; `None` if the coordinator's build does not support it.
+    /// Opens the streams of versions 1 and 2, as far as the coordinator's build supports them.
     pub(super) async fn offer_readings(
         &self,
         channel: Channel,
-    ) -> Result<Option<Reader>, DisconnectReason> {
-        let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
-        let (answers, outgoing) = mpsc::channel(1);
-        match client.offer(ReceiverStream::new(outgoing)).await {
-            Ok(response) => {
-                self.with_readings().insert(self.addr.clone());
-                let calls = response.into_inner();
-                Ok(Some(Reader { calls, answers }))
-            }
+    ) -> Result<[Option<Reader>; 2], DisconnectReason> {
+        let (v1, highest) = match Reader::open(channel.clone(), SummaryVersion::V1).await {
             Err(status) if status.code() == Code::Unimplemented => {
-                self.with_readings().remove(&self.addr);
-                Ok(None)
+                self.summary_versions().remove(&self.addr);
+                return Ok([None, None]);
             }
-            Err(status) => Err(status.into()),
-        }
+            opened => opened?,
+        };
+        self.summary_versions().insert(self.addr.clone(), highest);
+        let v2 = match highest {
+            SummaryVersion::V1 => None,
+            SummaryVersion::V2 => Some(Reader::open(channel, highest).await?.0),
+        };
+        Ok([Some(v1), v2])
     }
 
     /// Answers until the stream ends. Handles one call at a time, so that a coordinator's load
@@ -48,12 +66,12 @@ impl CoordinatorLink {
         &self,
         reader: Option<Reader>,
     ) -> Result<(), DisconnectReason> {
-        let Some(Reader { mut calls, answers }) = reader else {
+        let Some(Reader { version, mut calls, answers }) = reader else {
             return core::future::pending().await;
         };
         while let Some(call) = calls.message().await? {
             let engine = self.engine.clone();
-            let reading = tokio::task::spawn_blocking(move || engine.read(&call))
+            let reading = tokio::task::spawn_blocking(move || engine.summarize(&call, version))
                 .await
                 .unwrap_or_else(|_| Err(Refusal::internal("the call's task failed")))
                 .inspect_err(
@@ -61,21 +79,21 @@ impl CoordinatorLink {
                 );
             let answer = ReadingAnswer {
                 reading: reading.ok(),
-                all_coordinators_read: self.all_coordinators_read(),
+                all_coordinators_read: self.all_coordinators_read(version),
             };
             answers.send(answer).await.map_err(|_| DisconnectReason::Closed)?;
         }
         Err(DisconnectReason::Closed)
     }
 
-    /// Returns whether all coordinators support summaries. Coordinators count each other's
+    /// Returns whether all coordinators support a version. Coordinators count each other's
     /// approvals, and only the nodes connect to all of them.
-    fn all_coordinators_read(&self) -> bool {
-        let (named, known) = (self.coordinators.borrow(), self.with_readings());
-        named.addresses().all(|addr| known.contains(addr))
+    fn all_coordinators_read(&self, version: SummaryVersion) -> bool {
+        let (named, known) = (self.coordinators.borrow(), self.summary_versions());
+        named.addresses().all(|addr| known.get(addr).is_some_and(|highest| *highest >= version))
     }
 
-    fn with_readings(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.with_readings.lock().unwrap_or_else(PoisonError::into_inner)
+    fn summary_versions(&self) -> MutexGuard<'_, BTreeMap<String, SummaryVersion>> {
+        self.summary_versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

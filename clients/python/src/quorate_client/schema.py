@@ -291,6 +291,9 @@ class Readings(BaseModel):
     policy_hash: Hex
     summary: Annotated[str, Field(description='Such as "3 of 3 nodes read: ...".')]
     to_sign: Annotated[List[str], Field(description="The lines that an approval carries.")]
+    version: Annotated[
+        int | None, Field(description="The summary version. Older coordinators omit it and use version 1.", ge=0)
+    ] = None
 
 
 class Reason(BaseModel):

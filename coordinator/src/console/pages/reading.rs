@@ -16,6 +16,8 @@ pub(super) struct Reading {
     pub(super) alert: Option<String>,
     pub(super) headlines: Vec<String>,
     pub(super) details: Vec<String>,
+    /// Version 2 of the summary, if an approval has to cover version 1.
+    pub(super) lines_v2: Vec<String>,
     /// The recipients' address book entries that a threshold of nodes signed.
     pub(super) labels: Vec<EntryLabel>,
     pub(super) nodes: Vec<Node>,
@@ -62,6 +64,7 @@ impl Reading {
             }),
             headlines: readings.lines().headlines().to_vec(),
             details: readings.lines().details().to_vec(),
+            lines_v2: Vec::new(),
             labels: readings.labels().to_vec(),
             nodes: nodes.collect(),
             allows_approval: readings.allow_approval(),

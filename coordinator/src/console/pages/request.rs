@@ -8,6 +8,7 @@ use quorate_policy::{
     chain::{Asset, Chain},
     document::{Document, Scope},
     evaluate::Code,
+    internal::{SummaryVersion, summary::version_of},
     ledger::ScopeKey,
     meter::{Counted, Metered},
     reading::{Labels, amount_in_words},
@@ -232,7 +233,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let id = RequestId::from_bytes(visit.id()?);
     let record = calls.record(id).await?;
     let (status, waits) = (&record.status, record.state == State::Announced);
-    let reading = match calls.readings(id).await {
+    let reading = match calls.readings(id, SummaryVersion::V2).await {
+        Ok(readings) if version_of(readings.lines()) == SummaryVersion::V1 => {
+            let lines_v2 = calls.lines_v2(id).await?.all().to_vec();
+            Reading { lines_v2, ..Reading::new(t, &readings) }
+        }
         Ok(readings) => Reading::new(t, &readings),
         // It does not decode, or its wallet or initiator is no longer in the policy.
         Err(_) => Reading { details: status.intent_lines.clone(), ..Reading::default() },

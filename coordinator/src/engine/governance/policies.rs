@@ -17,7 +17,7 @@ use quorate_policy::{
         Change, FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument,
         check_keepers, classify,
     },
-    internal::{OptionalFamilies, address_book::RecordKind},
+    internal::{OptionalFamilies, address_book::RecordKind, policy_needs_decoding},
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
@@ -520,6 +520,10 @@ impl Governance {
         {
             let what = "a policy with [[address_list]], retired_nodes, amounts with units or Unicode labels";
             self.check_links(versions::ADMINISTRATION, what)?;
+        }
+        if policy_needs_decoding(after) && !before.is_some_and(policy_needs_decoding) {
+            let what = "a policy with deposit addresses, function signatures, smart accounts or other syntax of frame version 8";
+            self.check_links(versions::DECODING, what)?;
         }
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);

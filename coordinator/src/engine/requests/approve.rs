@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_policy::{
-    approval::{Approval, Decision},
+    approval::{Approval, Decision, Mismatch},
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
+    internal::SummaryVersion,
     statement::{SignedStatement, Statement},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
@@ -26,6 +27,8 @@ use crate::{
 const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
 /// The `decision` under which a blockhash is stored among a request's statements.
 const BLOCKHASH: &str = "blockhash";
+const REVIEW_AGAIN: &str = "fetch the request again, review it and sign again";
+const UPGRADE_CLIENT: &str = "only version 2 of the transaction summary describes this request; approve it with a current client";
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
     Failure::new(code, message).hint(hint)
@@ -48,14 +51,14 @@ impl Requests {
         let record = self.record(id).await?;
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
-        let decision = match statement.statement() {
+        let (decision, approved) = match statement.statement() {
             Statement::Approval(vote) => {
-                self.check_vote(&policy, &record, &statement, vote, now_ms)?;
-                vote.decision.as_str()
+                let approved = self.check_vote(&policy, &record, &statement, vote, now_ms)?;
+                (vote.decision.as_str(), approved)
             }
             Statement::LateBlockhash(_) => {
                 self.check_blockhash(&policy, &record, &statement, now_ms)?;
-                BLOCKHASH
+                (BLOCKHASH, None)
             }
             _ => {
                 return Err(refuse(
@@ -71,8 +74,8 @@ impl Requests {
         if record.state != State::Announced {
             return Err(from_store(StoreError::WrongState { found: record.state }));
         }
-        if decision == Decision::Approve.as_str() {
-            summaries::check_agreement(&self.summaries(id).await?)?;
+        if let Some(version) = approved {
+            summaries::check_agreement(&self.summaries(id, version).await?)?;
         }
         let approval = NewApproval {
             info: v1::ApprovalInfo {
@@ -95,6 +98,7 @@ impl Requests {
         Ok(self.apply_decision(decided, None).status.clone())
     }
 
+    /// Returns the version of the summary that an approval covers; `None` for a rejection.
     fn check_vote(
         &self,
         policy: &Installed,
@@ -102,26 +106,34 @@ impl Requests {
         statement: &SignedStatement,
         vote: &Approval,
         now_ms: u64,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<SummaryVersion>, Failure> {
         let intent = SignedIntent::decode(&record.status.signed_intent)
             .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
         let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
-        let details = &record.status.intent_lines;
-        let fits = if vote.lines.len() > details.len() {
-            let (intake, _) = self.parse_stored(record)?;
-            summaries::render(&intake, policy)?.check(vote, intent, hash)
-        } else {
-            vote.check(intent, hash, details)
-        };
-        fits.map_err(|mismatch| {
+        let stale = |mismatch: Mismatch, hint: &str| {
             let message =
                 format!("the vote does not match this request: {} differs", mismatch.field);
-            refuse(FailureCode::Stale, message, "fetch the request again, review it and sign again")
-        })?;
+            refuse(FailureCode::Stale, message, hint)
+        };
+        // A rejection counts whatever lines its signer saw.
+        vote.check(intent, hash, &vote.lines).map_err(|mismatch| stale(mismatch, REVIEW_AGAIN))?;
+        let approved = match vote.decision {
+            Decision::Reject => None,
+            Decision::Approve => {
+                let summaries = self.parse_stored(record)?.0.summaries(policy)?;
+                let hint = if summaries.v1.is_some() { REVIEW_AGAIN } else { UPGRADE_CLIENT };
+                Some(
+                    summaries
+                        .check(vote, intent, hash)
+                        .map_err(|mismatch| stale(mismatch, hint))?,
+                )
+            }
+        };
         verify_statement(policy, statement)?;
         vote.common
             .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        Ok(approved)
     }
 
     /// Checks that a blockhash is signed by the initiator, is the request's first, and is not

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
+use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::Failure;
 
@@ -84,7 +85,7 @@ impl Requests {
 
     /// Returns the state of the nodes, as input for evaluating a request.
     pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
-        let wallet = &intake.signed.intent().wallet;
+        let wallet = wallet_id(&intake.signed.intent().wallet);
         let keepers = self.governance.quota_holders();
         self.signing.nodes(&intake.key, wallet, keepers, self.cluster.threshold)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_policy::governance::Installed;
+use quorate_policy::internal::deposit::wallet_id;
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
@@ -48,7 +49,7 @@ pub(super) fn dry_run_status(
     v1::RequestStatus {
         request_id: Bytes::copy_from_slice(intake.id.as_bytes()),
         state: state.wire().into(),
-        wallet: intent.wallet.clone(),
+        wallet: wallet_id(&intent.wallet).to_owned(),
         idempotency_key: intent.idempotency_key.clone(),
         signed_intent: intake.bytes.clone(),
         reasons,

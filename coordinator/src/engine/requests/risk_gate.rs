@@ -14,9 +14,8 @@ use quorate_policy::{
     document::Gate,
     evaluate::Code,
     gate::{Answer, Said, question},
-    id::WalletId,
+    internal::summary::decode_intent,
     statement::MACHINE_CREDENTIAL,
-    transaction,
 };
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
 use quorate_service::{
@@ -174,11 +173,7 @@ impl Requests {
     async fn query_gate(&self, gate: &Gate, record: &Record) -> Result<NewApproval, String> {
         let (intake, policy) = self.parse_stored(record).map_err(|failure| failure.message)?;
         let intent = intake.signed.intent();
-        let wallet = WalletId::parse(&intent.wallet).ok();
-        let wallet = wallet.and_then(|id| policy.document().wallets().get(&id));
-        let wallet = wallet.ok_or("the policy has its wallet no more")?;
-        let keys = PackageKeys(&intake.key.package);
-        let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &keys, &wallet.path);
+        let decoded = decode_intent(policy.document(), intent, &PackageKeys(&intake.key.package));
         let question = question(intent, &decoded.map_err(|refusal| refusal.to_string())?);
         let said = self.gate.ask(gate, &question).await?;
         self.gate.answers.count(Some(said.answer));

@@ -9,6 +9,7 @@ use std::{
 };
 
 use prost::bytes::Bytes;
+use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Code, meter::Meter};
 use quorate_proto::v1::{self, Failure, FailureCode};
 
@@ -326,7 +327,7 @@ impl Requests {
         full: BTreeSet<u16>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let requests = Arc::clone(self);
-        let wallet = job.approved.intent().wallet.clone();
+        let wallet = wallet_id(&job.approved.intent().wallet).to_owned();
         let metered = job.approved.metered().iter();
         let meters: Vec<Meter> = metered.map(|asked| asked.meter.clone()).collect();
         async move {

@@ -38,7 +38,7 @@ impl Requests {
         let cluster_id = self.cluster.cluster_id.as_str();
         let intake =
             match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
-                Ok(intake) => intake,
+                Ok(intake) => intake.in_version(&policy, self.summary_version(&policy)),
                 // The same bytes always get the same answer, even if the policy would now refuse
                 // them.
                 Err(failure) => return self.earlier_submission(&bytes).await.ok_or(failure),
@@ -119,6 +119,7 @@ impl Requests {
             self.key_lifecycle.keys(),
             bytes,
         )?;
+        let intake = intake.in_version(&policy, self.summary_version(&policy));
         let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
         let mut status = release::dry_run_status(&intake, &policy, judgement.decision, now_ms);

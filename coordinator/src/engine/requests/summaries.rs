@@ -13,20 +13,20 @@ use quorate_policy::{
     approval::{Approval, Decision},
     document::PolicyHash,
     governance::Installed,
+    internal::{SummaryVersion, policy_needs_decoding, summary::version_of},
     reading::{Lines, Readings, SignedReading},
     statement::Statement,
-    transaction,
 };
 use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
+    versions,
 };
 use serde_json::json;
 
 use super::Requests;
 use crate::{
     clock,
-    error::{from_store, unknown},
+    error::from_store,
     intake::Intake,
     links::Link,
     state::State,
@@ -35,7 +35,7 @@ use crate::{
 
 /// Timeout for a node's summary, while an approver waits.
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum requests in the cache. Each node's summary takes at most 16 KiB.
+/// Maximum entries in the cache. Each node's summary takes at most 16 KiB.
 const CACHE_SIZE: usize = 256;
 
 /// A node's verified answer.
@@ -53,10 +53,12 @@ fn records_digest(link: &Link) -> Option<Bytes> {
     link.status().map(|status| status.records.clone())
 }
 
-/// The coordinator's and the nodes' summaries of one request under one policy.
+/// The coordinator's and the nodes' summaries of one request under one policy, in one version.
 struct RequestSummaries {
     id: RequestId,
     policy: PolicyHash,
+    /// The version that was asked for. The lines have version 2 if only that one counts.
+    preferred: SummaryVersion,
     lines: Lines,
     given: Mutex<BTreeMap<u16, NodeSummary>>,
 }
@@ -64,6 +66,13 @@ struct RequestSummaries {
 impl RequestSummaries {
     fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the nodes that answered all know of a coordinator that may not support this
+    /// version. One node cannot hold the cluster back alone.
+    fn has_older_coordinator(&self) -> bool {
+        let given = self.given();
+        !given.is_empty() && given.values().all(|given| !given.all_coordinators_read)
     }
 
     /// Returns whether the node's cached summary is still current.
@@ -82,16 +91,24 @@ impl RequestSummaries {
 pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
 
 impl SummaryCache {
-    fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<RequestSummaries>, Failure> {
+    fn of(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+        preferred: SummaryVersion,
+    ) -> Result<Arc<RequestSummaries>, Failure> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_it = |it: &&Arc<RequestSummaries>| it.id == intake.id && it.policy == *policy.hash();
+        let is_it = |it: &&Arc<RequestSummaries>| {
+            it.id == intake.id && it.policy == *policy.hash() && it.preferred == preferred
+        };
         if let Some(summaries) = lock().iter().find(is_it) {
             return Ok(Arc::clone(summaries));
         }
         let fresh = Arc::new(RequestSummaries {
             id: intake.id,
             policy: *policy.hash(),
-            lines: render(intake, policy)?,
+            preferred,
+            lines: intake.summaries(policy)?.get(preferred).lines.clone(),
             given: Mutex::default(),
         });
         let mut summary_cache = lock();
@@ -105,24 +122,6 @@ impl SummaryCache {
         summary_cache.push_back(Arc::clone(&fresh));
         Ok(fresh)
     }
-}
-
-/// Renders the coordinator's own summary of a request.
-///
-/// # Errors
-/// `DENIED` for a transaction that does not decode.
-pub(super) fn render(intake: &Intake, policy: &Installed) -> Result<Lines, Failure> {
-    let (intent, document) = (intake.signed.intent(), policy.document());
-    let mut wallets = document.wallets().values();
-    let wallet = wallets.find(|wallet| wallet.id.as_str() == intent.wallet);
-    let wallet = wallet.ok_or_else(unknown)?;
-    let keys = PackageKeys(&intake.key.package);
-    let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &keys, &wallet.path);
-    let decoded = decoded.map_err(|refusal| {
-        Failure::new(FailureCode::Denied, refusal.to_string())
-            .hint("do not approve it; tell its initiator")
-    })?;
-    Ok(Lines::new(document, intent, &decoded))
 }
 
 /// Checks that no node's summary prevents an approval.
@@ -141,14 +140,39 @@ pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
 }
 
 impl Requests {
+    /// Returns the highest version of summaries whose approvals count at every node.
+    pub(super) fn summary_version(&self, policy: &Installed) -> SummaryVersion {
+        // Older builds cannot read such a policy, so they count no approvals under it.
+        if self.links.all_support(versions::DECODING) || policy_needs_decoding(policy.document()) {
+            SummaryVersion::V2
+        } else {
+            SummaryVersion::V1
+        }
+    }
+
+    /// Returns the lines of version 2, to show beside a summary of version 1.
+    ///
+    /// # Errors
+    /// Those of [`Self::summaries`].
+    pub(crate) async fn lines_v2(&self, id: RequestId) -> Result<Lines, Failure> {
+        let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
+        Ok(self.summary_cache.of(&intake, &policy, SummaryVersion::V2)?.lines.clone())
+    }
+
     /// Returns the coordinator's and each node's summary of a request, under the current policy.
+    /// Their version is the highest that the caller and the cluster support, or version 2 if only
+    /// that one counts for the request.
     ///
     /// # Errors
     /// `UNKNOWN`; those of [`crate::intake::read`] if this policy would not accept the request;
     /// `DENIED` if it does not decode.
-    pub(crate) async fn summaries(&self, id: RequestId) -> Result<Readings, Failure> {
+    pub(crate) async fn summaries(
+        &self,
+        id: RequestId,
+        highest: SummaryVersion,
+    ) -> Result<Readings, Failure> {
         let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
-        self.collect_summaries(&intake, &policy).await
+        self.collect_summaries(&intake, &policy, highest).await
     }
 
     /// Returns the text that an approver signs to vote on a request.
@@ -176,7 +200,7 @@ impl Requests {
             let failure = Failure::new(FailureCode::NotAuthorised, message);
             return Err(failure.hint("name an enrolled credential"));
         }
-        let readings = self.collect_summaries(&intake, &policy).await?;
+        let readings = self.collect_summaries(&intake, &policy, SummaryVersion::V2).await?;
         if decision == Decision::Approve {
             check_agreement(&readings)?;
         }
@@ -186,15 +210,34 @@ impl Requests {
         Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())
     }
 
+    /// Asks the connected nodes whose summary is not cached.
+    async fn fetch_summaries(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+        preferred: SummaryVersion,
+    ) -> Result<Arc<RequestSummaries>, Failure> {
+        let summaries = self.summary_cache.of(intake, policy, preferred)?;
+        let links = self.links.all();
+        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
+        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
+        Ok(summaries)
+    }
+
     async fn collect_summaries(
         &self,
         intake: &Intake,
         policy: &Installed,
+        highest: SummaryVersion,
     ) -> Result<Readings, Failure> {
-        let summaries = self.summary_cache.of(intake, policy)?;
-        let links = self.links.all();
-        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
-        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
+        let preferred = highest.min(self.summary_version(policy));
+        let mut summaries = self.fetch_summaries(intake, policy, preferred).await?;
+        if preferred == SummaryVersion::V2
+            && summaries.has_older_coordinator()
+            && !policy_needs_decoding(policy.document())
+        {
+            summaries = self.fetch_summaries(intake, policy, SummaryVersion::V1).await?;
+        }
         let mut given: Vec<NodeSummary> = summaries.given().values().cloned().collect();
         // If too few nodes answer to outvote a lying one, operators can exclude it by draining and
         // stopping it.
@@ -208,6 +251,7 @@ impl Requests {
         // Older builds refuse a policy that names assets or passkeys, so they count no approvals
         // under one.
         let headlines_count = all_are_known
+            || version_of(&summaries.lines) == SummaryVersion::V2
             || !policy.document().assets().is_empty()
             || policy.document().needs_passkey_support();
         let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
@@ -223,7 +267,8 @@ impl Requests {
 
     /// Fetches and caches a node's summary. Raises one alert if it differs.
     async fn fetch_summary(&self, link: &Link, intake: &Intake, summaries: &RequestSummaries) {
-        let Some(given) = self.request_summary(link, intake).await else {
+        let version = version_of(&summaries.lines);
+        let Some(given) = self.request_summary(link, intake, version).await else {
             return;
         };
         let signed = given.signed.clone();
@@ -238,13 +283,19 @@ impl Requests {
         }
     }
 
-    async fn request_summary(&self, link: &Link, intake: &Intake) -> Option<NodeSummary> {
+    async fn request_summary(
+        &self,
+        link: &Link,
+        intake: &Intake,
+        version: SummaryVersion,
+    ) -> Option<NodeSummary> {
         let records = records_digest(link);
         let call = v1::ReadingCall {
             signed_intent: intake.bytes.clone(),
             key: Some(self.signing.record_of(&intake.key)),
         };
-        let answer = tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.ask(link, call));
+        let answer =
+            tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.of(version).ask(link, call));
         let answer = answer.await.ok()??;
         let v1::SignedReading { text, signature } = answer.reading?;
         let (node, id) = (link.index(), intake.id);

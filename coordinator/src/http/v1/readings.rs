@@ -1,17 +1,26 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
-use quorate_policy::reading;
+use quorate_policy::{
+    internal::{SummaryVersion, summary::version_of},
+    reading,
+};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Call, Hex, ID, Problem, Route};
+use super::{Call, Form, Hex, ID, Parameter, Problem, Route};
 use crate::store::RequestId;
+
+const MAX_VERSION: Parameter = Parameter {
+    name: "max_version",
+    about: "The highest summary version that the caller supports; 1 by default.",
+    form: Form::Number(1, 2),
+};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/requests/{id}/readings", read)
             .named("getReadings", "Get every node's signed transaction summary of a request")
-            .with(&[ID]),
+            .with(&[ID, MAX_VERSION]),
     ]
 }
 
@@ -30,6 +39,9 @@ struct Readings {
     /// False where a node differs and is not outvoted.
     allow_approval: bool,
     nodes: Vec<NodeReading>,
+    /// The summary version. Older coordinators omit it and use version 1.
+    #[schema(required = false)]
+    version: u32,
 }
 
 /// One node's transaction summary.
@@ -59,7 +71,11 @@ impl From<&reading::NodeReading> for NodeReading {
 }
 
 async fn read(call: Call) -> Result<Readings, Problem> {
-    let readings = call.calls.readings(RequestId::from_bytes(call.id()?)).await?;
+    let highest = match call.number::<u8>(&MAX_VERSION)? {
+        Some(2) => SummaryVersion::V2,
+        _ => SummaryVersion::V1,
+    };
+    let readings = call.calls.readings(RequestId::from_bytes(call.id()?), highest).await?;
     Ok(Readings {
         summary: readings.summary(),
         headlines: readings.lines().headlines().to_vec(),
@@ -68,5 +84,9 @@ async fn read(call: Call) -> Result<Readings, Problem> {
         policy_hash: Hex::of(readings.policy().as_bytes()),
         allow_approval: readings.allow_approval(),
         nodes: readings.nodes().iter().map(NodeReading::from).collect(),
+        version: match version_of(readings.lines()) {
+            SummaryVersion::V1 => 1,
+            SummaryVersion::V2 => 2,
+        },
     })
 }

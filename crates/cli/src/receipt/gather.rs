@@ -13,7 +13,9 @@ use quorate_proto::v1;
 
 use super::{
     Checked, FORMAT, Hex, Key, Logged, Receipt, Roster, VerifyError, archive,
-    attestation::Attestation, statements::ApprovalContext, verify::MAX_STATEMENTS,
+    attestation::Attestation,
+    statements::{ApprovalContext, Vote},
+    verify::MAX_STATEMENTS,
 };
 use crate::fail::{Exit, Fail};
 
@@ -42,7 +44,7 @@ enum Outcome {
     Archived(Vec<Vec<u8>>, Vec<u8>),
 }
 
-/// Attestations that agree on policy and transaction summary, with their proofs, by node.
+/// Attestations that agree on the policy, with their proofs, by node.
 type Attested = BTreeMap<u16, (Attestation, String)>;
 
 impl Sources<'_> {
@@ -60,7 +62,7 @@ impl Sources<'_> {
         let roster = Roster::from(self.client.cluster());
         let proofs = self.proofs(id, answer)?;
         let retired = self.retired_nodes().await?;
-        let attested = attested(id, &roster, &proofs, &retired);
+        let mut attested = attested(id, &roster, &proofs, &retired);
         let first = attested.values().next();
         let Some((first, _)) = first.filter(|_| attested.len() >= roster.threshold.into()) else {
             return Err(too_few(&roster, &attested, &answer.silent, &retired));
@@ -79,20 +81,28 @@ impl Sources<'_> {
             format: FORMAT.to_owned(),
             request: Hex(*id.as_bytes()),
             lines: Vec::new(),
+            lines_v1: None,
             cluster: roster,
             intent,
             replaced,
             statements: Vec::new(),
             policy: String::from_utf8_lossy(&policy).into_owned(),
             key,
-            attestations: attested.values().map(|(_, proof)| proof.clone()).collect(),
+            attestations: Vec::new(),
             release: None,
             signatures: Vec::new(),
             signed_tx: Hex(Vec::new()),
         };
         let (ballot, wallet) = receipt.ballot(&public).map_err(|flaw| refused(&flaw))?;
-        receipt.lines = ballot.request.lines.details().to_vec();
-        receipt.add_statements(&ballot, found, &attested);
+        // During an upgrade, honest nodes log different versions of the summary.
+        let summaries = &ballot.request.summaries;
+        attested.retain(|_, (one, _)| {
+            summaries.iter().any(|it| one.matches_summary(it.lines.details()))
+        });
+        let votes = receipt.add_statements(&ballot, found, &attested);
+        let attestations: Vec<Attestation>;
+        (attestations, receipt.attestations) = attested.into_values().unzip();
+        (receipt.lines, receipt.lines_v1) = ballot.receipt_lines(&attestations, &votes);
         let (signatures, signed_tx) = match outcome {
             Outcome::Stored(status) => {
                 let released = Released::check(id, *status, &wallet)?;
@@ -215,19 +225,19 @@ impl Sources<'_> {
 }
 
 impl Receipt {
-    /// Adds the statements that a threshold of nodes counted. The coordinator also stores those
-    /// that arrived too late or under another policy.
+    /// Adds the statements that a threshold of nodes counted, and returns the approvals among them.
+    /// The coordinator also stores those that arrived too late or under another policy.
     fn add_statements(
         &mut self,
         ballot: &ApprovalContext,
         found: Vec<Vec<u8>>,
         attested: &Attested,
-    ) {
+    ) -> Vec<Vote> {
         let is_counted = |name: &str| {
             let all = attested.values();
             self.cluster.is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
         };
-        let (mut bodies, mut is_carried_over) = (BTreeSet::new(), false);
+        let (mut bodies, mut votes) = (BTreeSet::new(), Vec::new());
         for bytes in found.into_iter().take(MAX_STATEMENTS) {
             let Ok(signed) = SignedStatement::decode(&bytes) else {
                 continue;
@@ -237,13 +247,14 @@ impl Receipt {
             };
             let counts = vote.as_ref().is_none_or(|vote| is_counted(&vote.person));
             if counts && bodies.insert(signed.body().to_vec()) {
-                is_carried_over |= vote.is_some_and(|vote| vote.is_carried_over);
+                votes.extend(vote);
                 self.statements.push(Hex(bytes));
             }
         }
-        if !is_carried_over {
+        if !votes.iter().any(|vote| vote.is_carried_over) {
             self.replaced = None;
         }
+        votes
     }
 }
 
@@ -257,13 +268,14 @@ fn attested(id: RequestId, roster: &Roster, proofs: &[String], retired: &[u16]) 
 }
 
 /// Selects attestations that agree on every field if they reach the threshold, or else those that
-/// agree on policy and summary. Attempts may span a policy change, and a node may be dishonest.
+/// agree on the policy. Attempts may span a policy change or an upgrade, and a node may be
+/// dishonest.
 fn agreeing(roster: &Roster, all: &[(Attestation, String)]) -> Attested {
     let most = |in_all: bool| {
         let mut groups = BTreeMap::<_, Attested>::new();
         for (one, proof) in all {
-            let counted = in_all.then(|| (&one.approvers, one.replaces()));
-            let nodes = groups.entry((&one.policy, one.reading(), counted)).or_default();
+            let counted = in_all.then(|| (one.reading(), &one.approvers, one.replaces()));
+            let nodes = groups.entry((&one.policy, counted)).or_default();
             nodes.entry(one.node).or_insert_with(|| (one.clone(), proof.clone()));
         }
         groups.into_values().max_by_key(BTreeMap::len).unwrap_or_default()

@@ -101,6 +101,18 @@ fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
 }
 
 #[test]
+fn receipts_from_before_and_during_an_upgrade_verify() {
+    let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/upgrade"));
+    for name in ["safe-over-limit", "safe-delegate-call", "mixed-cluster", "both-versions"] {
+        let mut receipt = Receipt::read(&dir.join(format!("{name}.json"))).expect(name);
+        receipt.check().expect(name);
+        // Version 1 must be present exactly if it was used beside version 2.
+        receipt.lines_v1 = receipt.lines_v1.is_none().then(|| receipt.lines.clone());
+        assert_eq!(receipt.check().expect_err(name).part, "lines");
+    }
+}
+
+#[test]
 fn genuine_parts_of_other_receipts_are_rejected() {
     let (good, other) = (vector("ethereum-approved"), vector("ethereum-text"));
     let own = fingerprint(&good);

@@ -7,10 +7,14 @@ use quorate_policy::{
     amount::Amount,
     conflict::ConflictKey,
     document::{Document, PolicyHash},
-    evaluate::{Explanation, Facts, Fraction, Outline, Reason, explain},
-    gate::question,
-    id::WalletId,
+    evaluate::{Explanation, Facts, Fraction, Outline, Reason},
     intent::{Intent, SignedIntent},
+    internal::{
+        SummaryVersion,
+        deposit::resolve_sender,
+        explain_as,
+        summary::{Summary, version_of},
+    },
     ledger::{Earlier, LedgerView, ScopeKey},
     reading::Lines,
     statement::SignedStatement,
@@ -72,13 +76,13 @@ impl Receipt {
                 "it depends on nodes that you distrust or that are retired",
             )?;
         }
-        let SummarizedRequest { signed, lines, .. } = &ballot.request;
-        VerifyError::unless(
-            self.lines == lines.details(),
-            "lines",
-            "they do not match the intent",
-        )?;
+        let SummarizedRequest { signed, summaries } = &ballot.request;
+        let logged = summaries.iter().find(|it| it.lines.details() == self.lines);
+        let Summary { lines, .. } =
+            logged.ok_or_else(|| VerifyError::new("lines", "they do not match the intent"))?;
         let policy = (ballot.hash.to_string(), ballot.document.version());
+        let is_v1 = |it: &&Summary| version_of(&it.lines) < version_of(lines);
+        let lines_v1 = summaries.iter().find(is_v1).map(|it| it.lines.details());
         for one in &attestations {
             let node = one.node;
             VerifyError::unless(
@@ -87,13 +91,22 @@ impl Receipt {
                 format_args!("node {node} signed under a different policy"),
             )?;
             VerifyError::unless(
-                one.matches_summary(&self.lines),
+                one.matches_summary(&self.lines)
+                    || lines_v1.is_some_and(|v1| one.matches_summary(v1)),
                 "lines",
                 format_args!("node {node} logged a different transaction summary"),
             )?;
         }
         let (statements, votes) = self.votes(&ballot, &attestations)?;
-        let outline = evaluate_policy(&ballot, &wallet, &statements, &attestations)?;
+        // Nodes that are not counted still show why the receipt has these versions.
+        let expected = ballot.receipt_lines(&self.attested()?, &votes);
+        VerifyError::unless(
+            expected == (self.lines.clone(), self.lines_v1.clone()),
+            "lines",
+            "they do not have the versions that the nodes and approvers used",
+        )?;
+        let version = version_of(lines);
+        let outline = evaluate_policy(&ballot, &wallet, &statements, &attestations, version)?;
 
         let signatures = Vec::from_iter(self.signatures.iter().map(|one| one.0.clone()));
         let released = self.released(&wallet, &signatures)?;
@@ -166,11 +179,8 @@ impl Receipt {
         let document = Document::parse(text).map_err(|e| VerifyError::new("policy", e))?;
         let wallet = wallet_of(&document, intent, key)?;
         let ask = |part: &'static str, signed: SignedIntent| {
-            let decoded = wallet.decode(&signed.intent().raw_tx);
-            let decoded = decoded.map_err(|e| VerifyError::new(part, e))?;
-            let lines = Lines::new(&document, signed.intent(), &decoded);
-            let question = question(signed.intent(), &decoded);
-            Ok::<_, VerifyError>(SummarizedRequest { signed, lines, question })
+            SummarizedRequest::new(&document, &wallet, signed)
+                .map_err(|e| VerifyError::new(part, e))
         };
         let replaced = self.replaced.as_ref().map(|bytes| {
             let signed =
@@ -254,12 +264,10 @@ impl Receipt {
 }
 
 fn wallet_of(document: &Document, intent: &Intent, key: &PublicKey) -> Result<Wallet, VerifyError> {
-    let id = WalletId::parse(&intent.wallet).ok();
-    let entry = id.and_then(|id| document.wallets().get(&id));
-    let entry = entry
-        .ok_or_else(|| VerifyError::new("policy", "it does not define the intent's wallet"))?;
-    let path =
-        DerivationPath::new(entry.path.clone()).map_err(|e| VerifyError::new("policy", e))?;
+    let sender = resolve_sender(document, intent)
+        .map_err(|_| VerifyError::new("policy", "it does not define the intent's wallet"))?;
+    let entry = sender.wallet;
+    let path = DerivationPath::new(sender.path).map_err(|e| VerifyError::new("policy", e))?;
     let child = key.child(&path).map_err(|e| VerifyError::new("key", e))?;
     let chain = entry.chain.to_string();
     Ok(Wallet {
@@ -301,7 +309,8 @@ impl LedgerView for IsolatedLedger {
     }
 }
 
-/// Evaluates the policy at the times at which nodes released their signature shares.
+/// Evaluates the policy at the times at which nodes released their signature shares, with the
+/// decoders of the version that they logged.
 ///
 /// The receipt does not say when a node first saw the request, so each rule's delay, and the risk
 /// gate's timeout, is tried in turn as having just ended.
@@ -310,6 +319,7 @@ fn evaluate_policy(
     wallet: &Wallet,
     statements: &[SignedStatement],
     attestations: &[Attestation],
+    version: SummaryVersion,
 ) -> Result<Box<Outline>, VerifyError> {
     let rules = ballot.document.rules().iter();
     let timeout = ballot.document.gate().map(|gate| gate.timeout().as_ms());
@@ -334,11 +344,13 @@ fn evaluate_policy(
             share_of_limit: Fraction::WHOLE,
         };
         let (document, signed) = (&ballot.document, &ballot.request.signed);
-        let reasons = match explain(document, &ballot.hash, wallet, signed, statements, &facts) {
-            Explanation::WouldSign { outline, .. } => return Ok(outline),
-            Explanation::Denied(denied) => denied.reasons,
-            Explanation::Needs(needs) => needs.reasons,
-        };
+        let reasons =
+            match explain_as(version, (document, &ballot.hash), wallet, signed, statements, &facts)
+            {
+                Explanation::WouldSign { outline, .. } => return Ok(outline),
+                Explanation::Denied(denied) => denied.reasons,
+                Explanation::Needs(needs) => needs.reasons,
+            };
         if fewest.as_ref().is_none_or(|few| reasons.len() < few.len()) {
             fewest = Some(reasons);
         }
@@ -353,7 +365,7 @@ fn evaluate_policy(
 
 #[cfg(test)]
 mod tests {
-    use super::{super::tests::receipt, *};
+    use super::{super::tests::receipt, SummaryVersion::V1, *};
 
     #[test]
     fn one_node_cannot_establish_an_approver_or_a_replaced_request() {
@@ -383,7 +395,7 @@ mod tests {
             hex::encode(gate)
         );
         let (ballot, wallet) = receipt.ballot(&key).expect("a request");
-        evaluate_policy(&ballot, &wallet, &[], &attested)
+        evaluate_policy(&ballot, &wallet, &[], &attested, V1)
             .expect("the gate's default answer allows it");
 
         // Times long before the request are tried first and exhaust the evaluation limit.
@@ -392,7 +404,7 @@ mod tests {
             early.logged.entry.at_ms = at_ms;
             attested.push(early);
         }
-        let flaw = evaluate_policy(&ballot, &wallet, &[], &attested).expect_err("too many");
+        let flaw = evaluate_policy(&ballot, &wallet, &[], &attested, V1).expect_err("too many");
         assert!(flaw.why.contains("too many combinations"), "{flaw}");
     }
 
@@ -403,15 +415,16 @@ mod tests {
         let (ballot, wallet) = receipt.ballot(&key).expect("a request");
         let mut attested = receipt.attested().expect("attestations");
         let (statements, _) = receipt.votes(&ballot, &attested).expect("two approvals");
-        evaluate_policy(&ballot, &wallet, &statements, &attested).expect("allowed");
+        evaluate_policy(&ballot, &wallet, &statements, &attested, V1).expect("allowed");
 
-        let few = evaluate_policy(&ballot, &wallet, &statements[..1], &attested)
+        let few = evaluate_policy(&ballot, &wallet, &statements[..1], &attested, V1)
             .expect_err("one approval");
         assert!(few.why.contains("1 of 2 treasury approved"), "{few}");
         for one in &mut attested {
             one.logged.entry.at_ms = ballot.request.signed.intent().expires_ms;
         }
-        let late = evaluate_policy(&ballot, &wallet, &statements, &attested).expect_err("too late");
+        let late =
+            evaluate_policy(&ballot, &wallet, &statements, &attested, V1).expect_err("too late");
         assert!(late.why.contains("the request expired"), "{late}");
     }
 }

@@ -128,7 +128,15 @@ fn show(context: &Context, review: &Review, decision: Decision) {
         "You are about to {} this, as decoded on this machine:",
         decision.as_str()
     ));
-    output.must_read(review.rendered().all());
+    let rendered = review.rendered().all();
+    output.must_read(rendered);
+    if decision == Decision::Approve && !rendered.ends_with(review.lines()) {
+        output.must_see(
+            "Warning: not every node and coordinator is known to be upgraded, so you sign the older \
+             wording below. It can name the wrong coin and omit nested calls; rely on the lines above.",
+        );
+        output.must_read(review.lines());
+    }
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
     if let Some(readings) = review.readings() {
         readings::show(output, readings);

@@ -4,7 +4,7 @@
 #[path = "readings/faulty.rs"]
 pub(crate) mod faulty;
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
 use cli::{fail::Exit, people, sample};
 use quorate_client::{Error, Prepared, Review, State, Stop};
@@ -13,7 +13,7 @@ use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
     reading::{
-        SignedReading,
+        Reading, SignedReading,
         Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
     },
     statement::{SignedStatement, Statement},
@@ -21,19 +21,23 @@ use quorate_policy::{
 use quorate_proto::v1::{
     self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     hostile::take_over,
     world::{PAYEE, TestCluster, WAIT_TIMEOUT},
 };
 
+const OLDER_WORDING: &str = "you sign the older wording";
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
     let mut world = TestCluster::new(1_000_000, 1000).await;
+    world.cluster.connected(3).await.expect("all nodes connect");
     let kept = waiting(&mut world, 4_000).await;
     let review = reviewed(&world, &kept, Agrees).await;
     all_agree(&mut world).await;
+    older_clients_are_served_version_1(&mut world).await;
     one_is_offline(&mut world).await;
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all nodes connect");
@@ -67,19 +71,50 @@ async fn all_agree(world: &mut TestCluster) {
     assert!(code == 0 && shown.contains(&summary), "{shown}");
     assert_eq!(json["readings"]["summary"], summary);
     assert_eq!(json["readings"]["nodes"][2]["verdict"], "agrees");
-    // The second approver signs only the details, as released clients do.
+    assert_eq!(json["readings"]["version"], 2);
+    assert!(!shown.contains(OLDER_WORDING), "{shown}");
+    // The second approver signs only the details.
     let review = world.client.review(request.id()).await.expect("a review");
-    assert!(review.lines()[0].starts_with("initiator "));
+    assert!(review.lines()[0].ends_with("on Solana localnet"), "{:?}", review.lines());
     let vote = approval(world, &review, "bob", review.lines());
     world.client.decide(request.id(), &vote).await.expect("taken");
     released(world, &request).await;
+}
+
+/// Approves as a released client does: it sends no metadata and knows only version 1.
+async fn older_clients_are_served_version_1(world: &mut TestCluster) {
+    let request = waiting(world, 5_500).await;
+    let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
+    let mut service = ReadingsClient::new(faulty::dial_as_client(&world.cluster).await);
+    let list = service.get_readings(query).await.expect("summaries").into_inner();
+    assert!(list.sign_headlines && list.readings.len() == 3, "{list:?}");
+    assert!(list.readings.iter().all(|it| it.text.starts_with("quorate/reading/v1\n")));
+    let reading = Reading::parse(list.readings[0].text.as_bytes()).expect("a summary");
+    let review = reviewed(world, &request, Agrees).await;
+    let vote = approval(world, &review, "alice", reading.lines().all());
+    world.client.decide(request.id(), &vote).await.expect("taken");
+    assert_eq!(decide(world, "approve", &request, "bob").0, 0);
+    released(world, &request).await;
+
+    let file = world.cluster.layout().root().join("versions.json");
+    let (id, file) = (request.id().to_string(), file.to_str().expect("a path"));
+    let (code, _, shown) = run(world, &["receipt", "get", &id, "--out", file]);
+    assert_eq!(code, 0, "{shown}");
+    let mut receipt: Value =
+        serde_json::from_slice(&fs::read(file).expect("a file")).expect("JSON");
+    assert_eq!(receipt["lines"], json!(review.rendered().details()));
+    assert_eq!(receipt["lines_v1"], json!(reading.lines().details()));
+    assert_eq!(run(world, &["receipt", "verify", file]).0, 0);
+    receipt["lines_v1"][0] = json!("another line");
+    fs::write(file, receipt.to_string()).expect("written");
+    assert_eq!(run(world, &["receipt", "verify", file]).0, i32::from(Exit::Security.code()));
 }
 
 async fn one_is_offline(world: &mut TestCluster) {
     world.cluster.crash_node(3).expect("the process was running");
     let request = waiting(world, 6_000).await;
     let review = reviewed(world, &request, Silent).await;
-    assert!(review.lines()[0].starts_with("initiator "), "the offline node may run an older build");
+    assert_eq!(review.lines(), review.rendered().all(), "the offline node was upgraded");
     let (code, _, shown) = decide(world, "approve", &request, "alice");
     assert!(code == 0 && shown.contains("2 of 3 nodes read: "), "{shown}");
     assert!(shown.contains("node 3 sent no summary"), "{shown}");
@@ -94,6 +129,10 @@ async fn one_differs(world: &mut TestCluster) -> (Prepared, usize) {
         let (code, json, shown) = decide(world, "approve", &request, person);
         assert_eq!(code, 0, "{shown}");
         assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
+        // The faulty node has frame version 1, so the approval covers version 1 and shows both.
+        assert_eq!(json["readings"]["version"], 1);
+        let expected = ["on Solana localnet", OLDER_WORDING, "on solana:localnet"];
+        assert!(expected.iter().all(|text| shown.contains(text)), "{shown}");
         assert!(
             shown.contains("node 3 DIFFERS from this machine and is outvoted")
                 && shown.contains("its line 1: 0.000007001 SOL to another"),
@@ -235,7 +274,7 @@ async fn the_event_table_has_the_proof(world: &TestCluster, request: &Prepared, 
     let proof =
         SignedReading::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
-    let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
+    let log = fs::read_to_string(layout.coordinator().join("log")).expect("a log");
     assert_eq!(
         log.matches("alert: a node signed a different transaction summary").count(),
         disputes

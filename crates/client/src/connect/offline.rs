@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
+use quorate_policy::internal::SummaryVersion;
 use quorate_proto::{channel::dial, v1};
 
 use super::{Client, DEFAULT_TIMEOUT};
@@ -90,6 +91,7 @@ impl Client {
             cluster: Arc::new(cluster),
             timeout: DEFAULT_TIMEOUT,
             wallets: Arc::default(),
+            child_ranges: Arc::default(),
             saved: Some(Arc::new(state)),
         }
     }
@@ -128,7 +130,7 @@ impl Client {
             let status = self.call(|mut api| async move { api.get_request(query(id)).await });
             state.requests.push(SavedRequest {
                 status: status.await?,
-                readings: self.call_readings(query(id)).await?,
+                readings: self.call_readings(query(id), SummaryVersion::V2).await?,
             });
         }
         Ok(state)

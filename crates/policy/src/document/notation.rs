@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::check::Placed;
 use super::problem::Problems;
 use super::reader::Value;
+use super::restriction::Restriction;
 use super::{AssetEntry, Document, Match, Wallet};
 use crate::amount::{Amount, UnitError, Units, WrittenAmount};
 use crate::chain::{Asset, Chain};
@@ -21,6 +22,18 @@ impl Document {
     pub const fn needs_administration_support(&self) -> bool {
         self.has_administration_syntax
     }
+}
+
+/// Returns whether builds before frame version 8 refuse a document.
+#[must_use]
+pub const fn policy_needs_decoding(document: &Document) -> bool {
+    document.has_decoding_syntax
+}
+
+/// Returns whether builds before frame version 8 refuse a restriction.
+#[must_use]
+pub const fn restriction_needs_decoding(restriction: &Restriction) -> bool {
+    restriction.has_decoding_syntax
 }
 
 /// The parts of a document that define the units of its amounts.

@@ -54,6 +54,7 @@ pub(crate) struct Problems<'s> {
     source: &'s str,
     list: Vec<Problem>,
     has_administration_syntax: bool,
+    has_decoding_syntax: bool,
 }
 
 /// Decodes a file as UTF-8.
@@ -71,7 +72,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<&str, String> {
 
 impl<'s> Problems<'s> {
     pub(crate) const fn new(source: &'s str) -> Self {
-        Self { source, list: Vec::new(), has_administration_syntax: false }
+        Self {
+            source,
+            list: Vec::new(),
+            has_administration_syntax: false,
+            has_decoding_syntax: false,
+        }
     }
 
     /// Records a key or a value that is a problem only for builds before frame version 7.
@@ -81,6 +87,15 @@ impl<'s> Problems<'s> {
 
     pub(crate) const fn has_administration_syntax(&self) -> bool {
         self.has_administration_syntax
+    }
+
+    /// Records a key or a value that is a problem only for builds before frame version 8.
+    pub(crate) const fn note_decoding_syntax(&mut self) {
+        self.has_decoding_syntax = true;
+    }
+
+    pub(crate) const fn has_decoding_syntax(&self) -> bool {
+        self.has_decoding_syntax
     }
 
     /// Records a problem at a byte offset of the source.

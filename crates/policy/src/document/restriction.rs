@@ -74,6 +74,7 @@ pub struct Restriction {
     pub reason: Option<String>,
     /// The measure that it imposes.
     pub measure: Measure,
+    pub(super) has_decoding_syntax: bool,
 }
 
 /// The measure that a restriction imposes. `Display` writes it in English.
@@ -226,6 +227,7 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
         issued_ms: issued_ms?,
         reason: reason?,
         measure,
+        has_decoding_syntax: p.has_decoding_syntax(),
     })
 }
 
@@ -338,4 +340,14 @@ impl fmt::Display for BlockList {
         let Self { name, source, date, .. } = self;
         write!(f, "block list {name} (source {source:?}, dated {date})")
     }
+}
+
+/// Returns the document with those of `restrictions` that it does not lift. Their signatures are not
+/// checked, so the result is only for dry runs.
+#[must_use]
+pub fn with_restrictions(mut document: Document, restrictions: Vec<Restriction>) -> Document {
+    let active = restrictions.into_iter().filter(|it| !document.lifts().contains(&it.record));
+    let active = InForce::new(active.map(std::sync::Arc::new).collect());
+    document.restrict(active.into());
+    document
 }

@@ -12,18 +12,15 @@ use super::request::Request;
 use crate::conflict::ConflictKey;
 use crate::document::Document;
 use crate::intent::SignedIntent;
-use crate::ledger::Earlier;
-use crate::reading::Lines;
 use crate::statement::SignedStatement;
-use crate::transaction::WalletKeys;
+use crate::transaction::{Transaction, WalletKeys};
 
 /// An earlier version whose approvals count for the current request.
 #[derive(Debug)]
 pub(super) struct Predecessor {
     pub(super) signed: SignedIntent,
     pub(super) approvals: Vec<SignedStatement>,
-    /// The lines that its approvers saw, as rendered locally.
-    pub(super) lines: Lines,
+    pub(super) transaction: Transaction,
     pub(super) first_seen_ms: u64,
 }
 
@@ -50,7 +47,8 @@ pub(super) fn find(
         return Ok(None);
     }
     // A request that would be invalid today passes on no approvals.
-    let Ok(asked) = Request::check(document, keys, &earlier.signed, facts.now_ms) else {
+    let Ok(asked) = Request::check(document, keys, &earlier.signed, facts.now_ms, request.version)
+    else {
         return Ok(None);
     };
     let purpose = request.remarks.purpose;
@@ -83,7 +81,12 @@ pub(super) fn find(
     };
     match why {
         Some(message) => Err(Reason::new(Code::ApprovalIgnored, message)),
-        None => Ok(Some(predecessor(document, earlier, &asked))),
+        None => Ok(Some(Predecessor {
+            transaction: asked.transaction,
+            signed: earlier.signed,
+            approvals: earlier.approvals,
+            first_seen_ms: earlier.first_seen_ms,
+        })),
     }
 }
 
@@ -94,13 +97,4 @@ fn covers(uses: &[ConflictKey], earlier: &[ConflictKey]) -> bool {
     let is_sure = |key: &ConflictKey| !matches!(key, ConflictKey::DurableNonce { .. });
     let uses: BTreeSet<&ConflictKey> = uses.iter().collect();
     !earlier.is_empty() && earlier.iter().all(|key| is_sure(key) && uses.contains(key))
-}
-
-fn predecessor(document: &Document, earlier: Earlier, asked: &Request<'_>) -> Predecessor {
-    Predecessor {
-        lines: Lines::new(document, earlier.signed.intent(), &asked.transaction),
-        signed: earlier.signed,
-        approvals: earlier.approvals,
-        first_seen_ms: earlier.first_seen_ms,
-    }
 }

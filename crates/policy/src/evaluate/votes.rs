@@ -1,17 +1,20 @@
 //! Counts approvals and rejections, and finds the groups that still lack approvals.
 
+use core::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::earlier::Predecessor;
 use super::reason::{Code, Reason};
 use super::rules::Matched;
 use super::{MAX_SKEW_MS, Missing};
-use crate::approval::{Approval, Decision};
+use crate::approval::{Approval, Decision, Mismatch};
 use crate::document::{Document, PolicyHash, Voter};
 use crate::id::{GroupId, PrincipalId, RuleId};
 use crate::intent::Intent;
 use crate::reading::Lines;
+use crate::reading::summary::{Summary, accepts_v1, lines_v2};
 use crate::statement::{Assurance, SignedStatement, Statement};
+use crate::transaction::{Transaction, WalletKeys};
 
 /// The votes on one request.
 #[derive(Debug)]
@@ -27,13 +30,49 @@ pub(super) struct Votes {
 }
 
 /// The subject of the votes.
-#[derive(Debug)]
 pub(super) struct Subject<'a> {
     pub(super) intent: &'a Intent,
-    /// The lines that its approvers see, as rendered locally.
-    pub(super) lines: &'a Lines,
+    pub(super) transaction: &'a Transaction,
+    pub(super) keys: &'a dyn WalletKeys,
     /// An earlier request whose approvals count for it.
     pub(super) predecessor: Option<&'a Predecessor>,
+}
+
+/// The summaries of one request. Each version is rendered when an approval first needs it, so that
+/// a payment without approvals is decoded only once.
+struct LazySummaries<'a> {
+    intent: &'a Intent,
+    transaction: &'a Transaction,
+    keys: &'a dyn WalletKeys,
+    v1: OnceCell<Option<Summary>>,
+    v2: OnceCell<Lines>,
+}
+
+impl<'a> LazySummaries<'a> {
+    const fn new(
+        intent: &'a Intent,
+        transaction: &'a Transaction,
+        keys: &'a dyn WalletKeys,
+    ) -> Self {
+        Self { intent, transaction, keys, v1: OnceCell::new(), v2: OnceCell::new() }
+    }
+
+    fn check(
+        &self,
+        document: &Document,
+        hash: &PolicyHash,
+        approval: &Approval,
+    ) -> Result<(), Mismatch> {
+        let Self { intent, transaction, keys, .. } = *self;
+        let check = |lines: &Lines| lines.check(approval, intent, hash.as_bytes());
+        match check(self.v2.get_or_init(|| lines_v2(document, intent, keys, transaction))) {
+            Err(mismatch) if accepts_v1(intent, transaction) => {
+                let v1 = self.v1.get_or_init(|| Summary::v1(document, intent, keys));
+                v1.as_ref().map_or(Err(mismatch), |v1| check(&v1.lines))
+            }
+            result => result,
+        }
+    }
 }
 
 enum Vote {
@@ -59,19 +98,24 @@ impl Votes {
         let given = asked.predecessor.map_or(&[][..], |predecessor| &predecessor.approvals);
         let gate = document.gate().map(|gate| gate.id().as_str());
         let is_vote = |signed: &&SignedStatement| Some(signed.person()) != gate;
+        let own = LazySummaries::new(asked.intent, asked.transaction, asked.keys);
+        let earlier = asked.predecessor.map(|it| {
+            (
+                it.signed.digest(),
+                LazySummaries::new(it.signed.intent(), &it.transaction, asked.keys),
+            )
+        });
         for signed in statements.iter().chain(given).filter(is_vote) {
             let about = match signed.statement() {
                 Statement::LateBlockhash(_) => continue,
                 Statement::Approval(approval) => Some(approval.request),
                 _ => None,
             };
-            let predecessor = asked.predecessor;
-            let predecessor =
-                predecessor.filter(|predecessor| about == Some(predecessor.signed.digest()));
-            let (intent, lines) = predecessor.map_or((asked.intent, asked.lines), |predecessor| {
-                (predecessor.signed.intent(), &predecessor.lines)
-            });
-            match vote(document, hash, matched, intent, signed, lines, now_ms) {
+            let summaries = match &earlier {
+                Some((digest, summaries)) if about == Some(*digest) => summaries,
+                _ => &own,
+            };
+            match vote(document, hash, matched, summaries, signed, now_ms) {
                 Ok(Vote::Approve(id, assurance)) => {
                     votes.assurances.push((id.clone(), assurance));
                     votes.approvers.insert(id);
@@ -166,11 +210,11 @@ fn vote(
     document: &Document,
     hash: &PolicyHash,
     matched: &Matched<'_>,
-    intent: &Intent,
+    summaries: &LazySummaries<'_>,
     signed: &SignedStatement,
-    lines: &Lines,
     now_ms: u64,
 ) -> Result<Vote, String> {
+    let intent = summaries.intent;
     let Statement::Approval(approval) = signed.statement() else {
         return Err("it is not an approval".to_owned());
     };
@@ -186,7 +230,7 @@ fn vote(
     match approval.decision {
         Decision::Reject => reject(voter, matched, intent, approval),
         Decision::Approve => {
-            lines.check(approval, intent, hash.as_bytes()).map_err(|error| error.to_string())?;
+            summaries.check(document, hash, approval).map_err(|error| error.to_string())?;
             approval.common.check_time(now_ms, MAX_SKEW_MS).map_err(|error| error.to_string())?;
             if signed.person() == intent.initiator {
                 return Err("the initiator cannot approve their own request".to_owned());

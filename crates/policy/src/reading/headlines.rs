@@ -5,12 +5,13 @@
 //! disagree.
 
 use core::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::signed::{HEADLINE, size};
 use super::units::{in_unit, unit};
 use crate::amount::Amount;
-use crate::chain::{Asset, Chain, Kind};
+use crate::chain::{Address, Asset, Chain, Kind};
+use crate::deposit::sweep::OwnAddress;
 use crate::document::{AddressEntry, Document};
 use crate::evaluate::reach::Reach;
 use crate::time::format_utc;
@@ -24,6 +25,16 @@ const MAX_SUMS: usize = 3;
 /// The maximum word length in a label that is shown before its address. Every address is longer.
 const MAX_WORD: usize = 20;
 
+/// The parts of the wording that depend on the summary version.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Style {
+    V1,
+    /// Names the chain's own coin and the wallet's main address.
+    V2 {
+        own: Option<Address>,
+    },
+}
+
 /// Renders the headlines of one transaction with the policy's labels and asset names.
 pub(super) struct HeadlineRenderer<'d> {
     document: &'d Document,
@@ -31,6 +42,7 @@ pub(super) struct HeadlineRenderer<'d> {
     /// The request's creation time, used because the lines must not depend on a local clock.
     created_ms: u64,
     caveats: &'d Caveats,
+    style: Style,
     reach: Reach,
 }
 
@@ -40,8 +52,9 @@ impl<'d> HeadlineRenderer<'d> {
         chain: Chain,
         created_ms: u64,
         caveats: &'d Caveats,
+        style: Style,
     ) -> Self {
-        Self { document, chain, created_ms, caveats, reach: Reach::default() }
+        Self { document, chain, created_ms, caveats, style, reach: Reach::default() }
     }
 
     /// Returns one line for the whole transaction. If there are several transfers, adds one line
@@ -50,7 +63,10 @@ impl<'d> HeadlineRenderer<'d> {
         let memo =
             if self.caveats.has_memo { "; with data that a recipient may act on" } else { "" };
         if let [only] = transfers {
-            return vec![self.movement(only) + memo];
+            let line = self.movement(0, only) + memo;
+            // The bound on the details leaves room only for the wording of version 1.
+            let is_too_long = size(HEADLINE, &line) > budget && !matches!(self.style, Style::V1);
+            return vec![if is_too_long { format!("1 movement, see below{memo}") } else { line }];
         }
         let whole = self.whole(transfers) + memo;
         let rest = |count: usize| format!("and {count} more, see below");
@@ -61,7 +77,7 @@ impl<'d> HeadlineRenderer<'d> {
         largest.sort_by_key(|(_, transfer)| Reverse(transfer.amount));
         let mut shown = BTreeMap::new();
         for (index, transfer) in largest.into_iter().take(MAX_MOVEMENTS) {
-            let line = self.movement(transfer);
+            let line = self.movement(index, transfer);
             let Some(left) = budget.checked_sub(size(HEADLINE, &line)) else {
                 break;
             };
@@ -75,7 +91,9 @@ impl<'d> HeadlineRenderer<'d> {
 
     fn total(&self, transfers: &[Transfer]) -> String {
         let mut sums = BTreeMap::new();
-        for transfer in transfers.iter().filter(|it| !is_unstated(it)) {
+        let is_stated =
+            |(index, it): &(usize, &Transfer)| self.has_amount(*index) && !is_unstated(it);
+        for (_, transfer) in transfers.iter().enumerate().filter(is_stated) {
             let sum = sums.entry(transfer.asset).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
         }
@@ -84,7 +102,7 @@ impl<'d> HeadlineRenderer<'d> {
         if sums.len() > MAX_SUMS {
             words.push("other assets".to_owned());
         }
-        if transfers.iter().any(is_unstated) {
+        if !transfers.iter().enumerate().all(|it| is_stated(&it)) {
             words.push("amounts not stated here".to_owned());
         }
         words.join(" and ")
@@ -92,18 +110,36 @@ impl<'d> HeadlineRenderer<'d> {
 
     fn whole(&self, transfers: &[Transfer]) -> String {
         let mut line = format!("{} movements, in all {}", transfers.len(), self.total(transfers));
-        let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
-            let count = transfers.iter().filter(|it| is_one(it)).count();
+        // A batch may pay from several accounts; the other headlines then name each.
+        let origin = |it: &Transfer| self.origin(it);
+        if let Some(first) = transfers.first().and_then(origin)
+            && transfers.iter().all(|it| origin(it).as_ref() == Some(&first))
+        {
+            line.push_str(&format!(", from {first}"));
+        }
+        let category = |index: usize| self.caveats.wordings.get(&index).and_then(|it| it.category);
+        let mut count = |what: &str, is_one: &dyn Fn(usize, &Transfer) -> bool| {
+            let count =
+                transfers.iter().enumerate().filter(|(index, it)| is_one(*index, it)).count();
             if count > 0 {
                 line.push_str(&format!("; {count} {what}"));
             }
         };
+        for what in (0..transfers.len()).filter_map(category).collect::<BTreeSet<_>>() {
+            count(what, &|index, _| category(index) == Some(what));
+        }
+        let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
+            count(what, &|index, it| category(index).is_none() && is_one(it));
+        };
         let adds = |it: &Transfer| self.caveats.is_one_time || self.raises(it);
-        remark("as an allowance", &|it| it.kind == Kind::Erc20Approve && !adds(it));
+        remark("as an allowance", &|it| it.kind.class() == Kind::Erc20Approve && !adds(it));
         remark("as a further allowance", &adds);
-        remark("as stake", &|it| it.kind == Kind::Stake);
-        remark("within the wallet", &|it| it.kind == Kind::OwnAccount);
-        remark("of unknown effect", &|it| it.kind == Kind::ContractCall);
+        remark("as stake", &|it| it.kind.class() == Kind::Stake);
+        remark("within the wallet", &|it| it.kind.class() == Kind::OwnAccount);
+        remark("of unknown effect", &|it| it.kind.class() == Kind::ContractCall);
+        let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
+            count(what, &|index, it| self.has_amount(index) && is_one(it));
+        };
         remark("of an unnamed token", &|it| {
             self.is_unnamed(it.asset) && !self.may_be_item(it.asset)
         });
@@ -111,19 +147,57 @@ impl<'d> HeadlineRenderer<'d> {
             self.may_be_item(it.asset)
         });
         remark("with other decimals than the policy's", &|it| self.has_other_decimals(it.asset));
-        remark("not on the allow-list", &|it| {
-            let stays = it.kind == Kind::OwnAccount || it.is_empty();
-            !stays
+        count("to the wallet's own addresses", &|index, it| {
+            !stays(it) && self.own_address(index, it).is_some()
+        });
+        count("not on the allow-list", &|index, it| {
+            !stays(it)
+                && self.own_address(index, it).is_none()
                 && !self.may_be_in_list(it)
                 && !self.entry(it).is_some_and(|entry| self.is_usable(entry))
         });
         line
     }
 
-    fn movement(&self, transfer: &Transfer) -> String {
-        let Transfer { from, to, .. } = transfer;
+    fn movement(&self, index: usize, transfer: &Transfer) -> String {
         let amount = self.amount(transfer.asset, transfer.amount);
-        let what = match (transfer.kind, transfer.amount.is_zero()) {
+        let recipient = match self.own_address(index, transfer) {
+            Some(own) => own.to_string(),
+            None => self.recipient(transfer),
+        };
+        let wording = self.caveats.wordings.get(&index);
+        let is_payment = matches!(
+            transfer.kind.class(),
+            Kind::Erc20Transfer | Kind::SplTransfer | Kind::Transfer
+        ) && !transfer.is_empty();
+        let sentence = || match wording {
+            Some(wording) => wording.render(&amount, &recipient),
+            None => self.sentence(transfer, &amount, &recipient),
+        };
+        let is_from_account = self.caveats.accounts.contains_key(&transfer.from);
+        let line = match self.origin(transfer) {
+            None => sentence(),
+            Some(origin) if is_payment && wording.is_none() && !is_from_account => {
+                format!("{amount} from {origin} to {recipient}")
+            }
+            Some(origin) => format!("{}, from {origin}", sentence()),
+        };
+        let doubt = if !self.has_amount(index) || (wording.is_none() && stays(transfer)) {
+            ""
+        } else if self.may_be_item(transfer.asset) {
+            "; if this unnamed token is a collection, the number names one of its items"
+        } else if self.has_other_decimals(transfer.asset) {
+            "; the transaction gives this token other decimals than the policy"
+        } else {
+            ""
+        };
+        line + doubt
+    }
+
+    /// Describes a transfer by its kind.
+    fn sentence(&self, transfer: &Transfer, amount: &str, recipient: &str) -> String {
+        let Transfer { from, to, .. } = transfer;
+        let what = match (transfer.kind.class(), transfer.amount.is_zero()) {
             (Kind::Message, _) => return format!("a text, signed as {from}"),
             _ if transfer.is_empty() => return format!("no payment: {from} sends to itself"),
             (Kind::OwnAccount, true) if from != to => {
@@ -147,16 +221,46 @@ impl<'d> HeadlineRenderer<'d> {
             (Kind::Stake, true) => format!("all the stake in {from} delegated"),
             (Kind::Stake, false) => format!("{amount} of stake delegated"),
             (Kind::TypedData, _) => "typed data of unknown effect, addressed".to_owned(),
-            (Kind::Erc20Transfer | Kind::SplTransfer | Kind::Transfer, _) => amount,
+            _ => amount.to_owned(),
         };
-        let doubt = if self.may_be_item(transfer.asset) {
-            "; if this unnamed token is a collection, the number names one of its items"
-        } else if self.has_other_decimals(transfer.asset) {
-            "; the transaction gives this token other decimals than the policy"
-        } else {
-            ""
-        };
-        format!("{what} to {}{doubt}", self.recipient(transfer))
+        format!("{what} to {recipient}")
+    }
+
+    /// Names the paying account, unless it is the wallet's main address.
+    fn origin(&self, transfer: &Transfer) -> Option<String> {
+        match self.caveats.accounts.get(&transfer.from) {
+            Some(name) => Some(format!("{name} {}", transfer.from)),
+            None => self.caveats.deposit.child.map(|child| OwnAddress::Child(child).to_string()),
+        }
+    }
+
+    /// Returns the recipient's name if it is an address of the wallet.
+    fn own_address(&self, index: usize, transfer: &Transfer) -> Option<OwnAddress> {
+        let is_main = matches!(self.style, Style::V2 { own: Some(own) } if own == transfer.to);
+        self.caveats
+            .deposit
+            .sweeps
+            .get(&index)
+            .copied()
+            .or_else(|| is_main.then_some(OwnAddress::Main))
+    }
+
+    fn has_amount(&self, index: usize) -> bool {
+        self.caveats.wordings.get(&index).is_none_or(|wording| wording.has_amount)
+    }
+
+    /// Like [`unit`]. Version 2 also knows the coins of other networks, unless the policy gives
+    /// their symbol to a token.
+    fn unit(&self, asset: Asset) -> Option<(&'d str, u8)> {
+        let (name, decimals) = unit(self.document, self.chain, asset)?;
+        if asset != Asset::Native || matches!(self.style, Style::V1) {
+            return Some((name, decimals));
+        }
+        let symbol = self.chain.implementation().coin_symbol(self.chain);
+        let mut entries = self.document.assets().iter().filter(|entry| entry.chain == self.chain);
+        let keeps_name =
+            entries.any(|entry| entry.asset == asset || entry.name.eq_ignore_ascii_case(symbol));
+        Some((if keeps_name { name } else { symbol }, decimals))
     }
 
     fn is_unnamed(&self, asset: Asset) -> bool {
@@ -183,8 +287,7 @@ impl<'d> HeadlineRenderer<'d> {
     }
 
     fn amount(&self, asset: Asset, amount: Amount) -> String {
-        let unit =
-            unit(self.document, self.chain, asset).filter(|_| !self.has_other_decimals(asset));
+        let unit = self.unit(asset).filter(|_| !self.has_other_decimals(asset));
         if amount != Amount::MAX {
             return in_unit(unit, asset, amount);
         }
@@ -233,10 +336,15 @@ impl<'d> HeadlineRenderer<'d> {
     }
 }
 
+/// Returns whether a transfer has no recipient outside the wallet's own accounts.
+fn stays(transfer: &Transfer) -> bool {
+    transfer.kind.class() == Kind::OwnAccount || transfer.is_empty()
+}
+
 /// Returns whether a transfer has amount zero although it affects funds: the balance of an existing
 /// account of the wallet.
 fn is_unstated(transfer: &Transfer) -> bool {
-    matches!(transfer.kind, Kind::OwnAccount | Kind::Stake) && transfer.amount.is_zero()
+    matches!(transfer.kind.class(), Kind::OwnAccount | Kind::Stake) && transfer.amount.is_zero()
 }
 
 /// Formats a label with its address. A label may be any printable ASCII, so only plain words are

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Lines;
 use crate::chain::Chain;
+use crate::chains::context::SummaryVersion;
 use crate::cluster::ClusterFile;
 use crate::digest::{self, Tag};
 use crate::document::{Document, PolicyHash};
@@ -15,7 +16,8 @@ use crate::statement::text::{TextReader, TextWriter, parse_hex};
 use crate::statement::{MAX_BODY, StatementError, identifier};
 use crate::transaction::Transaction;
 
-const FIRST_LINE: &str = "quorate/reading/v1";
+const FIRST_LINE_V1: &str = "quorate/reading/v1";
+const FIRST_LINE_V2: &str = "quorate/reading/v2";
 const ENTRY: &str = "entry";
 pub(super) const HEADLINE: &str = "headline";
 pub(super) const LINE: &str = "line";
@@ -76,8 +78,11 @@ impl Reading {
     /// [`StatementError`] for more than [`MAX_BODY`] bytes, or for a text that is not a canonical
     /// summary.
     pub fn parse(text: &[u8]) -> Result<Self, StatementError> {
-        let (FIRST_LINE, mut reader) = TextReader::new(text)? else {
-            return Err(StatementError::UnknownKind);
+        let (first_line, mut reader) = TextReader::new(text)?;
+        let version = match first_line {
+            FIRST_LINE_V1 => SummaryVersion::V1,
+            FIRST_LINE_V2 => SummaryVersion::V2,
+            _ => return Err(StatementError::UnknownKind),
         };
         let cluster = identifier(&mut reader, "cluster")?;
         let node = reader.value("node")?.parse();
@@ -88,7 +93,8 @@ impl Reading {
         let labels =
             labels.collect::<Option<_>>().ok_or(StatementError::BadValue { key: ENTRY })?;
         let headlines = reader.run(HEADLINE, MAX_BODY)?.into_iter();
-        let lines = Lines::join(headlines.map(str::to_owned).collect(), reader.values(LINE)?);
+        let headlines = headlines.map(str::to_owned).collect();
+        let lines = Lines::join(version, headlines, reader.values(LINE)?);
         let reading = Self { cluster, node, request, policy, labels, lines };
         if reading.render() == text { Ok(reading) } else { Err(StatementError::NotCanonical) }
     }
@@ -96,7 +102,11 @@ impl Reading {
     /// Renders the canonical text.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
-        let head = TextWriter::new(FIRST_LINE)
+        let first_line = match self.lines.version {
+            SummaryVersion::V1 => FIRST_LINE_V1,
+            SummaryVersion::V2 => FIRST_LINE_V2,
+        };
+        let head = TextWriter::new(first_line)
             .line("cluster", &self.cluster)
             .line("node", &self.node.to_string())
             .line("request", &hex::encode(self.request))

@@ -15,6 +15,7 @@ use quorate_policy::document::{Document, Wallet};
 use quorate_policy::governance::{Installed, Phase};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::address_book::AddressBookError;
+use quorate_policy::internal::deposit::resolve_sender;
 use quorate_policy::records::{Book, Record, RecordError, RecordId, RestrictionError};
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
@@ -222,10 +223,9 @@ pub(crate) fn wallet_of<'d>(
     document: &'d Document,
     intent: &Intent,
 ) -> Result<&'d Wallet, Refusal> {
-    let named = document.wallets().values().find(|wallet| {
-        wallet.id.as_str() == intent.wallet
-            && wallet.key_id == intent.key_id
-            && wallet.chain.to_string() == intent.chain
+    let named = resolve_sender(document, intent).ok().map(|sender| sender.wallet);
+    let named = named.filter(|wallet| {
+        wallet.key_id == intent.key_id && wallet.chain.to_string() == intent.chain
     });
     named.ok_or_else(|| Refusal::unknown("a wallet of that name with that key on that chain"))
 }

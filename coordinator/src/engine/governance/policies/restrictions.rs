@@ -10,7 +10,7 @@ use quorate_policy::{
         restriction::{self, Restriction},
     },
     governance::{Installed, SignedDocument},
-    internal::OptionalFamilies,
+    internal::{OptionalFamilies, policy_needs_decoding, restriction_needs_decoding},
     records::{Moment, RecordId, RestrictionError, Room},
 };
 use quorate_proto::{
@@ -108,6 +108,12 @@ impl Governance {
             {
                 let what = "a restriction whose reason or source is not ASCII";
                 self.check_links(versions::ADMINISTRATION, what)?;
+            }
+            if restriction_needs_decoding(&added.restriction)
+                && !in_force.is_some_and(policy_needs_decoding)
+            {
+                let what = "a restriction with syntax of frame version 8";
+                self.check_links(versions::DECODING, what)?;
             }
         }
         self.record_sign_counts(&signed.signatures).await?;

@@ -7,9 +7,12 @@ use quorate_policy::{
     chain::Chain,
     conflict::exclusive_keys,
     document::Document,
-    id::WalletId,
     intent::{Intent, SignedIntent},
-    transaction::{self, Transaction, Transfer},
+    internal::{
+        deposit::resolve_sender,
+        summary::{Summary, decode_intent},
+    },
+    transaction::{Transaction, Transfer},
 };
 use quorate_proto::v1;
 
@@ -131,9 +134,10 @@ impl<'a> Gatherer<'a> {
     /// wallet.
     fn decode(&self, intent: &Intent, policy: &Bytes) -> Option<Transaction> {
         let document = self.policies.get(policy)?.as_ref()?;
-        let wallet = document.wallets().get(&WalletId::parse(&intent.wallet).ok()?)?;
-        let keys = (self.keys)(&wallet.key_id)?;
-        transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path).ok()
+        let keys = (self.keys)(&resolve_sender(document, intent).ok()?.wallet.key_id)?;
+        // An older build may have signed a payment that this one refuses.
+        let signed_earlier = || Some(Summary::v1(document, intent, &*keys)?.transaction);
+        decode_intent(document, intent, &*keys).ok().or_else(signed_earlier)
     }
 }
 

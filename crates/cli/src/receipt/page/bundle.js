@@ -420,8 +420,8 @@ var QuorateError = class extends Error {
 var FixError = class extends QuorateError {
   name = "FixError";
 };
-function malformed(field, rule) {
-  return new FixError("malformed", `${field} ${rule}`, { field });
+function malformed(field2, rule) {
+  return new FixError("malformed", `${field2} ${rule}`, { field: field2 });
 }
 function words(error) {
   if (!(error instanceof Error)) return String(error);
@@ -1454,19 +1454,19 @@ var FIELD_FIELDS = [
   "mulN",
   "sqrN"
 ];
-function validateField(field) {
-  aobject2(field, "field");
-  if (typeof field.ORDER !== "bigint")
-    throw new TypeError('param "ORDER" is invalid: expected bigint, got ' + typeof field.ORDER);
-  asafenumber(field.BYTES, "BYTES");
-  asafenumber(field.BITS, "BITS");
+function validateField(field2) {
+  aobject2(field2, "field");
+  if (typeof field2.ORDER !== "bigint")
+    throw new TypeError('param "ORDER" is invalid: expected bigint, got ' + typeof field2.ORDER);
+  asafenumber(field2.BYTES, "BYTES");
+  asafenumber(field2.BITS, "BITS");
   for (const name of FIELD_FIELDS)
-    afunction(field[name], "field." + name);
-  if (field.BYTES < 1 || field.BITS < 1)
+    afunction(field2[name], "field." + name);
+  if (field2.BYTES < 1 || field2.BITS < 1)
     throw new Error("invalid field: expected BYTES/BITS > 0");
-  if (field.ORDER <= _1n2)
-    throw new Error("invalid field: expected ORDER > 1, got " + field.ORDER);
-  return field;
+  if (field2.ORDER <= _1n2)
+    throw new Error("invalid field: expected ORDER > 1, got " + field2.ORDER);
+  return field2;
 }
 function FpInvertBatch(Fp2, nums, passZero = false) {
   validateField(Fp2);
@@ -1734,11 +1734,11 @@ function validateMSMPoints(points, c) {
       throw new Error("invalid point at index " + i);
   });
 }
-function validateMSMScalars(scalars, field, maxScalar) {
+function validateMSMScalars(scalars, field2, maxScalar) {
   if (!Array.isArray(scalars))
     throw new Error("array of scalars expected");
   scalars.forEach((s, i) => {
-    const ok = maxScalar === void 0 ? field.isValid(s) : isPosBig(s) && s < maxScalar;
+    const ok = maxScalar === void 0 ? field2.isValid(s) : isPosBig(s) && s < maxScalar;
     if (!ok)
       throw new Error("invalid scalar at index " + i);
   });
@@ -2025,12 +2025,12 @@ function mulAddUnsafe(c, points, scalars, allowOversized = false) {
   const digits = scalars.map((n) => wnafDigits(n, 4));
   return wnafWalk(c.ZERO, tables, digits);
 }
-function createField(order, field, isLE2) {
-  if (field) {
-    if (field.ORDER !== order)
+function createField(order, field2, isLE2) {
+  if (field2) {
+    if (field2.ORDER !== order)
       throw new Error("Field.ORDER must match order: Fp == p, Fn == n");
-    validateField(field);
-    return field;
+    validateField(field2);
+    return field2;
   } else {
     return Field(order, { isLE: isLE2 });
   }
@@ -4626,6 +4626,10 @@ function utf8(bytes) {
 function matches(value, pattern) {
   return typeof value === "string" && pattern.test(value);
 }
+function identifier(field2, value) {
+  if (!matches(value, /^[a-z0-9._:-]{1,64}$/)) throw malformed(field2, "must be 1 to 64 of a-z 0-9 . _ : -");
+  return value;
+}
 var Reader = class {
   #bytes;
   offset = 0;
@@ -4674,6 +4678,34 @@ function hasFields(object, names) {
 }
 function isStringList(value) {
   return Array.isArray(value) && value.every((item) => typeof item === "string");
+}
+
+// src/selector.ts
+var LAST_INDEX = 2 ** 31 - 1;
+var INDEX = "(0|[1-9][0-9]{0,9})";
+var SELECTOR = new RegExp(`^([^/]*)(?:/${INDEX})?(?:/to/${INDEX})?$`);
+var RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})$`);
+function parseSelector(text) {
+  const [, id, ...parts] = typeof text === "string" && SELECTOR.exec(text) || [];
+  const [child, toChild] = parts.map((part) => part === void 0 ? void 0 : Number(part));
+  if (id === void 0 || Math.max(child ?? 0, toChild ?? 0) > LAST_INDEX) {
+    throw malformed("wallet", "must be ID, ID/7, ID/to/9 or ID/7/to/9, with indices below 2^31");
+  }
+  return { id: identifier("wallet", id), child, toChild };
+}
+function parseChildRange(text) {
+  const [, parent, first = 0, last = LAST_INDEX] = RANGE.exec(text ?? "") ?? [];
+  ensure(parent !== void 0, "the wallet has no valid range of deposit addresses");
+  return { parentPath: parent.split("/").slice(1).map(Number), first: Number(first), last: Number(last) };
+}
+function checkChild({ first, last }, index) {
+  if (!Number.isInteger(index) || !(index >= first && index <= last) || index < 0 || index > LAST_INDEX) {
+    throw malformed("child", `${index} is outside the wallet's range ${first}-${last}`);
+  }
+  return index;
+}
+function childPath(range, index) {
+  return [...range.parentPath, checkChild(range, index)];
 }
 
 // node_modules/@scure/base/index.js
@@ -5913,7 +5945,7 @@ async function verifyKey(roster, key) {
     publicKey,
     chainCode
   ];
-  const hash = taggedHash3("quorate/link/key/v1", ...signed.flatMap((field) => [u64(field.length), field]));
+  const hash = taggedHash3("quorate/link/key/v1", ...signed.flatMap((field2) => [u64(field2.length), field2]));
   checkQuorum(
     roster,
     confirmations.map(({ node }) => node)
@@ -6306,11 +6338,11 @@ var _Reader = class __Reader {
   pushObj(obj, objFn) {
     return Path.pushObj(this.stack, obj, objFn);
   }
-  enterField(field) {
+  enterField(field2) {
     const last = this.stack[this.stack.length - 1];
     if (last === void 0 || last.field !== void 0)
-      throw this.err(`enterField: invalid stack state, field=${field}`);
-    last.field = field;
+      throw this.err(`enterField: invalid stack state, field=${field2}`);
+    last.field = field2;
   }
   // Intentionally not called on throw, so Path.err() can report the failing leaf.
   exitField() {
@@ -6471,11 +6503,11 @@ var _Writer = class {
   pushObj(obj, objFn) {
     return Path.pushObj(this.stack, obj, objFn);
   }
-  enterField(field) {
+  enterField(field2) {
     const last = this.stack[this.stack.length - 1];
     if (last === void 0 || last.field !== void 0)
-      throw this.err(`enterField: invalid stack state, field=${field}`);
-    last.field = field;
+      throw this.err(`enterField: invalid stack state, field=${field2}`);
+    last.field = field2;
   }
   // Intentionally not called on throw, so Path.err() can report the failing leaf.
   exitField() {
@@ -8359,7 +8391,16 @@ var PREFIXES = {
   "bitcoin:mainnet": "bc",
   "bitcoin:regtest": "bcrt",
   "bitcoin:signet": "tb",
-  "bitcoin:testnet": "tb"
+  "bitcoin:testnet": "tb",
+  "bitcoin:testnet4": "tb"
+};
+var ANCHOR = Uint8Array.of(81, 2, 78, 115);
+var SCRIPT_TYPES = {
+  "0014": "P2WPKH",
+  "0020": "P2WSH (multisig or another script)",
+  "5120": "P2TR",
+  "76a9": "P2PKH (legacy)",
+  a914: "P2SH (nested SegWit or multisig)"
 };
 var PSBT = struct({
   magic: magicBytes(Uint8Array.of(...utf8ToBytes("psbt"), 255)),
@@ -8368,7 +8409,11 @@ var PSBT = struct({
 });
 function planTransaction(key, tx, inputAt) {
   const spends = tx.inputs.map((input, index) => spendOf(key, input, inputAt(index), index));
+  ensure(!spends.every(isAnchor), "it spends no coin of the wallet");
   return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
+}
+function isAnchor({ script }) {
+  return equalBytes(script, ANCHOR);
 }
 function payment({ chain: chain2, scheme }, publicKey) {
   const bech322 = PREFIXES[chain2];
@@ -8381,6 +8426,7 @@ function spendOf(key, input, psbtInput, index) {
   const { spentOutput, sighash = SigHash.DEFAULT, paths } = psbtInput;
   const { script, amount } = spentOutput;
   ensure(sighash === SigHash.DEFAULT || sighash === SigHash.ALL, `input ${index} does not sign the whole transaction`);
+  if (isAnchor(spentOutput)) return { ...input, script, amount, publicKey: new Uint8Array(), sighash };
   for (const steps of [...paths.flatMap((path) => [path.slice(-2), path.slice(-1)]), []]) {
     if (steps.some((step) => step >= HARDENED_OFFSET)) continue;
     const own = new HDKey({ publicKey: key.publicKey, chainCode: key.chainCode });
@@ -8389,14 +8435,20 @@ function spendOf(key, input, psbtInput, index) {
       return { ...input, script, amount, publicKey, sighash };
     }
   }
-  throw new Error(`input ${index} is not the wallet's`);
+  const found = SCRIPT_TYPES[bytesToHex(script.subarray(0, 2))] ?? "a bare script";
+  const supported = key.scheme === "bip340" ? "P2TR" : "P2WPKH";
+  ensure(found === supported, `input ${index} is ${found}, which is not supported: the wallet spends ${supported}`);
+  throw new Error(`input ${index} is not the wallet's: payjoin, multisig and script trees are not supported`);
 }
 function witnesses(key, tx, spends, signatures) {
-  ensure(signatures.length <= spends.length, "there are more signatures than inputs");
+  const signedInputs = spends.filter((spend) => !isAnchor(spend)).length;
+  ensure(signatures.length <= signedInputs, "there are more signatures than inputs");
+  const remaining = signatures.values();
   const { bip143, bip341 } = digests(tx, spends);
   return spends.map((spend, index) => {
+    if (isAnchor(spend)) return [];
     const { script, publicKey, sighash } = spend;
-    const signature = signatures[index];
+    const signature = remaining.next().value;
     ensure(signature, `input ${index} has no signature`);
     if (key.scheme === "bip340") {
       const outputKey = script.subarray(2);
@@ -8963,6 +9015,7 @@ function forContracts(signature) {
 var MESSAGE3 = Uint8Array.of(255, ...utf8ToBytes("solana offchain"));
 var SHORT_TEXT = 1212;
 var VERSION_0 = 128;
+var VERSION_1 = 129;
 var solana = {
   address({ scheme, publicKey }) {
     ensure(scheme === "ed25519" && publicKey.length === 32, "Solana takes Ed25519 keys");
@@ -8985,36 +9038,102 @@ var solana = {
 };
 function lateBlockhash(raw, signedTx) {
   if (startsWith(raw, MESSAGE3)) return void 0;
-  const { blockhashAt, hasLateBlockhash } = readMessage(raw);
-  const message = signedTx.subarray(-raw.length);
-  return hasLateBlockhash ? base58.encode(message.subarray(blockhashAt, blockhashAt + 32)) : void 0;
+  const layout = readMessage(raw);
+  return layout.hasLateBlockhash ? base58.encode(blockhashOf(signedTx, layout)) : void 0;
+}
+function blockhashOf(signedTx, { signers, signaturesLast, blockhashAt }) {
+  const messageAt = signaturesLast ? 0 : 1 + 64 * signers.length;
+  return signedTx.subarray(messageAt + blockhashAt).subarray(0, 32);
 }
 function readMessage(raw) {
   const reader = new Reader(raw);
-  if (raw[0] === VERSION_0) reader.take(1);
+  const isVersion1 = raw[0] === VERSION_1;
+  if (isVersion1 || raw[0] === VERSION_0) reader.take(1);
   const required = reader.number(1);
   reader.take(2);
+  if (isVersion1) reader.take(4);
+  const afterHeader = reader.offset;
+  if (isVersion1) reader.take(32 + 1);
   const count = reader.number(1);
-  ensure(required <= count && count < 128, "expected a serialised legacy or version 0 message");
+  ensure(required <= count && count < 128, "expected a serialised legacy, version 0 or version 1 message");
   const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required);
-  const blockhashAt = reader.offset;
-  return { signers, blockhashAt, hasLateBlockhash: reader.take(32).every((byte) => byte === 0) };
+  const blockhashAt = isVersion1 ? afterHeader : reader.offset;
+  const hasLateBlockhash = new Reader(raw.subarray(blockhashAt)).take(32).every((byte) => byte === 0);
+  return { signers, signaturesLast: isVersion1, blockhashAt, hasLateBlockhash };
 }
 function transaction2(key, raw) {
-  const { signers, blockhashAt, hasLateBlockhash } = readMessage(raw);
+  const layout = readMessage(raw);
+  const { signers, signaturesLast, blockhashAt, hasLateBlockhash } = layout;
   ensure(
     signers.some((signer) => equalBytes(signer, key)),
     "the wallet is not among its signers"
   );
   return (signatures, claimed) => {
     const signature = only(signatures);
-    const places = signers.map((signer) => equalBytes(signer, key) ? signature : new Uint8Array(64));
-    const head = concatBytes2(Uint8Array.of(signers.length), ...places);
+    const slots = signers.map((signer) => equalBytes(signer, key) ? signature : new Uint8Array(64));
     const message = new Uint8Array(raw);
-    if (hasLateBlockhash) message.set(claimed.subarray(head.length + blockhashAt).subarray(0, 32), blockhashAt);
+    if (hasLateBlockhash) message.set(blockhashOf(claimed, layout), blockhashAt);
     checkEd25519(key, message, signature);
-    return concatBytes2(head, message);
+    return signaturesLast ? concatBytes2(message, ...slots) : concatBytes2(Uint8Array.of(slots.length), ...slots, message);
   };
+}
+
+// src/chains/tron.ts
+var MESSAGE4 = utf8ToBytes("TRON Signed Message:\n");
+var ADDRESS_PREFIX = 65;
+var OWNER_PATH = [11, 2, 2, 1];
+var VARINT = 0;
+var LENGTH_DELIMITED = 2;
+var NOT_A_TRANSACTION = "expected the protobuf message Transaction.raw";
+var tron = {
+  address: (key) => createBase58check(sha256).encode(account(key)),
+  message: (text) => concatBytes(MESSAGE4, utf8ToBytes(`${text.length}`), text),
+  // There is no nonce: two transactions that differ in any byte can both be confirmed.
+  conflictKeys: () => [],
+  plan(key, raw) {
+    if (startsWith(raw, MESSAGE4)) return (signatures) => verified(key, keccak_256(raw), only(signatures));
+    ensure(equalBytes(OWNER_PATH.reduce(readField, raw), account(key)), "its owner_address is not the wallet's");
+    return (signatures) => concatBytes(field(1, raw), field(2, verified(key, sha256(raw), only(signatures))));
+  }
+};
+function account({ scheme, publicKey }) {
+  ensure(scheme === "ecdsa" && publicKey.length === 33, "Tron takes ECDSA keys");
+  const coordinates = secp256k1.Point.fromBytes(publicKey).toBytes(false).subarray(1);
+  return Uint8Array.of(ADDRESS_PREFIX, ...keccak_256(coordinates).subarray(12));
+}
+function verified(key, digest, signature) {
+  const id = signature[64];
+  ensure(signature.length === 65 && (id === 0 || id === 1), "the signature has no recovery id of 0 or 1");
+  checkEcdsa(key.publicKey, digest, signature);
+  return Uint8Array.of(...signature.subarray(0, 64), 27 + id);
+}
+function readField(message, number) {
+  const reader = new Reader(message);
+  const found = [];
+  while (reader.offset < message.length) {
+    const [tag, value] = [readVarint(reader), readVarint(reader)];
+    if (tag % 8 === VARINT) continue;
+    ensure(tag % 8 === LENGTH_DELIMITED, NOT_A_TRANSACTION);
+    const bytes = reader.take(value);
+    if (Math.floor(tag / 8) === number) found.push(bytes);
+  }
+  ensure(found[0] && found.length === 1, NOT_A_TRANSACTION);
+  return found[0];
+}
+function readVarint(reader) {
+  let value = 0;
+  for (let shift = 0; ; shift += 7) {
+    ensure(shift < 64, NOT_A_TRANSACTION);
+    const byte = reader.number(1);
+    value += (byte & 127) * 2 ** shift;
+    if (byte < 128) return value;
+  }
+}
+function field(number, value) {
+  const head = [number * 8 + LENGTH_DELIMITED];
+  let length = value.length;
+  for (; length >= 128; length >>>= 7) head.push(length & 127 | 128);
+  return concatBytes(Uint8Array.of(...head, length), value);
 }
 
 // src/intent.ts
@@ -9207,12 +9326,12 @@ function readStatement(bytes) {
   reader.finish();
   const [kind, ...rows] = utf8(body).split("\n").slice(0, -1);
   const values = (name) => rows.filter((row) => row.startsWith(`${name}: `)).map((row) => row.slice(name.length + 2));
-  const field = (name) => values(name)[0];
+  const field2 = (name) => values(name)[0];
   ensure(
-    field("person") === person && field("credential") === credential,
+    field2("person") === person && field2("credential") === credential,
     "a statement's signer does not match its signed text"
   );
-  return { kind, body, person, credential, signature, field, lines: values("line") };
+  return { kind, body, person, credential, signature, field: field2, lines: values("line") };
 }
 async function verifySignature(policy, { person, credential, body, signature }) {
   const enrolled = credentialsOf(policy, person).find(({ id }) => id === credential);
@@ -9230,20 +9349,23 @@ async function verifySignature(policy, { person, credential, body, signature }) 
   return "passkey";
 }
 async function verifyApproval(statement, context) {
-  const { kind, person, credential, field } = statement;
-  const { policy, policyHash, request, replaced, lines } = context;
-  ensure(kind === "quorate/approval/v1" && field("decision") === "approve", "a statement is not an approval");
+  const { kind, person, credential, field: field2 } = statement;
+  const { policy, policyHash, request, replaced, summaries } = context;
+  ensure(kind === "quorate/approval/v1" && field2("decision") === "approve", "a statement is not an approval");
   const keyType = await verifySignature(policy, statement);
-  const carriedOverFrom = field("request") === replaced?.id ? replaced?.id : void 0;
-  const summary = statement.lines.slice(-lines.length);
-  const coversSummary = summary.length === lines.length && summary.every((line, index) => line === lines[index]);
+  const carriedOverFrom = field2("request") === replaced?.id ? replaced?.id : void 0;
+  const covers = (lines) => {
+    const signed = statement.lines.slice(-lines.length);
+    return signed.length === lines.length && signed.every((line, index) => line === lines[index]);
+  };
+  const summary = field2("request") === request.id ? summaries.find(covers) : void 0;
   ensure(
-    (field("request") === request.id && coversSummary || carriedOverFrom) && field("policy") === policyHash,
+    (summary || carriedOverFrom) && field2("policy") === policyHash,
     `the approval by ${person} is for another request or policy`
   );
-  const issued = field("issued");
+  const issued = field2("issued");
   ensure(issued !== void 0, `the approval by ${person} has no issue time`);
-  return { person, credential, keyType, issued, carriedOverFrom };
+  return { person, credential, keyType, issued, carriedOverFrom, summary };
 }
 async function verifyStatements(encoded, context) {
   ensure(encoded.length <= MAX_STATEMENTS, `there are more than ${MAX_STATEMENTS}`);
@@ -9253,22 +9375,22 @@ async function verifyStatements(encoded, context) {
   const bodies = /* @__PURE__ */ new Set();
   for (const hex2 of encoded) {
     const statement = readStatement(fromHex(hex2));
-    const { kind, body, person, signature, field, lines } = statement;
+    const { kind, body, person, signature, field: field2, lines } = statement;
     ensure(!bodies.has(bytesToHex(body)), "a statement appears twice");
     bodies.add(bytesToHex(body));
-    ensure(field("cluster") === request.intent.cluster_id, "a statement is for another cluster");
+    ensure(field2("cluster") === request.intent.cluster_id, "a statement is for another cluster");
     if (kind === "quorate/blockhash/v1") {
-      const blockhash = field("blockhash");
+      const blockhash = field2("blockhash");
       ensure(blockhash && typeof signature !== "string", "malformed blockhash statement");
       ensure(
-        field("request") === request.id && person === request.intent.initiator,
+        field2("request") === request.id && person === request.intent.initiator,
         "a blockhash is for another request"
       );
       await verifyInitiator(policy, person, taggedHash2("statement", body), signature);
       blockhashes.push(blockhash);
     } else if (person === policy.gate?.id) {
       const allows = kind === "quorate/approval/v1" && /^risk gate: (go|ask)$/.test(lines[0] ?? "");
-      ensure(allows && field("request") === request.id, "the risk gate refused, or its answer is for another request");
+      ensure(allows && field2("request") === request.id, "the risk gate refused, or its answer is for another request");
     } else {
       approvals.push(await verifyApproval(statement, context));
     }
@@ -9346,6 +9468,8 @@ function verifyTransaction(key, payload2) {
       ensure(blockhash === void 0 || blockhashes.includes(blockhash), "the initiator did not sign the blockhash");
       return verify(solana.plan(key, raw));
     }
+    case "tron":
+      return verify(tron.plan(key, raw));
     default:
       throw new Error("this page does not support the wallet's chain; use the CLI");
   }
@@ -9363,10 +9487,15 @@ async function inField(name, check) {
     throw new Error(`${name}: ${error.message}`);
   }
 }
+function hashOfLines(lines) {
+  return bytesToHex(sha256Of(lines.map((line) => `${line}
+`).join("")));
+}
 async function parseReceipt(text) {
   const json = await inField("it is not a receipt", () => JSON.parse(text));
+  const listFields = json?.lines_v1 === void 0 ? LIST_FIELDS : [...LIST_FIELDS, "lines_v1"];
   ensure(
-    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...LIST_FIELDS]) && json.format === FORMAT && STRING_FIELDS.every((name) => typeof json[name] === "string") && NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") && LIST_FIELDS.every((name) => isStringList(json[name])),
+    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) && json.format === FORMAT && STRING_FIELDS.every((name) => typeof json[name] === "string") && NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") && listFields.every((name) => isStringList(json[name])),
     `it is not a receipt in the format ${FORMAT}`
   );
   return json;
@@ -9386,7 +9515,8 @@ function checkApprovers(approvals, attestations, threshold) {
 }
 async function verifyReceipt(text, trustAnchor, distrusted) {
   const receipt = await parseReceipt(text);
-  const { cluster: roster, lines, key } = receipt;
+  const { cluster: roster, lines, lines_v1: linesV1, key } = receipt;
+  const summaries = linesV1 ? [lines, linesV1] : [lines];
   await inField("cluster", () => checkRoster(roster));
   const isTrusted = trustAnchor.trim() !== "";
   if (isTrusted) checkTrustAnchor(roster, trustAnchor);
@@ -9400,7 +9530,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     ensure(remaining.length >= roster.threshold, "it depends on nodes that you distrust or that are retired");
     return remaining;
   };
-  const attestations = await inField("attestations", async () => {
+  const allAttestations = await inField("attestations", async () => {
     ensure(receipt.attestations.length <= roster.nodes.length, "there are more attestations than nodes");
     const all = await Promise.all(
       receipt.attestations.map((proof) => verifyProof(proof, roster, "share", receipt.request))
@@ -9409,8 +9539,9 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
       roster,
       all.map(({ node }) => node)
     );
-    return trustedQuorum(all).map(withTrustedCosigners);
+    return all;
   });
+  const attestations = await inField("attestations", () => trustedQuorum(allAttestations).map(withTrustedCosigners));
   const details = attestations.map(({ entry }) => entry.details);
   const rootKey = await inField("key", () => verifyKey(roster, key));
   const confirmedBy = await inField("key", () => trustedQuorum(key.confirmations).map(({ node }) => node));
@@ -9424,11 +9555,11 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
   });
   const retired = policy.retired_nodes ?? [];
   if (retired.some(isCounted)) return verifyReceipt(text, trustAnchor, [...distrusted, ...retired]);
+  const isLogged = (summary) => allAttestations.some(({ entry }) => entry.details.lines_sha256 === hashOfLines(summary));
   await inField("lines", () => {
-    const hash = bytesToHex(sha256Of(lines.map((line) => `${line}
-`).join("")));
+    const hashes = summaries.map(hashOfLines);
     ensure(
-      lines.every((line) => !line.includes("\n")) && details.every((logged) => logged.lines_sha256 === hash),
+      summaries.flat().every((line) => !line.includes("\n")) && isLogged(lines) && details.every((logged) => hashes.includes(logged.lines_sha256)),
       "the nodes logged a different transaction summary"
     );
   });
@@ -9439,12 +9570,15 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
       request.id === receipt.request && intent.cluster_id === roster.id,
       "it does not match the request ID or the cluster"
     );
-    const wallet = policy.wallet?.find(({ id }) => id === intent.wallet);
+    const { id: walletId, child } = parseSelector(intent.wallet);
+    const wallet = policy.wallet?.find(({ id }) => id === walletId);
     ensure(
       intent.key_id === key.id && wallet?.key_id === key.id && wallet.chain === intent.chain,
       "its wallet has another key or chain"
     );
-    return wallet.path ?? "m";
+    if (child === void 0) return wallet.path ?? "m";
+    ensure(wallet.children, "its wallet has no deposit addresses");
+    return ["m", ...childPath(parseChildRange(wallet.children), child)].join("/");
   });
   const replaced = await inField("replaced", async () => {
     if (receipt.replaced === null) return void 0;
@@ -9455,8 +9589,14 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
   });
   const { approvals, blockhashes } = await inField(
     "statements",
-    () => verifyStatements(receipt.statements, { policy, policyHash, request, replaced, lines })
+    () => verifyStatements(receipt.statements, { policy, policyHash, request, replaced, summaries })
   );
+  await inField("lines", () => {
+    ensure(
+      !linesV1 || isLogged(linesV1) || approvals.some(({ summary }) => summary === linesV1),
+      "no node or approver used version 1 of the summary"
+    );
+  });
   await inField("statements", () => checkApprovers(approvals, attestations, roster.threshold));
   const signatures = await inField("signatures", () => receipt.signatures.map((signature) => fromHex(signature)));
   const unsupportedFormat = await inField(
@@ -9526,10 +9666,12 @@ function showVerdict(state, title, explanation) {
   element("explanation").textContent = explanation;
   element("result").hidden = !["verified", "partial", "consistent"].includes(state);
 }
-function showReceipt(verified) {
-  const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified;
+function showReceipt(verified2) {
+  const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified2;
   const { cluster, key, signed_tx: signedTx } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => createElement("li", line)));
+  element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
+  element("older-summary").hidden = !receipt.lines_v1;
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
@@ -9540,8 +9682,8 @@ function showReceipt(verified) {
   element("unapproved").hidden = approvals.length > 0;
   fillTable("logs", [...attestations, ...release ? [release] : []].map(logRow));
   fillDescriptionList("signature", {
-    Key: `${key.name} (${key.scheme}) at ${verified.path}, confirmed by nodes ${verified.confirmedBy.join(", ")}`,
-    Policy: createElement("span", `version ${verified.policyVersion}, `, createElement("code", verified.policyHash)),
+    Key: `${key.name} (${key.scheme}) at ${verified2.path}, confirmed by nodes ${verified2.confirmedBy.join(", ")}`,
+    Policy: createElement("span", `version ${verified2.policyVersion}, `, createElement("code", verified2.policyHash)),
     Cluster: `${cluster.id}, ${cluster.threshold} of ${cluster.nodes.length} nodes must sign`,
     Fingerprint: createElement("code", fingerprintOf(cluster)),
     Signed: unsupportedFormat ? "not checked here" : createElement(
@@ -9551,7 +9693,7 @@ function showReceipt(verified) {
     )
   });
   const caveat = unsupportedFormat ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.` : "";
-  if (!verified.isTrusted) {
+  if (!verified2.isTrusted) {
     const advice = "Get the fingerprint from the cluster's operator and enter it above.";
     const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;
     showVerdict("consistent", "Not verified: internally consistent only", explanation);
@@ -9604,9 +9746,9 @@ async function update() {
     const policyFile = input("policy").files?.[0];
     const policy = policyFile && await readPolicy(policyFile);
     const excluded = [...parseNodeNumbers(input("distrust").value), ...policy?.retired_nodes ?? []];
-    const verified = await verifyReceipt(await readFile(receipt), trustAnchor, excluded);
-    ensure(!policy || policy.cluster_id === verified.receipt.cluster.id, "your policy is for another cluster");
-    if (run === latestRun) showReceipt(verified);
+    const verified2 = await verifyReceipt(await readFile(receipt), trustAnchor, excluded);
+    ensure(!policy || policy.cluster_id === verified2.receipt.cluster.id, "your policy is for another cluster");
+    if (run === latestRun) showReceipt(verified2);
   } catch (error) {
     const explanation = `Do not trust this file's contents. Reason: ${error.message}.`;
     if (run === latestRun) showVerdict("refused", "Verification failed", explanation);

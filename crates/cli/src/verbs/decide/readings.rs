@@ -2,7 +2,7 @@
 //! JSON.
 
 use quorate_policy::{
-    internal::address_book::EntryLabel,
+    internal::{SummaryVersion, address_book::EntryLabel, summary::version_of},
     reading::{NodeReading, Readings, SignedReading, Verdict},
 };
 use serde_json::{Value, json};
@@ -61,6 +61,10 @@ pub(super) fn object(readings: &Readings) -> Value {
     };
     json!({
         "summary": readings.summary(),
+        "version": match version_of(readings.lines()) {
+            SummaryVersion::V1 => 1,
+            SummaryVersion::V2 => 2,
+        },
         "agreeing": readings.agreeing(),
         "headlines": readings.lines().headlines(),
         "details": readings.lines().details(),

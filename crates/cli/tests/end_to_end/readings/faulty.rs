@@ -4,6 +4,7 @@
 use std::{process::Command, sync::Arc};
 
 use cli::local::LocalCluster;
+use quorate_client::connect::Options;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_policy::reading::Reading;
 use quorate_proto::{
@@ -62,8 +63,17 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
 
 /// A connection with a node's certificate.
 pub(super) async fn dial(cluster: &LocalCluster, node: u16) -> Channel {
-    let (tls, file) = (config(cluster, node).tls, &cluster.made().cluster);
-    let files = Files { ca: tls.ca, crl: tls.crl, cert: tls.cert, key: tls.key };
+    let tls = config(cluster, node).tls;
+    dial_with(cluster, Files { ca: tls.ca, crl: tls.crl, cert: tls.cert, key: tls.key }).await
+}
+
+/// A connection with the client's certificate.
+pub(super) async fn dial_as_client(cluster: &LocalCluster) -> Channel {
+    dial_with(cluster, Options::beside(&cluster.layout().cluster(), "client").tls).await
+}
+
+async fn dial_with(cluster: &LocalCluster, files: Files) -> Channel {
+    let file = &cluster.made().cluster;
     let to = &file.coordinator;
     let pins = to.pins.iter().copied().map(SpkiPin::from_bytes).collect();
     let target = Target::new(files, file.cluster_id.clone(), &to.addr, &to.server_name, pins);

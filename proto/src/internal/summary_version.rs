@@ -1,0 +1,25 @@
+//! The gRPC metadata that selects version 2 of transaction summaries. The released messages cannot
+//! gain a field, and older builds ignore unknown metadata.
+
+use quorate_policy::internal::SummaryVersion;
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+const KEY: &str = "quorate-summary-version";
+const V2: &str = "2";
+
+/// Marks a call or a response with a version. Version 1 has no mark.
+pub fn set(metadata: &mut MetadataMap, version: SummaryVersion) {
+    if version == SummaryVersion::V2 {
+        metadata.insert(KEY, MetadataValue::from_static(V2));
+    }
+}
+
+/// Returns the version that a call or a response is marked with.
+#[must_use]
+pub fn get(metadata: &MetadataMap) -> SummaryVersion {
+    if metadata.get(KEY).is_some_and(|value| value == V2) {
+        SummaryVersion::V2
+    } else {
+        SummaryVersion::V1
+    }
+}
