@@ -6,6 +6,8 @@
     reason = "a test whose fixture is broken should stop there"
 )]
 
+#[path = "solana/kit.rs"]
+mod kit;
 #[path = "solana/programs.rs"]
 mod programs;
 
@@ -256,12 +258,12 @@ fn a104_an_approver_can_always_be_shown_everything() {
     instructions.push(Instruction::memo(&"\u{7f}".repeat(room)));
     let message = build::message(wallet, &instructions, [0xff; 32], Version::V0).unwrap();
     assert_eq!(message.len(), MAX_MESSAGE);
-    approval_of(&message, &decode(&message, wallet.solana().unwrap()).unwrap());
+    approval_of(&message, &decode(&message, wallet.solana().unwrap()).unwrap().rendering);
 }
 
 /// Checks that the approval of a message survives its parser with everything around it as long as
 /// it may be.
-fn approval_of(message: &[u8], transaction: &Transaction) {
+fn approval_of(message: &[u8], rendering: &[String]) {
     let longest = "z".repeat(64);
     let intent = Intent {
         cluster_id: longest.clone(),
@@ -283,7 +285,7 @@ fn approval_of(message: &[u8], transaction: &Transaction) {
         issued_ms: 1,
         expires_ms: 2,
     };
-    let lines = summary_lines(&intent, &transaction.rendering);
+    let lines = summary_lines(&intent, rendering);
     let approval =
         Statement::Approval(Approval::new(common, &intent, [0; 32], Decision::Approve, lines));
     assert_eq!(Statement::parse(&approval.render()), Ok(approval));

@@ -1,15 +1,16 @@
 //! Solana: decodes a serialised message into transfers, or refuses it.
 //!
-//! The decoder accepts legacy and version 0 messages that the wallet signs, with these
+//! The decoder accepts legacy, version 0 and version 1 messages that the wallet signs, with these
 //! instructions:
 //!
 //! | program | instructions |
 //! |---|---|
-//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce and stake accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount` |
-//! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee` |
+//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce, stake and wrapped SOL accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount`; `Allocate`, `AllocateWithSeed` and `Assign` for the destination of a stake split |
+//! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee`, `SyncNative`, `UnwrapLamports`, `CloseAccount` towards the wallet, `InitializeAccount` for wrapped SOL |
 //! | Associated Token Account | `Create`, `CreateIdempotent` |
-//! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw` |
-//! | Memo (versions 1 and 2), ComputeBudget | text; `SetComputeUnitLimit`, `SetComputeUnitPrice` |
+//! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw`, `Split`, `Merge` |
+//! | Memo (versions 1, 2 and 4) | text |
+//! | ComputeBudget | `SetComputeUnitLimit`, `SetComputeUnitPrice`, `RequestHeapFrame`, `SetLoadedAccountsDataSizeLimit` |
 //!
 //! Everything else is refused with a reason that names the instruction and the program.
 //!
@@ -24,8 +25,9 @@
 //!   [`evaluate`](crate::evaluate::evaluate) allows only its rent.
 //! * Address lookup tables are refused, because their contents are not in the signed bytes (attack
 //!   A103).
-//! * Unused accounts, needlessly writable accounts and surplus instruction accounts are refused,
-//!   and the message must fit one packet. So every byte has a checked meaning.
+//! * Unused accounts and needlessly writable accounts are refused, and the message must fit one
+//!   transaction. Surplus instruction accounts are accepted only as read-only references, which
+//!   approvers see. So every byte has a checked meaning.
 //!
 //! A separate fee payer and new accounts with their own key may also sign. [`assemble_for`] leaves
 //! their signature slots empty.
@@ -38,23 +40,27 @@
 pub mod build;
 mod derive;
 mod draft;
+mod error;
 pub(super) mod family;
 mod known;
 mod message;
+mod names;
 mod nonce;
 mod open;
 mod program;
 mod refusal;
 mod render;
+mod signed;
 mod wire;
 
 use std::collections::BTreeSet;
 
-use self::draft::Draft;
-use self::program::Context;
-use self::wire::Message;
+use self::draft::MessageEffects;
+use self::error::MessageError;
+use self::wire::{Message, VERSION_BIT, v1};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
+use crate::statement::MAX_BODY;
 use crate::transaction::Transfer;
 
 pub use self::derive::{TokenProgram, associated_token_account};
@@ -62,9 +68,9 @@ pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
 pub use self::refusal::Refusal;
 
-/// The longest message that fits one packet next to one signature: 1232 - 1 - 64 bytes.
+/// The longest legacy or version 0 message: a packet of 1232 bytes, less 1 + 64 for one signature.
 pub const MAX_MESSAGE: usize = 1167;
-/// The most transfers in one transaction, so that an approver can read them.
+/// The most transfers in a legacy or version 0 message, so that an approver can read them.
 pub const MAX_TRANSFERS: usize = 32;
 /// The base fee for each signature, in lamports.
 pub const LAMPORTS_PER_SIGNATURE: u64 = 5_000;
@@ -75,6 +81,8 @@ pub const DEFAULT_COMPUTE_UNITS: u32 = 200_000;
 
 /// The length of a signature in bytes.
 const SIGNATURE: usize = 64;
+/// The most bytes of summary lines, which leaves room for the rest of an approval.
+const MAX_SUMMARY: usize = MAX_BODY.saturating_sub(2048);
 
 /// Returns the rent-exempt balance of an account of this size, in lamports. Clusters may require
 /// less.
@@ -106,7 +114,8 @@ pub struct Transaction {
     /// It is 5000 for each signature plus the priority fee, rounded up. Without an explicit limit,
     /// each instruction counts 200 000 compute units, up to 1 400 000 in total.
     pub fee_max: Amount,
-    /// The most rent that the wallet deposits in new token accounts of its recipients, in lamports.
+    /// The most rent that the wallet deposits in new token accounts of its recipients and in the
+    /// destinations of stake splits, in lamports.
     pub rent: Amount,
     /// The memo, if there is one.
     pub memo: Option<String>,
@@ -125,7 +134,8 @@ pub struct Transaction {
     pub(crate) overfunded_nonce: Option<Address>,
 }
 
-/// Decodes a serialised message for the wallet with this public key.
+/// Decodes a legacy or version 0 message for the wallet with this public key. [`Version`] cannot
+/// express version 1; use [`transaction::decode`](crate::transaction::decode) for all formats.
 ///
 /// Does not panic on any input. An accepted message re-encodes to exactly the same bytes, and those
 /// bytes are signed, so no second parser is involved (attack A100).
@@ -133,52 +143,66 @@ pub struct Transaction {
 /// # Errors
 /// [`Refusal`], the first reason found.
 pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
+    let version = match raw.first() {
+        Some(&v1::PREFIX) => return Err(Refusal::UnknownVersion { version: 1 }),
+        Some(&VERSION_BIT) => Version::V0,
+        _ => Version::Legacy,
+    };
+    let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
+        decode_message(raw, wallet).map_err(|error| error.released())?;
+    Ok(Transaction {
+        version,
+        transfers: effects.transfers,
+        fee_max,
+        rent: Amount::from_u64(effects.rent),
+        memo: effects.memo,
+        fee_payer,
+        blockhash,
+        nonce_account: effects.nonce_account,
+        rendering: effects.lines,
+        decimals: effects.decimals,
+        overfunded_nonce: effects.overfunded_nonce,
+    })
+}
+
+/// A decoded message of any format.
+struct DecodedMessage {
+    effects: MessageEffects,
+    fee_payer: Address,
+    /// The highest fee that the wallet can be charged.
+    fee_max: Amount,
+    blockhash: [u8; 32],
+}
+
+fn decode_message(raw: &[u8], wallet: &[u8; 32]) -> Result<DecodedMessage, MessageError> {
     check_length(raw, 1)?;
     let message = Message::parse(raw)?;
-    let address = Address::from_bytes(*wallet);
-    message.check(&address)?;
+    let wallet = Address::from_bytes(*wallet);
+    message.check(&wallet)?;
+    message.check_counts()?;
     check_length(raw, message.signers().len())?;
     if message.encode() != raw {
-        return Err(Refusal::NotCanonical);
+        return Err(Refusal::NotCanonical.into());
     }
 
-    let mut draft = Draft::new(address);
-    for (instruction, compiled) in message.instructions.iter().enumerate() {
-        let context = Context::new(instruction, &message, compiled, &address)?;
-        draft.add(program::interpret(&context)?, instruction)?;
+    let mut effects = draft::effects(&message, wallet)?;
+    let fee_payer = message.signers().first().copied().unwrap_or(wallet);
+    effects.lines.push(render::fee(effects.fee, &fee_payer));
+    effects.lines.push(render::envelope(&message.format, raw.len(), &message.blockhash));
+    let sizes = effects.lines.iter().map(|line| line.len().saturating_add("line: \n".len()));
+    let len = sizes.fold(0, usize::saturating_add);
+    if len > MAX_SUMMARY {
+        return Err(MessageError::SummaryTooLong { len, max: MAX_SUMMARY });
     }
-    message.check_every_account_is_used()?;
-    if draft.nonce_account.is_some() && message.blockhash == OPEN {
-        return Err(Refusal::OpenNonce);
-    }
-    let costs = draft.finish(&message)?;
-    let payer = message.signers().first().copied().unwrap_or(address);
-    let mut rendering = draft.lines;
-    rendering.push(render::fee(costs.fee, &payer));
-    rendering.push(render::envelope(message.version, raw.len(), &message.blockhash));
-    Ok(Transaction {
-        version: message.version,
-        transfers: draft.transfers,
-        fee_max: Amount::from_u64(if payer == address { costs.fee } else { 0 }),
-        rent: Amount::from_u64(costs.rent),
-        memo: draft.memo,
-        fee_payer: payer,
-        blockhash: message.blockhash,
-        nonce_account: draft.nonce_account,
-        rendering,
-        decimals: draft.decimals,
-        overfunded_nonce: draft.overfunded_nonce,
-    })
+    let fee_max = Amount::from_u64(if fee_payer == wallet { effects.fee } else { 0 });
+    Ok(DecodedMessage { effects, fee_payer, fee_max, blockhash: message.blockhash })
 }
 
 /// Builds the signed transaction of a message that only the wallet signs. Use [`assemble_for`] for
 /// all others.
 #[must_use]
 pub fn assemble(raw: &[u8], signature: &[u8; 64]) -> Vec<u8> {
-    let mut out = vec![1];
-    out.extend_from_slice(signature);
-    out.extend_from_slice(raw);
-    out
+    signed::join(raw, &[*signature])
 }
 
 /// Builds the transaction with the wallet's signature in its slot. The slots of other signers are
@@ -194,18 +218,18 @@ pub fn assemble_for(
     let message = Message::parse(raw)?;
     let wallet = Address::from_bytes(*wallet);
     message.check(&wallet)?;
-    let mut out = vec![message.required_signatures];
-    for signer in message.signers() {
-        out.extend_from_slice(if *signer == wallet { signature } else { &[0; SIGNATURE] });
-    }
-    out.extend_from_slice(raw);
-    Ok(out)
+    let slot = |signer: &Address| if *signer == wallet { *signature } else { [0; SIGNATURE] };
+    Ok(signed::join(raw, &message.signers().iter().map(slot).collect::<Vec<_>>()))
 }
 
-/// Checks that the message and this many signatures fit one packet.
+/// Checks that the message and this many signatures fit one transaction.
 fn check_length(raw: &[u8], signatures: usize) -> Result<(), Refusal> {
     let others = signatures.saturating_sub(1).saturating_mul(SIGNATURE);
-    let (len, max) = (raw.len(), MAX_MESSAGE.saturating_sub(others));
+    let with_one_signature = match raw {
+        [v1::PREFIX, ..] => v1::MAX_TRANSACTION.saturating_sub(SIGNATURE),
+        _ => MAX_MESSAGE,
+    };
+    let (len, max) = (raw.len(), with_one_signature.saturating_sub(others));
     if len > max { Err(Refusal::TooLong { len, max }) } else { Ok(()) }
 }
 

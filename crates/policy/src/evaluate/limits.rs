@@ -1,13 +1,15 @@
 //! Checks a request's outflow against every limit of every matching rule.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Facts;
 use super::reason::{Code, Reason};
 use super::request::Request;
-use super::rules::{Matched, RuleMatch};
+use super::rules::Matched;
+use super::wrapped;
 use crate::amount::Amount;
-use crate::document::{Limit, Scope};
+use crate::chain::{Address, Asset};
+use crate::document::{Limit, Rule, Scope};
 use crate::ledger::{ScopeKey, unlocks, window_start};
 use crate::meter::{Counted, Meter, Metered, Weighed};
 use crate::time::{Period, format_utc};
@@ -21,14 +23,26 @@ pub(super) fn check(
     denials: &mut Vec<Reason>,
 ) -> Vec<Metered> {
     let mut metered: BTreeMap<Meter, Metered> = BTreeMap::new();
-    for found in matched.allow() {
+    let mut note = |asked: &Metered| {
+        let known = metered.entry(asked.meter.clone()).or_insert_with(|| asked.clone());
+        known.limit = known.limit.min(asked.limit);
+    };
+    let mut reasons_of = |rule: &Rule, limit: &Limit, destinations: &BTreeSet<Address>| {
+        let reasons = check_limit(limit, destinations, request, facts, &mut note);
+        reasons.into_iter().map(|reason| reason.rule(&rule.id)).collect::<Vec<_>>()
+    };
+    for found in matched.allow().iter().filter(|found| !found.rule.limits.is_empty()) {
+        let destinations = Matched::destinations(found, request);
         for limit in &found.rule.limits {
-            let mut note = |asked: &Metered| {
-                let known = metered.entry(asked.meter.clone()).or_insert_with(|| asked.clone());
-                known.limit = known.limit.min(asked.limit);
-            };
-            let reasons = check_limit(limit, found, request, facts, &mut note);
-            denials.extend(reasons.into_iter().map(|reason| reason.rule(&found.rule.id)));
+            denials.extend(reasons_of(found.rule, limit, &destinations));
+        }
+    }
+    for (rule, destinations) in wrapped::coin_rules(request) {
+        for limit in rule.limits.iter().filter(|limit| limit.asset == Some(Asset::Native)) {
+            // The rule may also have matched, with the same result.
+            let mut reasons = reasons_of(rule, limit, &destinations);
+            reasons.retain(|reason| !denials.contains(reason));
+            denials.extend(reasons);
         }
     }
     metered.into_values().collect()
@@ -36,7 +50,7 @@ pub(super) fn check(
 
 fn check_limit(
     limit: &Limit,
-    found: &RuleMatch<'_>,
+    destinations: &BTreeSet<Address>,
     request: &Request<'_>,
     facts: &Facts<'_>,
     note: &mut impl FnMut(&Metered),
@@ -59,9 +73,11 @@ fn check_limit(
             check_window(&scope, (limit, window), request, facts, note)
         }
         Scope::Destination => {
-            let scopes = Matched::destinations(found, request)
-                .into_iter()
-                .map(|to| ScopeKey::Destination { chain: wallet.chain, to, asset: limit.asset });
+            let scopes = destinations.iter().map(|&to| ScopeKey::Destination {
+                chain: wallet.chain,
+                to,
+                asset: limit.asset,
+            });
             scopes
                 .flat_map(|scope| check_window(&scope, (limit, window), request, facts, note))
                 .collect()
@@ -195,9 +211,8 @@ fn check_count(
 }
 
 fn name(scope: &ScopeKey) -> String {
-    let of = |asset: &Option<_>| {
-        asset.map_or_else(String::new, |asset: crate::chain::Asset| format!(" for {asset}"))
-    };
+    let of =
+        |asset: &Option<_>| asset.map_or_else(String::new, |asset: Asset| format!(" for {asset}"));
     match scope {
         ScopeKey::Asset { chain, asset } => format!("{asset} on {chain}"),
         ScopeKey::Destination { to, asset, .. } => format!("destination {to}{}", of(asset)),

@@ -1,6 +1,8 @@
 //! Rules for common Solana payments: owners and their token accounts, rent, durable nonces and
 //! stakes.
 
+mod treasury;
+
 use quorate_policy::chain::Address;
 use quorate_policy::evaluate::Code;
 use quorate_policy::governance::{Change, classify};

@@ -185,7 +185,7 @@ fn a104_new_accounts_leave_room_for_everything_else() {
         }
         let message = longest.unwrap();
         match decode(&message, wallet.solana().unwrap()) {
-            Ok(transaction) => approval_of(&message, &transaction),
+            Ok(transaction) => approval_of(&message, &transaction.rendering),
             Err(refusal) => assert!(matches!(refusal, Refusal::TooManyTransfers { .. })),
         }
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::derive::{MAX_SEED, TokenProgram, associated_token_account, with_seed};
 use super::known::{Program, RECENT_BLOCKHASHES, RENT, SYSTEM};
 use super::program::AccountType;
-use super::wire::{Compiled, Message};
+use super::wire::{Compiled, Format, Message};
 use super::{MAX_MESSAGE, Version, rent};
 use crate::chain::Address;
 
@@ -251,7 +251,7 @@ pub fn message(
         })
         .collect::<Result<_, BuildError>>()?;
     let message = Message {
-        version,
+        format: Format::of(version),
         required_signatures: 1,
         readonly_signed: 0,
         readonly_unsigned,

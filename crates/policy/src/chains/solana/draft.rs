@@ -1,36 +1,59 @@
 //! Accumulates decoded instructions and checks the rules that span several of them.
 
+mod budget;
+mod stake;
+mod token;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::budget::Budget;
+use self::stake::{STAKE_RENT, SplitDestination};
 use super::build::NONCE_ACCOUNT_LAMPORTS;
+use super::error::MessageError;
 use super::known::Program;
-use super::program::{AccountType, Action, NewTokenAccount};
-use super::wire::Message;
-use super::{
-    DEFAULT_COMPUTE_UNITS, LAMPORTS_PER_SIGNATURE, MAX_COMPUTE_UNITS, MAX_TRANSFERS, Refusal,
-    render,
-};
+use super::program::{AccountType, Action, DecodedInstruction, NewTokenAccount, Token};
+use super::wire::{Format, Message, v1};
+use super::{MAX_TRANSFERS, OPEN, Refusal, render};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
 use crate::transaction::Transfer;
 
-#[derive(Debug)]
-pub(super) struct Draft {
+/// The effects of a message's instructions.
+#[derive(Debug, Default)]
+pub(super) struct MessageEffects {
+    /// At most one for each instruction, in their order.
     pub(super) transfers: Vec<Transfer>,
+    /// The headlines of transfers that their kind does not describe, by instruction.
+    pub(super) headlines: BTreeMap<usize, String>,
+    pub(super) lines: Vec<String>,
+    /// The highest possible fee, regardless of who pays it.
+    pub(super) fee: u64,
+    /// The rent that the wallet deposits in accounts that it may not control.
+    pub(super) rent: u64,
     pub(super) memo: Option<String>,
+    pub(super) references: BTreeSet<Address>,
     pub(super) nonce_account: Option<Address>,
     pub(super) overfunded_nonce: Option<Address>,
-    pub(super) lines: Vec<String>,
     pub(super) decimals: BTreeSet<(Asset, u8)>,
-    wallet: Address,
-    unit_limit: Option<u32>,
-    unit_price: Option<u64>,
-    created: BTreeMap<Address, Created>,
-    openings: BTreeMap<Address, (usize, NewTokenAccount)>,
-    changed: BTreeSet<Address>,
 }
 
-/// An account that the message creates.
+#[derive(Debug)]
+struct Draft<'m> {
+    message: &'m Message,
+    wallet: Address,
+    effects: MessageEffects,
+    budget: Budget,
+    created: BTreeMap<Address, Created>,
+    openings: BTreeMap<Address, (usize, NewTokenAccount)>,
+    closed: BTreeSet<Address>,
+    changed: BTreeSet<Address>,
+    /// The destinations of all splits, including those of later instructions.
+    split_destinations: BTreeMap<Address, SplitDestination>,
+    /// The accounts of all `SyncNative` instructions, including later ones.
+    synced: BTreeSet<Address>,
+}
+
+/// An account that the message creates and initialises.
 #[derive(Clone, Copy, Debug)]
 struct Created {
     instruction: usize,
@@ -41,101 +64,164 @@ struct Created {
     is_owned: bool,
 }
 
-/// The costs of a message besides its transfers.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Costs {
-    /// The highest possible fee, regardless of who pays it.
-    pub(super) fee: u64,
-    /// The rent that the wallet deposits in token accounts of others.
-    pub(super) rent: u64,
-}
-
-impl Draft {
-    pub(super) const fn new(wallet: Address) -> Self {
-        Self {
-            transfers: Vec::new(),
-            memo: None,
-            nonce_account: None,
-            overfunded_nonce: None,
-            lines: Vec::new(),
-            decimals: BTreeSet::new(),
-            wallet,
-            unit_limit: None,
-            unit_price: None,
-            created: BTreeMap::new(),
-            openings: BTreeMap::new(),
-            changed: BTreeSet::new(),
+/// Decodes the instructions of a message that has passed [`Message::check`].
+pub(super) fn effects(message: &Message, wallet: Address) -> Result<MessageEffects, MessageError> {
+    let instructions: Vec<_> = (message.instructions.iter().enumerate())
+        .map(|(index, compiled)| DecodedInstruction::decode(index, message, compiled, &wallet))
+        .collect();
+    let mut draft = Draft {
+        message,
+        wallet,
+        effects: MessageEffects::default(),
+        budget: Budget::default(),
+        created: BTreeMap::new(),
+        openings: BTreeMap::new(),
+        closed: BTreeSet::new(),
+        changed: BTreeSet::new(),
+        split_destinations: BTreeMap::new(),
+        synced: BTreeSet::new(),
+    };
+    // The meaning of a deposit depends on the instructions that follow it.
+    for instruction in instructions.iter().flatten() {
+        if let Action::Split { destination, .. } = instruction.action {
+            draft.split_destinations.insert(destination, SplitDestination::default());
+        } else if let Action::Sync(account) = instruction.action {
+            draft.synced.insert(account);
         }
     }
+    for (index, instruction) in instructions.into_iter().enumerate() {
+        let DecodedInstruction { action, references } = instruction?;
+        draft.changed.extend(action.changes(&wallet).into_iter().flatten());
+        draft.add(action, index)?;
+        draft.effects.lines.extend(references.iter().map(render::reference));
+        draft.effects.references.extend(references);
+    }
+    draft.finish()
+}
 
-    pub(super) fn add(&mut self, action: Action, instruction: usize) -> Result<(), Refusal> {
-        self.changed.extend(action.changes(&self.wallet).into_iter().flatten());
+impl Draft<'_> {
+    fn add(&mut self, action: Action, instruction: usize) -> Result<(), MessageError> {
         match action {
             Action::AdvanceNonce(account) => {
-                self.lines.push(render::nonce(&account));
-                self.nonce_account = Some(account);
-                Ok(())
+                self.effects.lines.push(render::nonce(&account));
+                self.effects.nonce_account = Some(account);
             }
+            Action::AllocateStake { account, signs, name, code } => {
+                if !self.allocate_split(account, signs) {
+                    let error =
+                        MessageError::AllocationWithoutSplit { instruction, name, code, account };
+                    return Err(error);
+                }
+            }
+            Action::Budget(request) => self.request_budget(request, instruction)?,
+            Action::Close(account) => self.close(account, instruction)?,
             Action::Create { account, purpose, lamports, signs } => {
                 let created = Created { instruction, purpose, signs, is_owned: false };
-                if self.created.insert(account, created).is_some() {
-                    return Err(Refusal::NewAccount { instruction });
-                }
-                // A nonce account can pay fees out of all but its rent, and for that its own key's
-                // signature is enough. Seeded and associated token accounts have no key, and stake
-                // accounts cannot pay fees.
-                if signs && purpose == AccountType::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
-                    self.overfunded_nonce = Some(account);
-                }
-                self.lines.push(render::create(purpose, &account, lamports, &self.wallet));
-                self.native(Kind::OwnAccount, (self.wallet, account), lamports, instruction)
+                self.create(account, created, lamports)?;
             }
             Action::Deactivate(stake) => {
-                self.lines.push(render::deactivate(&stake));
-                self.native(Kind::OwnAccount, (stake, stake), 0, instruction)
+                self.effects.lines.push(render::deactivate(&stake));
+                self.native(Kind::OwnAccount, (stake, stake), 0, instruction)?;
             }
-            Action::Delegate { stake, vote } => self.delegate(stake, vote, instruction),
+            Action::Delegate { stake, vote } => self.delegate(stake, vote, instruction)?,
             Action::Initialize { account, purpose } => {
                 let created = self.created.get_mut(&account);
                 let fresh = created.filter(|it| it.purpose == purpose && !it.is_owned);
                 fresh.ok_or(Refusal::NewAccount { instruction })?.is_owned = true;
-                Ok(())
             }
             Action::Memo(text) => {
-                self.lines.push(render::memo(&text));
-                set_once(&mut self.memo, text, instruction, Program::MemoV2)
+                self.effects.lines.push(render::memo(&text));
+                set_once(&mut self.effects.memo, text, instruction, Program::MemoV2)?;
+            }
+            Action::Merge { source, destination } => {
+                self.merge((source, destination), instruction)?;
             }
             Action::OpenTokenAccount(opening) => {
-                self.lines.push(render::open(&opening));
-                match self.openings.insert(opening.account, (instruction, opening)) {
-                    None => Ok(()),
-                    Some(_) => Err(repeated(instruction, Program::AssociatedToken)),
+                self.effects.lines.push(render::open(&opening));
+                if self.openings.insert(opening.account, (instruction, opening)).is_some() {
+                    return Err(repeated(instruction, Program::AssociatedToken).into());
                 }
             }
-            Action::Transfer { transfer, token } => {
-                self.lines.push(render::transfer(&transfer, token));
-                self.decimals.extend(token.map(|it| (transfer.asset, it.decimals)));
-                self.push(transfer)
+            Action::Split { source, destination, lamports } => {
+                self.split((source, destination), lamports, instruction)?;
             }
-            Action::UnitLimit(limit) => {
-                let slot = &mut self.unit_limit;
-                set_once(slot, limit, instruction, Program::ComputeBudget)
-            }
-            Action::UnitPrice(price) => {
-                let slot = &mut self.unit_price;
-                set_once(slot, price, instruction, Program::ComputeBudget)
+            Action::Sync(account) => self.sync(account, instruction)?,
+            Action::Transfer { transfer, token } => self.transfer(transfer, token)?,
+            Action::Unwrap { account, lamports } => {
+                self.effects.lines.push(render::unwrap(&account, lamports, &self.wallet));
+                let headline = render::headline::unwrap(&account, lamports);
+                self.move_within_wallet((account, self.wallet), 0, headline, instruction)?;
             }
             Action::Withdraw { account, purpose, to, lamports } => {
-                self.lines.push(render::withdraw(purpose, &account, lamports, &to));
+                self.effects.lines.push(render::withdraw(purpose, &account, lamports, &to));
                 // A withdrawal back to the wallet is not spending.
                 let (kind, spent) = if to == self.wallet {
                     (Kind::OwnAccount, 0)
                 } else {
                     (Kind::Transfer, lamports)
                 };
-                self.native(kind, (account, to), spent, instruction)
+                self.native(kind, (account, to), spent, instruction)?;
             }
         }
+        Ok(())
+    }
+
+    fn create(
+        &mut self,
+        account: Address,
+        created: Created,
+        lamports: u64,
+    ) -> Result<(), MessageError> {
+        let Created { instruction, purpose, signs, .. } = created;
+        if self.allocate_split(account, signs) {
+            if purpose == AccountType::Stake && self.deposit_split_rent(account, lamports) {
+                return Ok(());
+            }
+            return Err(MessageError::SplitFunding { instruction, account, max: STAKE_RENT });
+        }
+        if purpose == AccountType::WrappedSol && account == self.wallet {
+            return Err(MessageError::WalletAsNewAccount { instruction });
+        }
+        if self.created.insert(account, created).is_some() {
+            return Err(Refusal::NewAccount { instruction }.into());
+        }
+        // A nonce account can pay fees out of all but its rent, and for that its own key's
+        // signature is enough. Seeded accounts have no key, and stake and token accounts cannot pay
+        // fees.
+        if signs && purpose == AccountType::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
+            self.effects.overfunded_nonce = Some(account);
+        }
+        self.effects.lines.push(render::create(purpose, &account, lamports, &self.wallet));
+        Ok(self.native(Kind::OwnAccount, (self.wallet, account), lamports, instruction)?)
+    }
+
+    fn transfer(&mut self, transfer: Transfer, token: Option<Token>) -> Result<(), Refusal> {
+        if let (None, Some(lamports)) = (token, transfer.amount.to_u64()) {
+            let Transfer { from, to, instruction, .. } = transfer;
+            if self.deposit_split_rent(to, lamports) {
+                return Ok(());
+            }
+            if self.wraps(to) {
+                self.effects.lines.push(render::wrap(&to, lamports, &from));
+                let headline = render::headline::wrap(&to);
+                return self.move_within_wallet((from, to), lamports, headline, instruction);
+            }
+        }
+        self.effects.lines.push(render::transfer(&transfer, token));
+        self.effects.decimals.extend(token.map(|it| (transfer.asset, it.decimals)));
+        self.push(transfer)
+    }
+
+    /// Adds an `own_account` transfer with its own headline.
+    fn move_within_wallet(
+        &mut self,
+        accounts: (Address, Address),
+        spent: u64,
+        headline: String,
+        instruction: usize,
+    ) -> Result<(), Refusal> {
+        self.effects.headlines.insert(instruction, headline);
+        self.native(Kind::OwnAccount, accounts, spent, instruction)
     }
 
     fn native(
@@ -157,106 +243,43 @@ impl Draft {
     }
 
     fn push(&mut self, transfer: Transfer) -> Result<(), Refusal> {
-        if self.transfers.len() >= MAX_TRANSFERS {
-            return Err(Refusal::TooManyTransfers { max: MAX_TRANSFERS });
-        }
-        self.transfers.push(transfer);
-        Ok(())
-    }
-
-    /// Counts the funding of a new stake account as sent to the validator. For an existing account
-    /// the message does not state the balance.
-    fn delegate(
-        &mut self,
-        stake: Address,
-        vote: Address,
-        instruction: usize,
-    ) -> Result<(), Refusal> {
-        self.lines.push(render::delegate(&stake, &vote));
-        let Some(created) = self.created.get(&stake).copied() else {
-            return self.native(Kind::Stake, (stake, vote), 0, instruction);
+        let max = match self.message.format {
+            Format::Legacy | Format::V0 => MAX_TRANSFERS,
+            Format::V1(_) => v1::MAX_INSTRUCTIONS,
         };
-        if created.purpose != AccountType::Stake || !created.is_owned {
-            return Err(Refusal::NewAccount { instruction });
+        if self.effects.transfers.len() >= max {
+            return Err(Refusal::TooManyTransfers { max });
         }
-        let funding = self
-            .transfers
-            .iter_mut()
-            .find(|it| it.instruction == created.instruction && it.kind == Kind::OwnAccount);
-        let funding = funding.ok_or_else(|| repeated(instruction, Program::Stake))?;
-        funding.kind = Kind::Stake;
-        funding.to = vote;
+        self.effects.transfers.push(transfer);
         Ok(())
     }
 
-    /// Runs the checks that span instructions and returns the costs.
-    pub(super) fn finish(&mut self, message: &Message) -> Result<Costs, Refusal> {
-        if let Some(created) = self.created.values().find(|it| !it.is_owned) {
-            return Err(Refusal::NewAccount { instruction: created.instruction });
+    /// Runs the checks that span instructions.
+    fn finish(mut self) -> Result<MessageEffects, MessageError> {
+        self.message.check_every_account_is_used()?;
+        if self.effects.nonce_account.is_some() && self.message.blockhash == OPEN {
+            return Err(Refusal::OpenNonce.into());
         }
-        let rent = self.token_account_rent(message)?;
-        if let (Some(account), []) = (self.nonce_account, self.transfers.as_slice()) {
+        if let Some(created) = self.created.values().find(|it| !it.is_owned) {
+            return Err(Refusal::NewAccount { instruction: created.instruction }.into());
+        }
+        self.count_token_account_rent()?;
+        if self.effects.transfers.is_empty() {
             // Advancing a nonce by itself cancels everything that was signed for its current value.
+            let account = self.effects.nonce_account.ok_or(Refusal::NoTransfer)?;
             self.native(Kind::OwnAccount, (account, account), 0, 0)?;
         }
-        if self.transfers.is_empty() {
-            return Err(Refusal::NoTransfer);
-        }
         let is_expected = |signer: &Address| {
-            *signer == self.wallet || self.created.get(signer).is_some_and(|it| it.signs)
+            *signer == self.wallet
+                || self.created.get(signer).is_some_and(|it| it.signs)
+                || self.split_destinations.get(signer).is_some_and(|it| it.signs)
         };
-        if !message.signers().iter().skip(1).all(is_expected) {
-            return Err(Refusal::Signers { required: message.required_signatures });
+        if !self.message.signers().iter().skip(1).all(is_expected) {
+            return Err(Refusal::Signers { required: self.message.required_signatures }.into());
         }
-        message.check_access(&self.changed)?;
-        Ok(Costs { fee: self.fee(message)?, rent })
-    }
-
-    /// Returns the rent that the wallet deposits in new token accounts, whose owners can close them
-    /// and keep it. Allowing a payment also allows the account that it needs. An account that
-    /// receives no payment counts as a transfer of its rent.
-    fn token_account_rent(&mut self, message: &Message) -> Result<u64, Refusal> {
-        let mut rent: u64 = 0;
-        for (instruction, opening) in core::mem::take(&mut self.openings).into_values() {
-            if opening.payer != self.wallet {
-                if message.signers().first() == Some(&opening.payer) {
-                    continue;
-                }
-                return Err(Refusal::NotFromWallet { instruction, from: opening.payer });
-            }
-            let is_paid_into = self.transfers.iter().any(|it| {
-                it.to == opening.account
-                    && Some(it.asset) == opening.mint.solana().copied().map(Asset::SplMint)
-            });
-            if is_paid_into {
-                rent = rent.saturating_add(opening.rent);
-                continue;
-            }
-            let (kind, to) = if opening.owner == self.wallet {
-                (Kind::OwnAccount, opening.account)
-            } else {
-                (Kind::Transfer, opening.owner)
-            };
-            self.native(kind, (self.wallet, to), opening.rent, instruction)?;
-        }
-        self.transfers.sort_by_key(|it| it.instruction);
-        Ok(rent)
-    }
-
-    /// Returns the highest possible fee, in lamports.
-    fn fee(&self, message: &Message) -> Result<u64, Refusal> {
-        let per_instruction = u32::try_from(message.instructions.len())
-            .unwrap_or(u32::MAX)
-            .saturating_mul(DEFAULT_COMPUTE_UNITS)
-            .min(MAX_COMPUTE_UNITS);
-        let units = u128::from(self.unit_limit.unwrap_or(per_instruction));
-        let micro_lamports = units.saturating_mul(u128::from(self.unit_price.unwrap_or(0)));
-        let signatures =
-            LAMPORTS_PER_SIGNATURE.saturating_mul(u64::from(message.required_signatures));
-        u64::try_from(micro_lamports.div_ceil(1_000_000))
-            .ok()
-            .and_then(|priority| priority.checked_add(signatures))
-            .ok_or(Refusal::FeeTooLarge)
+        self.message.check_access(&self.changed)?;
+        self.effects.fee = self.fee()?;
+        Ok(self.effects)
     }
 }
 

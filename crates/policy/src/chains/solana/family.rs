@@ -1,17 +1,26 @@
 //! Solana's implementation of [`ChainFamily`].
 
+use std::collections::BTreeMap;
+
 use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::derive::{TokenProgram, associated_token_account, is_possible_key};
+use super::draft::MessageEffects;
+use super::error::MessageError;
 use super::known::NATIVE_MINTS;
 use super::message::OffchainMessages;
+use super::{DecodedMessage, OPEN, decode_message, signed};
 use crate::address::AddressError;
+use crate::amount::Amount;
+use crate::chains::context::SummaryVersion;
 use crate::chains::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
 };
 use crate::chains::hooks::{Bound, LateBinding, MessageFormat, TokenAccounts};
 use crate::chains::refusal::DecodeError;
+use crate::chains::token_address;
 use crate::chains::types::{Address, Chain, Coin, Family, Kind};
 use crate::conflict::ConflictKey;
+use crate::reading::Wording;
 use crate::transaction::{
     AssembleError, Caveats, Hash, Refusal, Remarks, Scheme, Task, Transaction, Tweak, Violation,
 };
@@ -79,27 +88,43 @@ impl ChainFamily for Solana {
     }
 
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
-        let decoded = super::decode(raw, &public_key(wallet)?)?;
-        let nonce = decoded.nonce_account.map(|account| ConflictKey::DurableNonce {
+        let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
+            decode_message(raw, &public_key(wallet)?).map_err(MessageError::into_decode_error)?;
+        let wordings = match wallet.context.version {
+            SummaryVersion::V1 if effects.headlines.is_empty() => BTreeMap::new(),
+            // The headlines of version 1 would call a split or a merge a withdrawal.
+            SummaryVersion::V1 => return Err(MessageError::SummaryVersion.into_decode_error()),
+            SummaryVersion::V2 => wordings(&effects),
+        };
+        let nonce = effects.nonce_account.map(|account| ConflictKey::DurableNonce {
             chain: wallet.chain,
             account,
-            value: decoded.blockhash,
+            value: blockhash,
         });
-        let remarks = Remarks {
-            is_open: super::is_open(raw),
-            violation: decoded.overfunded_nonce.map(overfunded_nonce),
+        let mut remarks = Remarks {
+            is_open: blockhash == OPEN,
+            fee_payer: Some(fee_payer),
+            violation: effects.overfunded_nonce.map(overfunded_nonce),
             ..Remarks::default()
         };
+        for reference in &effects.references {
+            remarks.calls.mention("a reference account", reference.to_string().as_bytes());
+        }
+        if let Some(memo) = &effects.memo {
+            remarks.calls.mention("the memo", memo.as_bytes());
+        }
         let transaction = Transaction {
-            transfers: decoded.transfers,
-            fee_max: decoded.fee_max,
-            rent: decoded.rent,
+            transfers: effects.transfers,
+            fee_max,
+            rent: Amount::from_u64(effects.rent),
             conflicts: nonce.into_iter().collect(),
-            rendering: decoded.rendering,
+            rendering: effects.lines,
             caveats: Caveats {
-                decimals: decoded.decimals,
-                has_memo: decoded.memo.is_some(),
-                memo: decoded.memo,
+                decimals: effects.decimals,
+                // A recipient may also decide by a reference whom to credit.
+                has_memo: effects.memo.is_some() || !effects.references.is_empty(),
+                memo: effects.memo,
+                wordings,
                 ..Caveats::default()
             },
             tasks: vec![task(wallet.path, raw)],
@@ -119,8 +144,7 @@ impl ChainFamily for Solana {
 
     /// Returns the fee payer's signature, or `None` while that is missing.
     fn transaction_hash(&self, signed: &[u8]) -> Option<String> {
-        // A packet holds fewer than 128 signatures, so their count takes one byte.
-        let first = signed.get(1..)?.first_chunk::<64>()?;
+        let first = signed::first_signature(signed)?;
         (*first != [0; 64]).then(|| bs58::encode(first).into_string())
     }
 
@@ -180,6 +204,18 @@ impl LateBinding for Solana {
     fn blockhash_of(&self, signed: &[u8]) -> Option<[u8; 32]> {
         super::blockhash_of(signed)
     }
+}
+
+/// Returns the headlines that replace the default ones, by the index of their transfer.
+fn wordings(effects: &MessageEffects) -> BTreeMap<usize, Wording> {
+    let transfers = effects.transfers.iter().enumerate();
+    let worded = transfers.filter_map(|(index, transfer)| {
+        let is_wrapped = token_address(transfer.asset).is_some_and(|it| NATIVE_MINTS.contains(&it));
+        let own = effects.headlines.get(&transfer.instruction).map(String::as_str);
+        let template = own.or(is_wrapped.then_some("{amount}, which is wrapped SOL, to {to}"))?;
+        Some((index, Wording::new(template)))
+    });
+    worded.collect()
 }
 
 fn public_key(wallet: &WalletRef<'_>) -> Result<[u8; 32], Refusal> {

@@ -10,6 +10,7 @@ pub(super) enum Program {
     ComputeBudget,
     MemoV1,
     MemoV2,
+    MemoV4,
     Stake,
     System,
     Token,
@@ -17,11 +18,12 @@ pub(super) enum Program {
 }
 
 impl Program {
-    const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::AssociatedToken,
         Self::ComputeBudget,
         Self::MemoV1,
         Self::MemoV2,
+        Self::MemoV4,
         Self::Stake,
         Self::System,
         Self::Token,
@@ -35,6 +37,7 @@ impl Program {
             Self::ComputeBudget => COMPUTE_BUDGET,
             Self::MemoV1 => MEMO_V1,
             Self::MemoV2 => MEMO_V2,
+            Self::MemoV4 => MEMO_V4,
             Self::Stake => STAKE,
             Self::System => SYSTEM,
             Self::Token => TOKEN,
@@ -47,7 +50,7 @@ impl Program {
         match self {
             Self::AssociatedToken => "Associated Token Account",
             Self::ComputeBudget => "ComputeBudget",
-            Self::MemoV1 | Self::MemoV2 => "Memo",
+            Self::MemoV1 | Self::MemoV2 | Self::MemoV4 => "Memo",
             Self::Stake => "Stake",
             Self::System => "System",
             Self::Token => "Token",
@@ -64,6 +67,7 @@ const ASSOCIATED_TOKEN: Address = known("ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJ
 const COMPUTE_BUDGET: Address = known("ComputeBudget111111111111111111111111111111");
 const MEMO_V1: Address = known("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo");
 const MEMO_V2: Address = known("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr");
+const MEMO_V4: Address = known("Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH");
 const STAKE: Address = known("Stake11111111111111111111111111111111111111");
 pub(super) const SYSTEM: Address = Address::from_bytes([0; 32]);
 const TOKEN: Address = known("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA");
@@ -88,7 +92,7 @@ pub(super) const STAKE_CONFIG: Address = known("StakeConfig111111111111111111111
 pub(super) const STAKE_HISTORY: Address = known("SysvarStakeHistory1111111111111111111111111");
 
 /// Decodes an address at compile time.
-const fn known(base58: &str) -> Address {
+pub(super) const fn known(base58: &str) -> Address {
     Address::from_bytes(bs58::decode(base58.as_bytes()).into_array_const_unwrap())
 }
 
@@ -111,6 +115,7 @@ mod tests {
             (Program::MemoV1, spl_memo_interface::v1::ID.to_bytes()),
             // The crate numbers the program's releases, while wallets number its addresses.
             (Program::MemoV2, spl_memo_interface::v3::ID.to_bytes()),
+            (Program::MemoV4, spl_memo_interface::v4::ID.to_bytes()),
             (Program::Stake, ids::stake::ID.to_bytes()),
             (Program::System, ids::system_program::ID.to_bytes()),
             (Program::Token, token::ID.to_bytes()),

@@ -6,7 +6,7 @@ use crate::chains::hooks::MessageFormat;
 use crate::chains::refusal::DecodeError;
 use crate::codec::is_printable;
 use crate::message;
-use crate::transaction::{AssembleError, Refusal};
+use crate::transaction::AssembleError;
 
 const PREFIX: &[u8] = b"\xffsolana offchain";
 /// The bytes of version, format and length between the prefix and the text.

@@ -31,10 +31,6 @@ pub fn with_blockhash(raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, Refus
 /// Returns the blockhash of a signed transaction, or `None` if it does not parse.
 #[must_use]
 pub fn blockhash_of(signed: &[u8]) -> Option<[u8; 32]> {
-    const SIGNATURE: usize = 64;
-    let (count, rest) = signed.split_first()?;
-    // A packet holds so few signatures that their count takes one byte.
-    let signatures = usize::from(*count).checked_mul(SIGNATURE)?;
-    let message = Message::parse(rest.get(signatures..)?).ok()?;
-    Some(message.blockhash)
+    let (message, _) = super::signed::split(signed)?;
+    Some(Message::parse(message).ok()?.blockhash)
 }

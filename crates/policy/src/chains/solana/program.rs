@@ -5,8 +5,11 @@ mod stake;
 mod system;
 mod token;
 
+pub(super) use self::budget::{BudgetRequest, is_heap_size};
 use super::Refusal;
+use super::error::MessageError;
 use super::known::Program;
+use super::names::InstructionName;
 use super::wire::{Compiled, Message};
 use crate::chain::Address;
 use crate::codec::{CodecError, Reader};
@@ -17,6 +20,18 @@ use crate::transaction::Transfer;
 pub(super) enum Action {
     /// Consumes the current value of a nonce account.
     AdvanceNonce(Address),
+    /// Gives an account the size or the owner of a stake account, without funding it.
+    AllocateStake {
+        account: Address,
+        /// Whether the account has a key, which signs too.
+        signs: bool,
+        /// The name and discriminator, for a refusal.
+        name: InstructionName,
+        code: u32,
+    },
+    Budget(BudgetRequest),
+    /// Closes a token account and sends its lamports to the wallet.
+    Close(Address),
     /// Funds a new, uninitialised account from the wallet.
     Create {
         account: Address,
@@ -38,14 +53,30 @@ pub(super) enum Action {
         purpose: AccountType,
     },
     Memo(String),
+    /// Moves the whole balance of one stake account into another.
+    Merge {
+        source: Address,
+        destination: Address,
+    },
     OpenTokenAccount(NewTokenAccount),
+    /// Moves a part of a stake into an uninitialised stake account.
+    Split {
+        source: Address,
+        destination: Address,
+        lamports: u64,
+    },
+    /// Sets the token balance of a wrapped SOL account to its lamports above the rent.
+    Sync(Address),
     Transfer {
         transfer: Transfer,
         token: Option<Token>,
     },
-    UnitLimit(u32),
-    UnitPrice(u64),
-    /// Withdraws from one of the wallet's nonce or stake accounts.
+    /// Moves an amount of wrapped SOL, or all of it, to the wallet.
+    Unwrap {
+        account: Address,
+        lamports: Option<u64>,
+    },
+    /// Withdraws from one of the wallet's nonce, stake or wrapped SOL accounts.
     Withdraw {
         account: Address,
         purpose: AccountType,
@@ -59,11 +90,18 @@ impl Action {
     pub(super) fn changes(&self, wallet: &Address) -> [Option<Address>; 2] {
         match self {
             Self::AdvanceNonce(account)
+            | Self::AllocateStake { account, .. }
             | Self::Deactivate(account)
             | Self::Delegate { stake: account, .. }
-            | Self::Initialize { account, .. } => [Some(*account), None],
-            Self::Create { account, .. } => [Some(*wallet), Some(*account)],
-            Self::Memo(_) | Self::UnitLimit(_) | Self::UnitPrice(_) => [None, None],
+            | Self::Initialize { account, .. }
+            | Self::Sync(account) => [Some(*account), None],
+            Self::Close(account) | Self::Create { account, .. } | Self::Unwrap { account, .. } => {
+                [Some(*wallet), Some(*account)]
+            }
+            Self::Budget(_) | Self::Memo(_) => [None, None],
+            Self::Merge { source, destination } | Self::Split { source, destination, .. } => {
+                [Some(*source), Some(*destination)]
+            }
             Self::OpenTokenAccount(opening) => [Some(opening.payer), Some(opening.account)],
             Self::Transfer { transfer, .. } => [Some(transfer.from), Some(transfer.to)],
             Self::Withdraw { account, to, .. } => [Some(*account), Some(*to)],
@@ -99,15 +137,17 @@ pub(super) struct NewTokenAccount {
 pub(super) enum AccountType {
     Nonce,
     Stake,
+    WrappedSol,
 }
 
 impl AccountType {
-    const ALL: [Self; 2] = [Self::Nonce, Self::Stake];
+    const ALL: [Self; 3] = [Self::Nonce, Self::Stake, Self::WrappedSol];
 
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Nonce => "nonce account",
             Self::Stake => "stake account",
+            Self::WrappedSol => "wrapped SOL account",
         }
     }
 
@@ -116,6 +156,7 @@ impl AccountType {
         match self {
             Self::Nonce => Program::System,
             Self::Stake => Program::Stake,
+            Self::WrappedSol => Program::Token,
         }
     }
 
@@ -124,13 +165,66 @@ impl AccountType {
         match self {
             Self::Nonce => 80,
             Self::Stake => 200,
+            Self::WrappedSol => token::TOKEN_ACCOUNT,
         }
     }
 }
 
-/// One instruction with its indices resolved.
+/// A decoded instruction.
 #[derive(Debug)]
-pub(super) struct Context<'a> {
+pub(super) struct DecodedInstruction {
+    pub(super) action: Action,
+    /// Read-only accounts that the program ignores. Recipients use them to find a payment.
+    pub(super) references: Vec<Address>,
+}
+
+impl DecodedInstruction {
+    /// Decodes one instruction, or refuses it by its name.
+    pub(super) fn decode(
+        instruction: usize,
+        message: &Message,
+        compiled: &Compiled,
+        wallet: &Address,
+    ) -> Result<Self, MessageError> {
+        let resolve = |index: &u8| {
+            let address = message.accounts.get(usize::from(*index)).copied();
+            address.ok_or(Refusal::AccountIndex { instruction, index: *index })
+        };
+        let (address, data) = (resolve(&compiled.program)?, compiled.data.as_slice());
+        let Some(program) = Program::find(&address) else {
+            let program = address;
+            return Err(match InstructionName::of_unsupported(program, data) {
+                Some(name) => MessageError::UnsupportedProgram { instruction, name, program },
+                None => Refusal::UnknownProgram { instruction, program }.into(),
+            });
+        };
+        let (accounts, references) = references_start(program, data)
+            .and_then(|start| compiled.accounts.split_at_checked(start))
+            .filter(|(_, rest)| rest.iter().all(|index| message.is_unprivileged(*index)))
+            .unwrap_or((&compiled.accounts, &[]));
+        let accounts = accounts.iter().map(resolve).collect::<Result<_, _>>()?;
+        let context = Context { instruction, program, accounts, data, wallet };
+        Ok(Self {
+            action: interpret(&context).map_err(|error| context.with_name(error))?,
+            references: references.iter().map(resolve).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+/// Returns the number of accounts that an instruction uses, if references may follow them.
+/// Token-2022 takes none: a reference cannot be told from the program of a transfer hook.
+fn references_start(program: Program, data: &[u8]) -> Option<usize> {
+    match program {
+        Program::ComputeBudget => Some(0),
+        Program::System if data.starts_with(&system::TRANSFER.to_le_bytes()) => Some(2),
+        Program::Token if data.starts_with(&[token::TRANSFER_CHECKED]) => Some(4),
+        _ => None,
+    }
+}
+
+/// One instruction with its indices resolved, without its references.
+#[derive(Debug)]
+struct Context<'a> {
     instruction: usize,
     program: Program,
     accounts: Vec<Address>,
@@ -139,32 +233,22 @@ pub(super) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(
-        instruction: usize,
-        message: &Message,
-        compiled: &'a Compiled,
-        wallet: &'a Address,
-    ) -> Result<Self, Refusal> {
-        let resolve = |index: u8| {
-            message
-                .accounts
-                .get(usize::from(index))
-                .copied()
-                .ok_or(Refusal::AccountIndex { instruction, index })
-        };
-        let program = resolve(compiled.program)?;
-        Ok(Self {
-            instruction,
-            program: Program::find(&program)
-                .ok_or(Refusal::UnknownProgram { instruction, program })?,
-            accounts: compiled
-                .accounts
-                .iter()
-                .map(|index| resolve(*index))
-                .collect::<Result<_, _>>()?,
-            data: &compiled.data,
-            wallet,
-        })
+    fn name(&self) -> InstructionName {
+        InstructionName::of(self.program, self.data)
+    }
+
+    /// Adds the instruction's name to a refusal that lacks it.
+    fn with_name(&self, error: MessageError) -> MessageError {
+        let name = self.name();
+        match error {
+            MessageError::Released(Refusal::UnknownInstruction { instruction, code, .. }) => {
+                MessageError::UnsupportedInstruction { instruction, name, code }
+            }
+            MessageError::Released(refusal) if name.instruction.is_some() => {
+                MessageError::InvalidInstruction { name, refusal }
+            }
+            other => other,
+        }
     }
 
     fn accounts<const N: usize>(&self, expected: &'static str) -> Result<[Address; N], Refusal> {
@@ -228,16 +312,15 @@ fn address(reader: &mut Reader<'_>) -> Result<Address, CodecError> {
     reader.array("address").map(Address::from_bytes)
 }
 
-/// Decodes one instruction or refuses it.
-pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
-    match context.program {
-        Program::AssociatedToken => token::open(context),
-        Program::ComputeBudget => budget::interpret(context),
-        Program::MemoV1 | Program::MemoV2 => memo(context),
-        Program::Stake => stake::interpret(context),
-        Program::System => system::interpret(context),
-        Program::Token | Program::Token2022 => token::interpret(context),
-    }
+fn interpret(context: &Context<'_>) -> Result<Action, MessageError> {
+    Ok(match context.program {
+        Program::AssociatedToken => token::open(context)?,
+        Program::ComputeBudget => budget::interpret(context)?,
+        Program::MemoV1 | Program::MemoV2 | Program::MemoV4 => memo(context)?,
+        Program::Stake => stake::interpret(context)?,
+        Program::System => system::interpret(context)?,
+        Program::Token | Program::Token2022 => token::interpret(context)?,
+    })
 }
 
 fn memo(context: &Context<'_>) -> Result<Action, Refusal> {

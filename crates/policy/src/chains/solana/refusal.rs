@@ -1,5 +1,6 @@
 //! Errors of the Solana decoder.
 
+use super::names::InstructionName;
 use crate::chain::Address;
 use crate::codec::CodecError;
 
@@ -94,7 +95,7 @@ pub enum Refusal {
     },
     /// A new account that the wallet would not control, or of an unknown type.
     #[error(
-        "instruction {instruction} is about a new account: it must be a nonce or stake account, and become the wallet's in the same transaction"
+        "instruction {instruction} is about a new account: it must be a nonce, stake or wrapped SOL account, and become the wallet's in the same transaction"
     )]
     NewAccount {
         /// The index of the instruction.
@@ -143,14 +144,14 @@ pub enum Refusal {
     },
     /// A Token-2022 transfer with a transfer hook or a multisig authority.
     #[error(
-        "instruction {instruction} moves a Token-2022 token with further accounts, for a transfer hook or several signers; only plain transfers are signed"
+        "instruction {instruction} moves a Token-2022 token with further accounts, which could call a transfer hook; remove all references, hook accounts and further signers"
     )]
     Token2022 {
         /// The index of the instruction.
         instruction: usize,
     },
     /// The message does not fit a packet.
-    #[error("the message has {len} bytes, at most {max} fit one packet")]
+    #[error("the message has {len} bytes, at most {max} fit one transaction")]
     TooLong {
         /// Its length.
         len: usize,
@@ -173,7 +174,8 @@ pub enum Refusal {
     },
     /// An unsupported instruction of a known program.
     #[error(
-        "instruction {instruction} asks program {program} for operation {code}, which is not supported"
+        "instruction {instruction} is {}, which is not supported in this form",
+        InstructionName::of_code(program, *code)
     )]
     UnknownInstruction {
         /// The index of the instruction.
@@ -191,8 +193,8 @@ pub enum Refusal {
         /// The program's address.
         program: Address,
     },
-    /// Neither a legacy message nor version 0.
-    #[error("the message has version {version}; only legacy and version 0 are known")]
+    /// An unsupported message version.
+    #[error("the message has the unsupported version {version}")]
     UnknownVersion {
         /// The version.
         version: u8,

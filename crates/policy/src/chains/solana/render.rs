@@ -1,8 +1,11 @@
 //! Renders the transaction summary. Every party renders it and compares the result, so the wording
 //! must not change.
 
+pub(super) mod headline;
+
+use super::OPEN;
 use super::program::{AccountType, NewTokenAccount, Token};
-use super::{OPEN, Version};
+use super::wire::Format;
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
 use crate::transaction::{Transfer, decimal};
@@ -18,33 +21,28 @@ fn lamports(amount: Amount) -> String {
 
 pub(super) fn transfer(transfer: &Transfer, token: Option<Token>) -> String {
     let Transfer { asset, from, to, amount, .. } = transfer;
-    match asset {
-        // The Solana decoder never produces an ERC-20 asset.
-        Asset::Erc20(_) | Asset::Native => {
-            format!("transfer {} from {from} to {to}", lamports(*amount))
+    let Asset::SplMint(mint) = asset else {
+        return format!("transfer {} from {from} to {to}", lamports(*amount));
+    };
+    let places = token.map_or(0, |it| it.decimals);
+    let readable = if places > MAX_DECIMALS {
+        format!("{places} decimals")
+    } else {
+        format!("{} with {places} decimals", decimal(*amount, places))
+    };
+    let mint = Address::from_bytes(*mint);
+    let (program, less) = match token {
+        Some(Token { withheld: Some(fee), .. }) => {
+            ("Token-2022 ", format!(", of which the mint keeps {fee}"))
         }
-        Asset::SplMint(mint) => {
-            let places = token.map_or(0, |it| it.decimals);
-            let readable = if places > MAX_DECIMALS {
-                format!("{places} decimals")
-            } else {
-                format!("{} with {places} decimals", decimal(*amount, places))
-            };
-            let mint = Address::from_bytes(*mint);
-            let (program, less) = match token {
-                Some(Token { withheld: Some(fee), .. }) => {
-                    ("Token-2022 ", format!(", of which the mint keeps {fee}"))
-                }
-                Some(Token { is_2022: true, .. }) => {
-                    ("Token-2022 ", ", less any fee of the mint".to_owned())
-                }
-                _ => ("", String::new()),
-            };
-            format!(
-                "transfer {amount} base units ({readable}) of {program}token {mint} from token account {from} to token account {to}{less}"
-            )
+        Some(Token { is_2022: true, .. }) => {
+            ("Token-2022 ", ", less any fee of the mint".to_owned())
         }
-    }
+        _ => ("", String::new()),
+    };
+    format!(
+        "transfer {amount} base units ({readable}) of {program}token {mint} from token account {from} to token account {to}{less}"
+    )
 }
 
 pub(super) fn memo(text: &str) -> String {
@@ -98,15 +96,72 @@ pub(super) fn open(opening: &NewTokenAccount) -> String {
     )
 }
 
+pub(super) fn reference(account: &Address) -> String {
+    format!("with the read-only reference account {account}")
+}
+
+pub(super) fn wrap(account: &Address, amount: u64, wallet: &Address) -> String {
+    let amount = lamports(Amount::from_u64(amount));
+    format!("wrap {amount} from {wallet} into its token account {account}")
+}
+
+pub(super) fn sync(account: &Address) -> String {
+    format!("update the wrapped SOL balance of token account {account}")
+}
+
+pub(super) fn unwrap(account: &Address, amount: Option<u64>, wallet: &Address) -> String {
+    let amount = amount.map_or_else(|| "all SOL".to_owned(), |it| lamports(Amount::from_u64(it)));
+    format!("unwrap {amount} from token account {account} to {wallet}")
+}
+
+pub(super) fn close(account: &Address, wallet: &Address) -> String {
+    format!("close token account {account}: its rent and any wrapped SOL go to {wallet}")
+}
+
+pub(super) fn split_rent(account: &Address, amount: u64, wallet: &Address) -> String {
+    let amount = lamports(Amount::from_u64(amount));
+    format!("put {amount} from {wallet} as rent into the new stake account {account}")
+}
+
+pub(super) fn split(source: &Address, destination: &Address, amount: u64) -> String {
+    let amount = lamports(Amount::from_u64(amount));
+    format!(
+        "split {amount} off stake account {source} into {destination}, which gets the same authorities and lockup"
+    )
+}
+
+pub(super) fn merge(source: &Address, destination: &Address) -> String {
+    format!(
+        "merge stake account {source} into {destination}, which has the same authorities and keeps its validator"
+    )
+}
+
+pub(super) fn unit_limit(units: u32) -> String {
+    format!("use at most {units} compute units")
+}
+
+pub(super) fn data_limit(bytes: u32) -> String {
+    format!("load at most {bytes} bytes of account data")
+}
+
+pub(super) fn heap_size(bytes: u32) -> String {
+    format!("use a heap of {bytes} bytes")
+}
+
+pub(super) fn ignored_budget(instruction: usize) -> String {
+    format!("ComputeBudget instruction {instruction} has no effect in a version 1 message")
+}
+
 pub(super) fn fee(amount: u64, payer: &Address) -> String {
     let amount = lamports(Amount::from_u64(amount));
     format!("fee at most {amount} paid by {payer}")
 }
 
-pub(super) fn envelope(version: Version, len: usize, blockhash: &[u8; 32]) -> String {
-    let version = match version {
-        Version::Legacy => "legacy",
-        Version::V0 => "version 0",
+pub(super) fn envelope(format: &Format, len: usize, blockhash: &[u8; 32]) -> String {
+    let version = match format {
+        Format::Legacy => "legacy",
+        Format::V0 => "version 0",
+        Format::V1(_) => "version 1",
     };
     if *blockhash == OPEN {
         return format!(

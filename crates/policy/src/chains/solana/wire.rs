@@ -1,13 +1,33 @@
 //! The wire format of messages, and the checks that the chain applies before it runs instructions.
 
+pub(super) mod v1;
+
 use std::collections::BTreeSet;
 
+use super::error::MessageError;
 use super::{Refusal, Version};
 use crate::chain::Address;
 use crate::codec::Reader;
 
 /// The bit of the first byte that marks the other seven as a version number.
-const VERSION_BIT: u8 = 0x80;
+pub(super) const VERSION_BIT: u8 = 0x80;
+
+/// The encoding of a message. It extends the released [`Version`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Legacy,
+    V0,
+    V1(v1::Config),
+}
+
+impl Format {
+    pub(super) const fn of(version: Version) -> Self {
+        match version {
+            Version::Legacy => Self::Legacy,
+            Version::V0 => Self::V0,
+        }
+    }
+}
 
 /// An instruction as the message holds it: indices into the account list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +40,7 @@ pub(super) struct Compiled {
 /// A message without lookup tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Message {
-    pub(super) version: Version,
+    pub(super) format: Format,
     pub(super) required_signatures: u8,
     pub(super) readonly_signed: u8,
     pub(super) readonly_unsigned: u8,
@@ -34,9 +54,14 @@ impl Message {
     pub(super) fn parse(raw: &[u8]) -> Result<Self, Refusal> {
         let mut reader = Reader::new(raw);
         let first = reader.byte("version or header")?;
-        let (version, required_signatures) = match first & VERSION_BIT {
-            0 => (Version::Legacy, first),
-            _ if first == VERSION_BIT => (Version::V0, reader.byte("header")?),
+        let (format, required_signatures) = match first {
+            ..VERSION_BIT => (Format::Legacy, first),
+            VERSION_BIT => (Format::V0, reader.byte("header")?),
+            v1::PREFIX => {
+                let message = v1::read(&mut reader)?;
+                reader.finish()?;
+                return Ok(message);
+            }
             _ => {
                 return Err(Refusal::UnknownVersion { version: first & !VERSION_BIT });
             }
@@ -54,7 +79,7 @@ impl Message {
                 data: sequence(reader, "instruction data")?,
             })
         })?;
-        if version == Version::V0 {
+        if format == Format::V0 {
             let count = length(&mut reader, "lookup table list")?;
             if count != 0 {
                 return Err(Refusal::LookupTables { count });
@@ -62,7 +87,7 @@ impl Message {
         }
         reader.finish()?;
         Ok(Self {
-            version,
+            format,
             required_signatures,
             readonly_signed,
             readonly_unsigned,
@@ -74,15 +99,12 @@ impl Message {
 
     /// Encodes the message; the inverse of [`Message::parse`].
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        if self.version == Version::V0 {
-            out.push(VERSION_BIT);
-        }
-        out.extend_from_slice(&[
-            self.required_signatures,
-            self.readonly_signed,
-            self.readonly_unsigned,
-        ]);
+        let mut out = match &self.format {
+            Format::Legacy => Vec::new(),
+            Format::V0 => vec![VERSION_BIT],
+            Format::V1(config) => return v1::encode(self, config),
+        };
+        out.extend(self.header());
         put_length(&mut out, self.accounts.len());
         for account in &self.accounts {
             out.extend_from_slice(account.solana().map_or(&[], |bytes| bytes.as_slice()));
@@ -96,10 +118,29 @@ impl Message {
             put_length(&mut out, instruction.data.len());
             out.extend_from_slice(&instruction.data);
         }
-        if self.version == Version::V0 {
+        if self.format == Format::V0 {
             put_length(&mut out, 0);
         }
         out
+    }
+
+    const fn header(&self) -> [u8; 3] {
+        [self.required_signatures, self.readonly_signed, self.readonly_unsigned]
+    }
+
+    /// Applies the chain's bounds on the counts of a version 1 message.
+    pub(super) fn check_counts(&self) -> Result<(), MessageError> {
+        let counts = [
+            ("signers", self.signers().len(), v1::MAX_SIGNATURES),
+            ("accounts", self.accounts.len(), v1::MAX_ACCOUNTS),
+            ("instructions", self.instructions.len(), v1::MAX_INSTRUCTIONS),
+        ];
+        match (&self.format, counts.into_iter().find(|(_, count, max)| count > max)) {
+            (Format::V1(_), Some((what, count, max))) => {
+                Err(MessageError::TooMany { what, count, max })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Applies the chain's own sanity checks, and requires the wallet to be a signer.
@@ -134,6 +175,11 @@ impl Message {
     /// Returns the signers, the fee payer first.
     pub(super) fn signers(&self) -> &[Address] {
         self.accounts.get(..usize::from(self.required_signatures)).unwrap_or_default()
+    }
+
+    /// Returns whether the account with this index is read-only and does not sign.
+    pub(super) fn is_unprivileged(&self, index: u8) -> bool {
+        index >= self.required_signatures && !self.is_writable(index.into())
     }
 
     fn is_writable(&self, index: usize) -> bool {

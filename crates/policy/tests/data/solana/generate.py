@@ -171,7 +171,7 @@ refuse("assign the wallet", "UnknownInstruction", compile_(wallet, one + [system
 refuse("unchecked tokens", "UncheckedTokenTransfer", compile_(wallet, [token(3, source, mint, dest, wallet, 5, 0)], "v0"))
 for code, name in ((4, "Approve"), (5, "Revoke"), (6, "SetAuthority"), (7, "MintTo"), (8, "Burn"), (9, "CloseAccount"), (13, "ApproveChecked"), (17, "SyncNative")):
     data = bytes([code]) + bytes(8)
-    refuse(f"token {name}", "UnknownInstruction", compile_(wallet, [Instruction(TOKEN, data, [
+    refuse(f"token {name}", "InstructionData" if code in (9, 17) else "UnknownInstruction", compile_(wallet, [Instruction(TOKEN, data, [
         AccountMeta(source, False, True), AccountMeta(dest, False, True), AccountMeta(wallet, True, False)])], "legacy"))
 refuse("another authority", "AuthorityNotWallet", compile_(wallet, [token(12, source, mint, dest, other, 5, 0)], "v0"))
 unsigned = Instruction(TOKEN, struct.pack("<BQB", 12, 5, 0), [AccountMeta(x, False, False) for x in (source, mint, dest, other)])
@@ -182,7 +182,7 @@ refuse("a multisig token authority", "InstructionAccounts", compile_(wallet, [In
 refuse("unknown program", "UnknownProgram", compile_(wallet, one + [Instruction(b, b"", [])], "legacy"))
 refuse("a stake without data", "InstructionData", compile_(wallet, [Instruction(
     Pubkey.from_string("Stake11111111111111111111111111111111111111"), bytes(4), [])], "legacy"))
-refuse("heap frame", "UnknownInstruction", compile_(wallet, [request_heap_frame(32768)] + one, "legacy"))
+refuse("heap frame", "InstructionData", compile_(wallet, [request_heap_frame(32769)] + one, "legacy"))
 refuse("two limits", "Repeated", compile_(wallet, [set_compute_unit_limit(1), set_compute_unit_limit(2)] + one, "v0"))
 refuse("two prices", "Repeated", compile_(wallet, [set_compute_unit_price(1), set_compute_unit_price(2)] + one, "v0"))
 refuse("two memos", "Repeated", compile_(wallet, [memo(b"a"), memo(b"b")] + one, "v0"))

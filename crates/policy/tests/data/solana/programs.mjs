@@ -150,7 +150,7 @@ refuse("somebody else's stake", "AuthorityNotWallet", delegate(stake, exchange))
 refuse("a stake with a custodian", "InstructionAccounts", unstake(me, exchange));
 refuse("hand a stake over", "UnknownInstruction", K.authorize({
   stakePubkey: stake, authorizedPubkey: me, newAuthorizedPubkey: exchange, stakeAuthorizationType: w.StakeAuthorizationLayout.Withdrawer }).instructions);
-refuse("merge stakes", "UnknownInstruction", K.merge({ stakePubkey: stake, sourceStakePubKey: seededStake, authorizedPubkey: me }).instructions);
+refuse("merge stakes of somebody else", "AuthorityNotWallet", K.merge({ stakePubkey: stake, sourceStakePubKey: seededStake, authorizedPubkey: exchange }).instructions);
 
 // Memos, and somebody else who pays the fee
 accept("memo", [pay(7), createMemoInstruction("104729", [me])], [paid(7)], { memo: "104729" });

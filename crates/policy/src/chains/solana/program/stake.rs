@@ -1,4 +1,4 @@
-//! Stake instructions: initialise, delegate, deactivate and withdraw.
+//! Stake instructions: initialise, delegate, deactivate, withdraw, split and merge.
 //!
 //! The program no longer needs sysvar accounts, so some tools list them and others do not. Both
 //! forms are accepted, but not a mixture.
@@ -10,14 +10,18 @@ use crate::chains::solana::known::{CLOCK, RENT, STAKE_CONFIG, STAKE_HISTORY, SYS
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     const INITIALIZE: u32 = 0;
     const DELEGATE: u32 = 2;
+    const SPLIT: u32 = 3;
     const WITHDRAW: u32 = 4;
     const DEACTIVATE: u32 = 5;
+    const MERGE: u32 = 7;
     let (code, rest) = context.code()?;
     match u32::from_le_bytes(code) {
         INITIALIZE => initialize(context, rest),
         DELEGATE => delegate(context, rest),
         WITHDRAW => withdraw(context, rest),
         DEACTIVATE => deactivate(context, rest),
+        SPLIT => split(context, rest),
+        MERGE => merge(context, rest),
         code => Err(context.unknown(code)),
     }
 }
@@ -74,4 +78,23 @@ fn withdraw(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     };
     context.check_authority(*authority)?;
     Ok(Action::Withdraw { account: *stake, purpose: AccountType::Stake, to: *to, lamports })
+}
+
+fn split(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
+    let lamports = context.read(rest, number)?;
+    let [source, destination, authority] =
+        context.accounts("stake account, new stake account, authority")?;
+    context.check_authority(authority)?;
+    Ok(Action::Split { source, destination, lamports })
+}
+
+fn merge(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
+    context.read(rest, |_| Ok(()))?;
+    let ([destination, source, authority] | [destination, source, CLOCK, STAKE_HISTORY, authority]) =
+        context.accounts.as_slice()
+    else {
+        return Err(context.bad_accounts("destination, source, clock, stake history, authority"));
+    };
+    context.check_authority(*authority)?;
+    Ok(Action::Merge { source: *source, destination: *destination })
 }

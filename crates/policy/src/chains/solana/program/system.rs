@@ -5,13 +5,17 @@ use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
 use crate::chains::solana::Refusal;
 use crate::chains::solana::derive::{MAX_SEED, with_seed};
-use crate::chains::solana::known::{RECENT_BLOCKHASHES, RENT};
-use crate::codec::CodecError;
+use crate::chains::solana::known::{Program, RECENT_BLOCKHASHES, RENT};
+use crate::codec::{CodecError, Reader};
 use crate::transaction::Transfer;
+
+pub(super) const TRANSFER: u32 = 2;
+const ASSIGN: u32 = 1;
+const ALLOCATE: u32 = 8;
+const ALLOCATE_WITH_SEED: u32 = 9;
 
 pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     const CREATE: u32 = 0;
-    const TRANSFER: u32 = 2;
     const CREATE_WITH_SEED: u32 = 3;
     const ADVANCE_NONCE: u32 = 4;
     const WITHDRAW_NONCE: u32 = 5;
@@ -24,6 +28,13 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
         ADVANCE_NONCE => advance_nonce(context, rest),
         WITHDRAW_NONCE => withdraw_nonce(context, rest),
         INITIALIZE_NONCE => initialize_nonce(context, rest),
+        ASSIGN if context.read(rest, address) == Ok(Program::Stake.address()) => {
+            allocate(context, ASSIGN)
+        }
+        ALLOCATE if context.read(rest, number) == Ok(AccountType::Stake.space()) => {
+            allocate(context, ALLOCATE)
+        }
+        ALLOCATE_WITH_SEED => allocate_with_seed(context, rest),
         code => Err(context.unknown(code)),
     }
 }
@@ -38,7 +49,7 @@ fn check_source(context: &Context<'_>, from: Address) -> Result<(), Refusal> {
 
 fn transfer(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     let lamports = context.read(rest, number)?;
-    let [from, to] = context.accounts("source, destination")?;
+    let [from, to] = context.accounts("source, destination, then only read-only references")?;
     check_source(context, from)?;
     Ok(Action::Transfer {
         transfer: Transfer {
@@ -54,7 +65,7 @@ fn transfer(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     })
 }
 
-/// Identifies a new account as a nonce or stake account by its size and owning program.
+/// Identifies a new account by its size and owning program.
 fn purpose(context: &Context<'_>, space: u64, owner: Address) -> Result<AccountType, Refusal> {
     AccountType::ALL
         .into_iter()
@@ -70,15 +81,52 @@ fn create(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     Ok(Action::Create { account, purpose: purpose(context, space, owner)?, lamports, signs: true })
 }
 
+fn read_seed<'d>(data: &mut Reader<'d>) -> Result<&'d [u8], CodecError> {
+    let len = usize::try_from(number(data)?).unwrap_or(usize::MAX);
+    if len > MAX_SEED {
+        return Err(CodecError::TooLong { field: "seed", len, max: MAX_SEED });
+    }
+    data.take("seed", len)
+}
+
+/// Checks that the account is the wallet's for this seed.
+fn check_seed(
+    context: &Context<'_>,
+    account: Address,
+    seed: &[u8],
+    purpose: AccountType,
+) -> Result<(), Refusal> {
+    if core::str::from_utf8(seed).is_err()
+        || with_seed(context.wallet, seed, purpose.program()) != Some(account)
+    {
+        return Err(context.bad_data());
+    }
+    Ok(())
+}
+
+/// Decodes `Allocate` or `Assign` of a stake account with its own key.
+fn allocate(context: &Context<'_>, code: u32) -> Result<Action, Refusal> {
+    let [account] = context.accounts("new stake account")?;
+    Ok(Action::AllocateStake { account, signs: true, name: context.name(), code })
+}
+
+fn allocate_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
+    let (base, seed, space, owner) = context
+        .read(rest, |data| Ok((address(data)?, read_seed(data)?, number(data)?, address(data)?)))?;
+    if purpose(context, space, owner) != Ok(AccountType::Stake) {
+        return Err(context.unknown(ALLOCATE_WITH_SEED));
+    }
+    let [account, signer] = context.accounts("new stake account, base")?;
+    context.check_authority(base)?;
+    context.check_authority(signer)?;
+    check_seed(context, account, seed, AccountType::Stake)?;
+    let name = context.name();
+    Ok(Action::AllocateStake { account, signs: false, name, code: ALLOCATE_WITH_SEED })
+}
+
 fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     let (base, seed, lamports, space, owner) = context.read(rest, |data| {
-        let base = address(data)?;
-        let len = usize::try_from(number(data)?).unwrap_or(usize::MAX);
-        if len > MAX_SEED {
-            return Err(CodecError::TooLong { field: "seed", len, max: MAX_SEED });
-        }
-        let seed = data.take("seed", len)?;
-        Ok((base, seed, number(data)?, number(data)?, address(data)?))
+        Ok((address(data)?, read_seed(data)?, number(data)?, number(data)?, address(data)?))
     })?;
     // The base must sign. If it is also the source, most tools do not list it twice.
     let (from, account) = match context.accounts.as_slice() {
@@ -89,11 +137,7 @@ fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
     check_source(context, from)?;
     context.check_authority(base)?;
     let purpose = purpose(context, space, owner)?;
-    if core::str::from_utf8(seed).is_err()
-        || with_seed(&base, seed, purpose.program()) != Some(account)
-    {
-        return Err(context.bad_data());
-    }
+    check_seed(context, account, seed, purpose)?;
     Ok(Action::Create { account, purpose, lamports, signs: false })
 }
 

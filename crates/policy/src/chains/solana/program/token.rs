@@ -1,48 +1,138 @@
 //! Instructions of the Token, Token-2022 and Associated Token Account programs.
 
-use super::{Action, Context, NewTokenAccount, Token, number};
+use super::{AccountType, Action, Context, NewTokenAccount, Token, address, number};
 use crate::amount::Amount;
-use crate::chain::{Asset, Kind};
+use crate::chain::{Address, Asset, Kind};
 use crate::chains::solana::derive::{TokenProgram, associated_token_account};
-use crate::chains::solana::known::{Program, RENT, SYSTEM};
+use crate::chains::solana::error::MessageError;
+use crate::chains::solana::known::{NATIVE_MINTS, Program, RENT, SYSTEM};
 use crate::chains::solana::{Refusal, rent};
 use crate::transaction::Transfer;
 
 /// The size of a token account.
-const TOKEN_ACCOUNT: u64 = 165;
+pub(super) const TOKEN_ACCOUNT: u64 = 165;
 /// An upper bound on the initial size of a Token-2022 account. With all extensions that a mint can
 /// require, it has 195 bytes.
 const TOKEN_2022_ACCOUNT: u64 = 256;
 
-pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
+pub(super) const TRANSFER_CHECKED: u8 = 12;
+const CLOSE_ACCOUNT: u8 = 9;
+const UNWRAP_LAMPORTS: u8 = 45;
+
+pub(super) fn interpret(context: &Context<'_>) -> Result<Action, MessageError> {
+    const INITIALIZE_ACCOUNT: u8 = 1;
     const TRANSFER: u8 = 3;
-    const TRANSFER_CHECKED: u8 = 12;
+    const INITIALIZE_ACCOUNT_2: u8 = 16;
+    const SYNC_NATIVE: u8 = 17;
+    const INITIALIZE_ACCOUNT_3: u8 = 18;
     const TRANSFER_FEE: u8 = 26;
     let is_2022 = context.program == Program::Token2022;
     let ([code], rest) = context.code()?;
-    match code {
-        TRANSFER_CHECKED => transfer(context, rest, None),
-        TRANSFER => Err(Refusal::UncheckedTokenTransfer { instruction: context.instruction }),
-        TRANSFER_FEE if is_2022 => transfer_with_fee(context, rest),
-        code => Err(context.unknown(u32::from(code))),
+    Ok(match code {
+        TRANSFER_CHECKED => transfer(context, rest, None)?,
+        TRANSFER => {
+            return Err(Refusal::UncheckedTokenTransfer { instruction: context.instruction }.into());
+        }
+        TRANSFER_FEE if is_2022 => transfer_with_fee(context, rest, code)?,
+        CLOSE_ACCOUNT => close(context, rest)?,
+        SYNC_NATIVE => sync(context, rest)?,
+        UNWRAP_LAMPORTS => unwrap(context, rest)?,
+        INITIALIZE_ACCOUNT if !is_2022 => {
+            context.read(rest, |_| Ok(()))?;
+            let [account, mint, owner, RENT] = context.accounts.as_slice() else {
+                return Err(context.bad_accounts("token account, mint, owner, rent").into());
+            };
+            initialize(context, *account, *mint, *owner)?
+        }
+        INITIALIZE_ACCOUNT_2 | INITIALIZE_ACCOUNT_3 if !is_2022 => {
+            let owner = context.read(rest, address)?;
+            let ([account, mint] | [account, mint, RENT]) = context.accounts.as_slice() else {
+                return Err(context.bad_accounts("token account, mint, rent").into());
+            };
+            initialize(context, *account, *mint, owner)?
+        }
+        code => return Err(context.unknown(u32::from(code)).into()),
+    })
+}
+
+/// Decodes the initialisation of a wrapped SOL account that is not an associated token account.
+fn initialize(
+    context: &Context<'_>,
+    account: Address,
+    mint: Address,
+    owner: Address,
+) -> Result<Action, Refusal> {
+    let [native_mint, _] = NATIVE_MINTS;
+    if mint != native_mint {
+        return Err(Refusal::NewAccount { instruction: context.instruction });
+    }
+    context.check_authority(owner)?;
+    Ok(Action::Initialize { account, purpose: AccountType::WrappedSol })
+}
+
+fn sync(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
+    context.read(rest, |_| Ok(()))?;
+    match context.accounts.as_slice() {
+        [account] | [account, RENT] => Ok(Action::Sync(*account)),
+        _ => Err(context.bad_accounts("token account, rent")),
     }
 }
 
+/// Decodes `CloseAccount`. Any token account could hold wrapped SOL, which goes along with the rent.
+fn close(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
+    context.read(rest, |_| Ok(()))?;
+    let [account, to, authority] = context.accounts("token account, destination, authority")?;
+    context.check_authority(authority)?;
+    if to != *context.wallet {
+        return Err(balance_to_third_party(context, CLOSE_ACCOUNT, account, to));
+    }
+    Ok(Action::Close(account))
+}
+
+/// Decodes `UnwrapLamports`, which takes an amount or the whole balance out of wrapped SOL.
+fn unwrap(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
+    let lamports = match rest {
+        [0] => None,
+        [1, amount @ ..] => Some(context.read(amount, number)?),
+        _ => return Err(context.bad_data().into()),
+    };
+    let [account, to, authority] = context.accounts("token account, destination, authority")?;
+    context.check_authority(authority)?;
+    match lamports {
+        _ if to == *context.wallet => Ok(Action::Unwrap { account, lamports }),
+        Some(lamports) => {
+            Ok(Action::Withdraw { account, purpose: AccountType::WrappedSol, to, lamports })
+        }
+        None => Err(balance_to_third_party(context, UNWRAP_LAMPORTS, account, to)),
+    }
+}
+
+fn balance_to_third_party(
+    context: &Context<'_>,
+    code: u8,
+    account: Address,
+    to: Address,
+) -> MessageError {
+    let (instruction, name) = (context.instruction, context.name());
+    MessageError::BalanceToThirdParty { instruction, name, code: code.into(), account, to }
+}
+
 /// Decodes `TransferCheckedWithFee`. The chain verifies the stated fee against the mint.
-fn transfer_with_fee(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
-    const TRANSFER_CHECKED: u8 = 1;
+fn transfer_with_fee(context: &Context<'_>, rest: &[u8], code: u8) -> Result<Action, Refusal> {
+    const TRANSFER_CHECKED_WITH_FEE: u8 = 1;
     match rest.split_first() {
-        Some((&TRANSFER_CHECKED, rest)) => match rest.split_last_chunk() {
+        Some((&TRANSFER_CHECKED_WITH_FEE, rest)) => match rest.split_last_chunk() {
             Some((rest, fee)) => transfer(context, rest, Some(u64::from_le_bytes(*fee))),
             None => Err(context.bad_data()),
         },
-        _ => Err(context.bad_data()),
+        Some(_) => Err(context.unknown(code.into())),
+        None => Err(context.bad_data()),
     }
 }
 
 /// Decodes `TransferChecked`. A transfer fee comes out of the amount, so no more than the amount
-/// leaves the wallet. Requiring exactly four accounts excludes transfer hooks, so no other program
-/// is called.
+/// leaves the wallet. Requiring exactly four accounts for Token-2022 excludes transfer hooks, so no
+/// other program is called.
 fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result<Action, Refusal> {
     let (amount, [decimals]) =
         context.read(rest, |data| Ok((number(data)?, data.array::<1>("decimals")?)))?;
@@ -50,7 +140,8 @@ fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result
     if is_2022 && context.accounts.len() > 4 {
         return Err(Refusal::Token2022 { instruction: context.instruction });
     }
-    let [from, mint, to, authority] = context.accounts("source, mint, destination, authority")?;
+    let [from, mint, to, authority] =
+        context.accounts("source, mint, destination, authority, then only read-only references")?;
     let Some(mint) = mint.solana().copied() else {
         return Err(context.bad_data());
     };

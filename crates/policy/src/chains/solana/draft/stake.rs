@@ -1,0 +1,114 @@
+//! Delegation, splitting and merging of stake accounts.
+//!
+//! A split needs only the stake authority, and its destination inherits the withdraw authority and
+//! the lockup of the source. The message states neither, and anyone can create a stake account that
+//! names the wallet as stake authority. Lamports that the wallet puts into the destination may
+//! therefore end up with a third party, so only its rent passes without a payment rule.
+//!
+//! A merge succeeds only if both accounts have the same authorities and lockups in force.
+
+use super::{Draft, repeated};
+use crate::chain::{Address, Kind};
+use crate::chains::solana::error::MessageError;
+use crate::chains::solana::known::Program;
+use crate::chains::solana::program::AccountType;
+use crate::chains::solana::{Refusal, render, rent};
+
+/// The rent-exempt balance of a stake account, in lamports.
+pub(super) const STAKE_RENT: u64 = rent(AccountType::Stake.space());
+
+/// An account into which the message splits a stake.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SplitDestination {
+    /// The rent that the wallet has deposited so far.
+    rent: u64,
+    /// Whether it has a key, which signs its allocation.
+    pub(super) signs: bool,
+}
+
+impl Draft<'_> {
+    /// Counts the funding of a new stake account as sent to the validator. For an existing account
+    /// the message does not state the balance.
+    pub(super) fn delegate(
+        &mut self,
+        stake: Address,
+        vote: Address,
+        instruction: usize,
+    ) -> Result<(), Refusal> {
+        self.effects.lines.push(render::delegate(&stake, &vote));
+        let Some(created) = self.created.get(&stake).copied() else {
+            return self.native(Kind::Stake, (stake, vote), 0, instruction);
+        };
+        if created.purpose != AccountType::Stake || !created.is_owned {
+            return Err(Refusal::NewAccount { instruction });
+        }
+        let mut transfers = self.effects.transfers.iter_mut();
+        let funding = transfers
+            .find(|it| it.instruction == created.instruction && it.kind == Kind::OwnAccount);
+        let funding = funding.ok_or_else(|| repeated(instruction, Program::Stake))?;
+        funding.kind = Kind::Stake;
+        funding.to = vote;
+        Ok(())
+    }
+
+    /// Counts a deposit as rent if it goes to the destination of a split and stays within that
+    /// account's rent. Returns whether it did.
+    pub(super) fn deposit_split_rent(&mut self, account: Address, lamports: u64) -> bool {
+        let Some(destination) = self.split_destinations.get_mut(&account) else {
+            return false;
+        };
+        let total = destination.rent.saturating_add(lamports);
+        if total > STAKE_RENT {
+            return false;
+        }
+        destination.rent = total;
+        self.effects.rent = self.effects.rent.saturating_add(lamports);
+        self.effects.lines.push(render::split_rent(&account, lamports, &self.wallet));
+        true
+    }
+
+    /// Records the allocation of a split's destination. Returns `false` for any other account.
+    pub(super) fn allocate_split(&mut self, account: Address, signs: bool) -> bool {
+        let Some(destination) = self.split_destinations.get_mut(&account) else {
+            return false;
+        };
+        destination.signs |= signs;
+        true
+    }
+
+    pub(super) fn split(
+        &mut self,
+        (source, destination): (Address, Address),
+        lamports: u64,
+        instruction: usize,
+    ) -> Result<(), MessageError> {
+        // All later deposits to the wallet would belong to the source's withdraw authority.
+        if destination == self.wallet {
+            return Err(MessageError::WalletAsNewAccount { instruction });
+        }
+        // An uninitialised source authorises the split with its own key.
+        self.check_existing(source, instruction)?;
+        self.effects.lines.push(render::split(&source, &destination, lamports));
+        let headline = render::headline::split(&source, &destination, lamports);
+        Ok(self.move_within_wallet((source, destination), 0, headline, instruction)?)
+    }
+
+    pub(super) fn merge(
+        &mut self,
+        (source, destination): (Address, Address),
+        instruction: usize,
+    ) -> Result<(), MessageError> {
+        // The delegation of a new account is counted as its funding, which would be too little.
+        self.check_existing(destination, instruction)?;
+        self.effects.lines.push(render::merge(&source, &destination));
+        let headline = render::headline::merge(&source, &destination);
+        Ok(self.move_within_wallet((source, destination), 0, headline, instruction)?)
+    }
+
+    fn check_existing(&self, account: Address, instruction: usize) -> Result<(), MessageError> {
+        if self.created.contains_key(&account) {
+            return Err(MessageError::NewStakeAccount { instruction, account });
+        }
+        Ok(())
+    }
+}

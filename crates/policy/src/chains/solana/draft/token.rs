@@ -1,0 +1,80 @@
+//! Token accounts: their rent, closing them, and wrapped SOL.
+
+use super::Draft;
+use crate::chain::{Address, Asset, Kind};
+use crate::chains::solana::derive::{TokenProgram, associated_token_account};
+use crate::chains::solana::known::NATIVE_MINTS;
+use crate::chains::solana::program::AccountType;
+use crate::chains::solana::{Refusal, render};
+
+impl Draft<'_> {
+    /// Returns whether this is the wallet's associated token account for wrapped SOL.
+    fn is_own_wrapped_account(&self, account: Address) -> bool {
+        let mut mints = NATIVE_MINTS.iter().zip([TokenProgram::Token, TokenProgram::Token2022]);
+        mints.any(|(mint, program)| {
+            associated_token_account(&self.wallet, mint, program) == Some(account)
+        })
+    }
+
+    /// Returns whether lamports sent to this account become the wallet's wrapped SOL.
+    pub(super) fn wraps(&self, account: Address) -> bool {
+        match self.created.get(&account) {
+            // Once closed, the address belongs to the holder of its key again.
+            Some(created) => {
+                created.purpose == AccountType::WrappedSol && !self.closed.contains(&account)
+            }
+            None => self.synced.contains(&account) && self.is_own_wrapped_account(account),
+        }
+    }
+
+    pub(super) fn sync(&mut self, account: Address, instruction: usize) -> Result<(), Refusal> {
+        self.effects.lines.push(render::sync(&account));
+        let is_paid_into = self.effects.transfers.iter().any(|it| it.to == account);
+        if is_paid_into || !self.is_own_wrapped_account(account) {
+            return Ok(());
+        }
+        let headline = render::headline::sync(&account);
+        self.move_within_wallet((account, account), 0, headline, instruction)
+    }
+
+    pub(super) fn close(&mut self, account: Address, instruction: usize) -> Result<(), Refusal> {
+        self.effects.lines.push(render::close(&account, &self.wallet));
+        let headline = if self.wraps(account) || self.is_own_wrapped_account(account) {
+            render::headline::unwrap(&account, None)
+        } else {
+            render::headline::close(&account)
+        };
+        self.closed.insert(account);
+        self.move_within_wallet((account, self.wallet), 0, headline, instruction)
+    }
+
+    /// Counts the rent that the wallet deposits in new token accounts, whose owners can close them
+    /// and keep it. Allowing a payment also allows the account that it needs. An account that
+    /// receives no payment counts as a transfer of its rent.
+    pub(super) fn count_token_account_rent(&mut self) -> Result<(), Refusal> {
+        for (instruction, opening) in core::mem::take(&mut self.openings).into_values() {
+            if opening.payer != self.wallet {
+                if self.message.signers().first() == Some(&opening.payer) {
+                    continue;
+                }
+                return Err(Refusal::NotFromWallet { instruction, from: opening.payer });
+            }
+            let is_paid_into = self.effects.transfers.iter().any(|it| {
+                it.to == opening.account
+                    && Some(it.asset) == opening.mint.solana().copied().map(Asset::SplMint)
+            });
+            if is_paid_into {
+                self.effects.rent = self.effects.rent.saturating_add(opening.rent);
+                continue;
+            }
+            let (kind, to) = if opening.owner == self.wallet {
+                (Kind::OwnAccount, opening.account)
+            } else {
+                (Kind::Transfer, opening.owner)
+            };
+            self.native(kind, (self.wallet, to), opening.rent, instruction)?;
+        }
+        self.effects.transfers.sort_by_key(|it| it.instruction);
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! Errors of the Solana decoder that the released [`Refusal`] cannot express.
+
+use super::Refusal;
+use super::names::InstructionName;
+use crate::chain::Address;
+use crate::chains::refusal::DecodeError;
+
+/// The reason for refusing a Solana message. Instructions are counted from 0.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub(super) enum MessageError {
+    #[error(transparent)]
+    Released(#[from] Refusal),
+    /// A supported instruction with data or accounts that are not accepted.
+    #[error("{name}: {refusal}")]
+    InvalidInstruction { name: InstructionName, refusal: Refusal },
+    #[error(
+        "instruction {instruction} is {name}, which is not supported; remove it from the transaction"
+    )]
+    UnsupportedInstruction { instruction: usize, name: InstructionName, code: u32 },
+    #[error(
+        "instruction {instruction} is {name}, a call to the unknown program {program}, whose effect cannot be verified; remove it from the transaction"
+    )]
+    UnsupportedProgram { instruction: usize, name: InstructionName, program: Address },
+    #[error(
+        "instruction {instruction} ({name}) sends the balance of token account {account} to {to}, and the message does not state that amount; close or unwrap towards the wallet, then pay with a transfer"
+    )]
+    BalanceToThirdParty {
+        instruction: usize,
+        name: InstructionName,
+        code: u32,
+        account: Address,
+        to: Address,
+    },
+    #[error(
+        "instruction {instruction} ({name}) prepares account {account}, but no stake is split into it; create other accounts with CreateAccount or CreateAccountWithSeed"
+    )]
+    AllocationWithoutSplit {
+        instruction: usize,
+        name: InstructionName,
+        code: u32,
+        account: Address,
+    },
+    #[error(
+        "instruction {instruction} creates {account} for a stake split, but not as a stake account with at most its rent of {max} lamports; the account gets the authorities of the split stake, which the message does not state, so fund it with the rent only"
+    )]
+    SplitFunding { instruction: usize, account: Address, max: u64 },
+    #[error(
+        "instruction {instruction} would turn the wallet's own address into a stake or token account; use a new account"
+    )]
+    WalletAsNewAccount { instruction: usize },
+    #[error(
+        "instruction {instruction} splits from or merges into stake account {account}, which the same transaction creates; use two transactions"
+    )]
+    NewStakeAccount { instruction: usize, account: Address },
+    #[error(
+        "the version 1 message has the configuration mask {mask:#b}, with an unknown bit or half a priority fee; set only the priority fee, compute unit limit, loaded data limit and heap size"
+    )]
+    ConfigMask { mask: u32 },
+    #[error(
+        "the version 1 message requests a heap of {bytes} bytes; request a multiple of 1024 from 32768 to 262144"
+    )]
+    HeapSize { bytes: u32 },
+    #[error("the version 1 message has {count} {what}, and at most {max} are allowed; divide it")]
+    TooMany { what: &'static str, count: usize, max: usize },
+    #[error(
+        "the transaction summary has {len} bytes, and at most {max} can be shown to approvers; shorten the memo or divide the transaction"
+    )]
+    SummaryTooLong { len: usize, max: usize },
+    #[error("the transaction needs version 2 of the transaction summary; upgrade all parties")]
+    SummaryVersion,
+}
+
+impl MessageError {
+    /// Returns the closest released variant.
+    pub(super) fn released(&self) -> Refusal {
+        match *self {
+            Self::Released(ref refusal) | Self::InvalidInstruction { ref refusal, .. } => {
+                refusal.clone()
+            }
+            Self::UnsupportedInstruction { instruction, name, code }
+            | Self::BalanceToThirdParty { instruction, name, code, .. }
+            | Self::AllocationWithoutSplit { instruction, name, code, .. } => {
+                Refusal::UnknownInstruction { instruction, program: name.program, code }
+            }
+            Self::UnsupportedProgram { instruction, program, .. } => {
+                Refusal::UnknownProgram { instruction, program }
+            }
+            Self::SplitFunding { instruction, .. }
+            | Self::WalletAsNewAccount { instruction }
+            | Self::NewStakeAccount { instruction, .. } => Refusal::NewAccount { instruction },
+            Self::ConfigMask { .. } | Self::HeapSize { .. } | Self::TooMany { .. } => {
+                Refusal::Header
+            }
+            Self::SummaryTooLong { len, max } => Refusal::TooLong { len, max },
+            Self::SummaryVersion => Refusal::NotCanonical,
+        }
+    }
+
+    pub(super) fn into_decode_error(self) -> DecodeError {
+        match self {
+            Self::Released(refusal) => refusal.into(),
+            cause => DecodeError::new(cause.released(), cause),
+        }
+    }
+}
