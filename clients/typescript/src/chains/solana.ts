@@ -10,6 +10,7 @@ const MESSAGE = Uint8Array.of(0xff, ...utf8ToBytes("solana offchain"));
 /** The longest text that hardware wallets show; longer texts use another format. */
 const SHORT_TEXT = 1_212;
 const VERSION_0 = 0x80;
+const VERSION_1 = 0x81;
 
 export const solana: Chain = {
   address({ scheme, publicKey }) {
@@ -38,26 +39,44 @@ export const solana: Chain = {
 /** Returns the blockhash that `signedTx` fills in, or `undefined` if `raw` needs none. */
 export function lateBlockhash(raw: Uint8Array, signedTx: Uint8Array): string | undefined {
   if (startsWith(raw, MESSAGE)) return undefined;
-  const { blockhashAt, hasLateBlockhash } = readMessage(raw);
-  const message = signedTx.subarray(-raw.length);
-  return hasLateBlockhash ? base58.encode(message.subarray(blockhashAt, blockhashAt + 32)) : undefined;
+  const layout = readMessage(raw);
+  return layout.hasLateBlockhash ? base58.encode(blockhashOf(signedTx, layout)) : undefined;
 }
 
-function readMessage(raw: Uint8Array): { signers: Uint8Array[]; blockhashAt: number; hasLateBlockhash: boolean } {
+interface MessageLayout {
+  signers: Uint8Array[];
+  /** Version 1 puts the signatures after the message; the others put their count and them before it. */
+  signaturesLast: boolean;
+  blockhashAt: number;
+  hasLateBlockhash: boolean;
+}
+
+function blockhashOf(signedTx: Uint8Array, { signers, signaturesLast, blockhashAt }: MessageLayout): Uint8Array {
+  const messageAt = signaturesLast ? 0 : 1 + 64 * signers.length;
+  return signedTx.subarray(messageAt + blockhashAt).subarray(0, 32);
+}
+
+function readMessage(raw: Uint8Array): MessageLayout {
   const reader = new Reader(raw);
-  if (raw[0] === VERSION_0) reader.take(1);
+  const isVersion1 = raw[0] === VERSION_1;
+  if (isVersion1 || raw[0] === VERSION_0) reader.take(1);
   const required = reader.number(1);
   reader.take(2); // Numbers of read-only accounts.
-  // A count of 128 or more needs a second byte, but that many accounts do not fit in a packet.
+  if (isVersion1) reader.take(4); // The configuration mask.
+  const afterHeader = reader.offset;
+  if (isVersion1) reader.take(32 + 1); // The blockhash and the number of instructions.
+  // No format allows 128 accounts, at which the older ones would need a second byte.
   const count = reader.number(1);
-  ensure(required <= count && count < 128, "expected a serialised legacy or version 0 message");
+  ensure(required <= count && count < 128, "expected a serialised legacy, version 0 or version 1 message");
   const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required);
-  const blockhashAt = reader.offset;
-  return { signers, blockhashAt, hasLateBlockhash: reader.take(32).every((byte) => byte === 0) };
+  const blockhashAt = isVersion1 ? afterHeader : reader.offset;
+  const hasLateBlockhash = new Reader(raw.subarray(blockhashAt)).take(32).every((byte) => byte === 0);
+  return { signers, signaturesLast: isVersion1, blockhashAt, hasLateBlockhash };
 }
 
 function transaction(key: Uint8Array, raw: Uint8Array): Assemble {
-  const { signers, blockhashAt, hasLateBlockhash } = readMessage(raw);
+  const layout = readMessage(raw);
+  const { signers, signaturesLast, blockhashAt, hasLateBlockhash } = layout;
   ensure(
     signers.some((signer) => equalBytes(signer, key)),
     "the wallet is not among its signers",
@@ -65,11 +84,12 @@ function transaction(key: Uint8Array, raw: Uint8Array): Assemble {
 
   return (signatures, claimed) => {
     const signature = only(signatures);
-    const places = signers.map((signer) => (equalBytes(signer, key) ? signature : new Uint8Array(64)));
-    const head = concatBytes(Uint8Array.of(signers.length), ...places);
+    const slots = signers.map((signer) => (equalBytes(signer, key) ? signature : new Uint8Array(64)));
     const message = new Uint8Array(raw);
-    if (hasLateBlockhash) message.set(claimed.subarray(head.length + blockhashAt).subarray(0, 32), blockhashAt);
+    if (hasLateBlockhash) message.set(blockhashOf(claimed, layout), blockhashAt);
     checkEd25519(key, message, signature);
-    return concatBytes(head, message);
+    return signaturesLast
+      ? concatBytes(message, ...slots)
+      : concatBytes(Uint8Array.of(slots.length), ...slots, message);
   };
 }

@@ -43,7 +43,7 @@ impl SolanaSigner {
         Pubkey::new_from_array(self.public_key)
     }
 
-    /// Signs the serialised message of a transaction, legacy or version 0.
+    /// Signs the serialised message of a transaction, of any version.
     ///
     /// # Errors
     /// [`Fix::Blind`] for bytes that are not a transaction of this account; otherwise as

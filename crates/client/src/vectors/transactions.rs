@@ -37,8 +37,25 @@ pub(super) fn solana(wallet: &Wallet, amount: u64) -> Named {
     vec![
         ("a legacy message", pay(BLOCKHASH, Version::Legacy)),
         ("version 0 with an open blockhash", pay(OPEN, Version::V0)),
+        ("version 1", version_1(&pay(BLOCKHASH, Version::Legacy))),
+        ("version 1 with another fee payer and an open blockhash", version_1(&sponsored)),
         ("another payer of the fee", sponsored),
     ]
+}
+
+/// Converts a legacy message with one transfer to the format of SIMD-0385, which the builder does
+/// not write.
+fn version_1(legacy: &[u8]) -> Vec<u8> {
+    let (header, count) = (&legacy[..3], legacy[3]);
+    let (accounts, rest) = legacy[4..].split_at(32 * usize::from(count));
+    let (blockhash, [1, program, 2, from, to, 12, data @ ..]) = rest.split_at(32) else {
+        panic!("expected one transfer");
+    };
+    // The mask selects the compute unit limit and the loaded data limit.
+    let [mask, units, loaded] = [0b1100_u32, 1_000, 32_768].map(u32::to_le_bytes);
+    let instruction = [*program, 2, 12, 0, *from, *to];
+    [&[0x81], header, &mask, blockhash, &[1, count], accounts, &units, &loaded, &instruction, data]
+        .concat()
 }
 
 pub(super) fn ethereum(wallet: &Wallet, amount: u64) -> Named {

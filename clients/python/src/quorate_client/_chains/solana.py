@@ -11,6 +11,7 @@ MESSAGE = b"\xffsolana offchain"
 # The longest text that hardware wallets show; longer texts use another format.
 SHORT_TEXT = 1_212
 VERSION_0 = b"\x80"
+VERSION_1 = b"\x81"
 
 
 def address(key: WalletKey) -> str:
@@ -40,22 +41,37 @@ def _text(key: bytes, raw: bytes) -> Assemble:
     return assemble
 
 
-def _transaction(key: bytes, raw: bytes) -> Assemble:
+def _read_message(raw: bytes) -> tuple[list[bytes], int]:
+    """Returns the signers of a message and the offset of its blockhash."""
     reader = Reader(raw)
-    if raw.startswith(VERSION_0):
+    if raw.startswith((VERSION_0, VERSION_1)):
         reader.take(1)
-    required, _readonly_signed, _readonly_unsigned, count = reader.take(4)
-    # A count of 128 or more needs a second byte, but that many accounts do not fit in a packet.
-    ensure(required <= count < 128, "it is no serialised message, legacy or of version 0")
-    signers = [reader.take(32) for _ in range(count)][:required]
+    required, _readonly_signed, _readonly_unsigned = reader.take(3)
+    if raw.startswith(VERSION_1):
+        reader.take(4)  # The configuration mask.
+        blockhash_at = reader.tell()
+        reader.take(32)
+        _instructions, count = reader.take(2)
+    else:
+        [count] = reader.take(1)
+        blockhash_at = reader.tell() + 32 * count
+    # No format allows 128 accounts, at which the older ones would need a second byte.
+    ensure(required <= count < 128, "expected a serialised legacy, version 0 or version 1 message")
+    return [reader.take(32) for _ in range(count)][:required], blockhash_at
+
+
+def _transaction(key: bytes, raw: bytes) -> Assemble:
+    signers, blockhash_at = _read_message(raw)
     ensure(key in signers, "the wallet is not among its signers")
-    before, blockhash, behind = raw[: reader.tell()], reader.take(32), reader.read()
+    reader = Reader(raw)
+    before, blockhash, behind = reader.take(blockhash_at), reader.take(32), reader.read()
 
     def assemble(signatures: Sequence[bytes], claimed: bytes) -> bytes:
         signature = only(signatures)
-        head = bytes([required]) + b"".join(signature if signer == key else bytes(64) for signer in signers)
+        slots = b"".join(signature if signer == key else bytes(64) for signer in signers)
+        head, tail = (b"", slots) if raw.startswith(VERSION_1) else (bytes([len(signers)]) + slots, b"")
         signed = raw if any(blockhash) else before + Reader(claimed[len(head + before) :]).take(32) + behind
         check_ed25519(key, signed, signature)
-        return head + signed
+        return head + signed + tail
 
     return assemble
