@@ -17,10 +17,11 @@ import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
 import { type Order, Prepared, signOrder } from "./intent.js";
 import { ACCOUNT, checkReplacement } from "./replacement.js";
 import type { components, paths } from "./schema.js";
+import { parseSelector } from "./selector.js";
 import { type Call, type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
 import { type Released, verify } from "./verify.js";
-import { type Pin, readWallet, type Wallet, type WalletAnswer } from "./wallet.js";
+import { type Pin, readWallet, selectWallet, type Wallet, type WalletAnswer } from "./wallet.js";
 
 const DEFAULT_PATIENCE_MS = 120_000;
 /** The service's maximum long-poll duration. */
@@ -62,9 +63,16 @@ export class Client {
     this.#http = new Http(this.#options);
   }
 
-  /** Returns a wallet. The client keeps the first key that it sees for each wallet. */
-  async wallet(id: string, signal?: AbortSignal): Promise<Wallet> {
-    const known = this.#wallets.get(identifier("wallet", id));
+  /**
+   * Returns a wallet, or for a selector such as `deposits/7` one of its deposit addresses. The client keeps the first
+   * key and range that it sees for each wallet.
+   */
+  async wallet(selector: string, signal?: AbortSignal): Promise<Wallet> {
+    return selectWallet(await this.#mainWallet(parseSelector(selector).id, signal), selector);
+  }
+
+  async #mainWallet(id: string, signal?: AbortSignal): Promise<Wallet> {
+    const known = this.#wallets.get(id);
     if (known) return known;
     const { pins } = this.#options;
     if (pins && !(Object.hasOwn(pins, id) && pins[id])) throw malformed("pins", `have no address for wallet ${id}`);
@@ -239,7 +247,7 @@ export class Client {
           onStatus?.(status);
         }
         last = status;
-        if (status.state === "released") return verify(id, answer, await this.wallet(status.wallet, signal));
+        if (status.state === "released") return verify(id, answer, await this.wallet(status.intent.wallet, signal));
         if (recentBlockhash && wantsBlockhash(status)) {
           await this.#putBlockhash(id, recentBlockhash, signal);
           recentBlockhash = undefined;

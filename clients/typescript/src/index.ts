@@ -6,4 +6,4 @@ export { type InitiatorKey, localKey } from "./key.js";
 export type { components, paths } from "./schema.js";
 export type { Status } from "./status.js";
 export type { Released } from "./verify.js";
-export { type Pin, textMessage, type Wallet } from "./wallet.js";
+export { type DepositKey, depositAddress, type Pin, textMessage, type Wallet } from "./wallet.js";

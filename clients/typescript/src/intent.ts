@@ -1,10 +1,12 @@
 // Signed intents. A payment request is signed once, and every retry sends the same bytes.
 
 import { bytesToHex, concatBytes, hexToBytes, isBytes, utf8ToBytes } from "@noble/hashes/utils.js";
-import { fields, identifier, matches, Reader, taggedHash, u64, utf8 } from "./codec.js";
+import { splitAdvice } from "./chains/bitcoin.js";
+import { fields, matches, Reader, taggedHash, u64, utf8 } from "./codec.js";
 import { decoding, ensure, malformed } from "./errors.js";
 import { type Identity, signWith } from "./key.js";
 import type { components } from "./schema.js";
+import { parseSelector } from "./selector.js";
 import { plan, type Wallet } from "./wallet.js";
 
 const VERSION = 1;
@@ -17,7 +19,7 @@ export type Intent = Readonly<components["schemas"]["Intent"]>;
 
 /** A payment request. */
 export interface Order {
-  /** The wallet's id in the policy. */
+  /** The wallet's id in the policy. `ID/7` sends from its deposit address 7; `ID/to/7` funds that address. */
   wallet: string;
   /** Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT. */
   rawTx: Uint8Array;
@@ -71,6 +73,7 @@ export class Prepared {
 /** Signs a payment request dated `nowMs`, and refuses one whose result could not be verified locally. */
 export async function signOrder(order: Order, wallet: Wallet, who: Identity, nowMs: number): Promise<Prepared> {
   const { rawTx, idempotencyKey, note = "", lifetimeMs = HOUR_MS } = order;
+  parseSelector(order.wallet);
   if (!matches(idempotencyKey, /^[!-~]([ -~]{0,126}[!-~])?$/)) {
     throw malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end");
   }
@@ -78,7 +81,7 @@ export async function signOrder(order: Order, wallet: Wallet, who: Identity, now
     throw malformed("lifetime", "must be whole milliseconds, from one to 30 days");
   }
   if (!isBytes(rawTx) || rawTx.length === 0 || rawTx.length > MAX_RAW_TX) {
-    throw malformed("raw_tx", "must be a Uint8Array of 1 byte to 1 MiB");
+    throw malformed("raw_tx", `must be a Uint8Array of 1 byte to 1 MiB${splitAdvice(rawTx, MAX_RAW_TX)}`);
   }
   decoding(
     () => plan(wallet, rawTx),
@@ -88,7 +91,7 @@ export async function signOrder(order: Order, wallet: Wallet, who: Identity, now
     Uint8Array.of(VERSION),
     fields(who.clusterId),
     hexToBytes(wallet.keyId),
-    fields(identifier("wallet", order.wallet), wallet.chain, rawTx, who.initiator, idempotencyKey),
+    fields(order.wallet, wallet.chain, rawTx, who.initiator, idempotencyKey),
     u64(nowMs),
     u64(nowMs + lifetimeMs),
     fields(composed(note)),

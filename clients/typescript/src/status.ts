@@ -44,7 +44,7 @@ export function readStatus(id: string, answer: Answer): Status {
     const { id: digest, intent } = Prepared.fromBytes(hexToBytes(said.signed_intent));
     ensure(said.id === id && digest === id, `it is about another request than ${id}`);
     ensure(
-      said.wallet === intent.wallet && said.idempotency_key === intent.idempotency_key,
+      said.wallet === intent.wallet.split("/")[0] && said.idempotency_key === intent.idempotency_key,
       "it contradicts its intent",
     );
     ensure(areTexts(said.state, said.revision) && Object.hasOwn(ENDED, said.state), "its state is unknown");

@@ -1,15 +1,19 @@
 // Wallet keys as reported by the service, and their locally derived addresses.
 
+import { equalBytes } from "@noble/curves/utils.js";
 import { abytes, bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { bitcoin } from "./chains/bitcoin.js";
 import type { Assemble, Chain, WalletKey } from "./chains/chain.js";
 import { ethereum } from "./chains/ethereum.js";
 import { solana } from "./chains/solana.js";
+import { tron } from "./chains/tron.js";
 import { identifier } from "./codec.js";
+import { deriveChild } from "./derive.js";
 import { decoding, ensure, FixError, malformed, StopError, wrongAnswer } from "./errors.js";
 import type { components } from "./schema.js";
+import { checkChild, parseSelector } from "./selector.js";
 
-const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana }));
+const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana, tron }));
 
 export type WalletAnswer = components["schemas"]["Wallet"];
 
@@ -24,7 +28,13 @@ export interface Pin {
   readonly chainCode: string;
 }
 
-/** A wallet of the active policy. */
+/** The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from. */
+export interface DepositKey extends WalletKey {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** A wallet of the active policy, or one of its deposit addresses. */
 export interface Wallet extends WalletKey {
   readonly id: string;
   readonly keyId: string;
@@ -34,6 +44,8 @@ export interface Wallet extends WalletKey {
   readonly pinned: boolean;
   /** Whether a `Pin` covers the keys derived from `publicKey` and `chainCode`. */
   readonly childrenPinned: boolean;
+  /** The input of `depositAddress`, if the wallet has deposit addresses. */
+  readonly depositKey?: DepositKey;
 }
 
 function chainOf(name: string): Chain {
@@ -55,7 +67,13 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
         chainCode: abytes(hexToBytes(key.chain_code), 32),
       };
       ensure(chainOf(own.chain).address(own) === address, `${address} is not the address of its key`);
-      return { ...own, id, keyId: bytesToHex(abytes(hexToBytes(answer.key_id), 32)), address };
+      return {
+        ...own,
+        ...readDepositKey(own, answer),
+        id,
+        keyId: bytesToHex(abytes(hexToBytes(answer.key_id), 32)),
+        address,
+      };
     },
     (why) => wrongAnswer(`wallet ${id}: ${why}`),
   );
@@ -77,6 +95,47 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
     );
   }
   return { ...wallet, pinned: true, childrenPinned };
+}
+
+function readDepositKey(own: WalletKey, { key, path, children }: WalletAnswer): { depositKey?: DepositKey } {
+  if (!key || !children) return {};
+  const { chain, scheme } = own;
+  const root = { publicKey: hexToBytes(key.root_public_key), chainCode: abytes(hexToBytes(key.root_chain_code), 32) };
+  // This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
+  const { publicKey, chainCode } = deriveChild(scheme, root, path);
+  ensure(equalBytes(publicKey, own.publicKey) && equalBytes(chainCode, own.chainCode), "its root key is another key");
+  const { parent_path: parentPath, first, last } = children;
+  return { depositKey: { chain, scheme, ...deriveChild(scheme, root, parentPath), first, last } };
+}
+
+function depositChild(key: DepositKey, index: number): WalletKey & { address: string } {
+  const { chain, scheme } = key;
+  const path = [checkChild(key, index)];
+  return decoding(
+    () => {
+      const child = { chain, scheme, ...deriveChild(scheme, key, path) };
+      return { ...child, address: chainOf(chain).address(child) };
+    },
+    (why) => malformed("deposit_key", `is invalid: ${why}`),
+  );
+}
+
+/** Derives a deposit address locally. Throws for an index outside the wallet's range. */
+export function depositAddress(key: DepositKey, index: number): string {
+  return depositChild(key, index).address;
+}
+
+/** Returns a wallet as a selector sees it: with the key and address of the child that sends. */
+export function selectWallet(wallet: Wallet, selector: string): Wallet {
+  const { child, toChild } = parseSelector(selector);
+  if (child === undefined && toChild === undefined) return wallet;
+  const { depositKey } = wallet;
+  if (!depositKey) throw new FixError("unknown", `wallet ${wallet.id} has no deposit addresses`);
+  if (wallet.pinned && !wallet.childrenPinned) {
+    throw malformed("pins", `need the public key and chain code of wallet ${wallet.id} for its deposit addresses`);
+  }
+  if (toChild !== undefined) checkChild(depositKey, toChild);
+  return { ...wallet, ...(child === undefined ? {} : depositChild(depositKey, child)), id: selector };
 }
 
 export function plan(wallet: Wallet, raw: Uint8Array): Assemble {

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use quorate_policy::{
     chain::{Chain, Family},
     internal::address_book::{AttestationSet, RecordKind},
+    internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload},
     message,
     records::{Record, Testimony},
     statement::SignedStatement,
@@ -94,7 +95,13 @@ impl Wallet {
             message: format!("wallet {} cannot sign this transaction: {why}", self.id),
         };
         let chain = Chain::parse(&self.chain).map_err(|e| refuse(&e))?;
-        Ok(transaction::decode(chain, raw_tx, self, self.path.indices()).map_err(|e| refuse(&e))?)
+        let path = self.path.indices();
+        transaction::decode(chain, raw_tx, self, path).map_err(|released| {
+            // The released error has no variants for newer causes.
+            let context = DecodeContext::without_policy(SummaryVersion::V2);
+            let precise = decode_payload(&WalletRef { chain, keys: self, path, context }, raw_tx);
+            precise.map_or_else(|cause| refuse(&cause), |_| refuse(&released)).into()
+        })
     }
 
     /// Encodes a text as a message for this wallet, for [`Order::raw_tx`](crate::Order::raw_tx). A
@@ -198,12 +205,17 @@ impl Client {
         list.wallets.into_iter().map(Wallet::try_from).collect()
     }
 
-    /// One wallet.
+    /// One wallet. For a [selector](crate::deposit) such as `deposits/7`, the result has that id, and
+    /// the path, key and address of the deposit address.
     ///
     /// # Errors
     /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the
     /// feature of its chain; otherwise as [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
+        if id.contains('/') { self.selected_wallet(id).await } else { self.main_wallet(id).await }
+    }
+
+    pub(crate) async fn main_wallet(&self, id: &str) -> Result<Wallet, Error> {
         if let Some(known) = self.known_wallet(id) {
             return Ok(known);
         }

@@ -231,7 +231,7 @@ impl Client {
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle);
         }
-        let wallet = self.wallet(&status.wallet).await?;
+        let wallet = self.wallet(&own_intent(id, &status)?.intent().wallet).await?;
         Released::check(id, status, &wallet)
     }
 

@@ -4,6 +4,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 
 use crate::chain::Chain;
 use crate::codec::{CodecError, Reader, Writer, is_identifier, is_printable};
+use crate::deposit::WalletSelector;
 use crate::digest::{self, Tag};
 use crate::ed25519::verify_ed25519;
 use crate::initiator::{self, InitiatorKey, SignError};
@@ -20,6 +21,9 @@ pub const MAX_NOTE: usize = 256;
 pub const MAX_SIGNED: usize = MAX_RAW_TX.saturating_add(2048);
 /// The longest time between creation and expiry of an intent, in milliseconds: 30 days.
 pub const MAX_LIFETIME_MS: u64 = 30 * 24 * 3_600_000;
+
+/// The longest `wallet` field, in bytes: an identifier and two child indices.
+const MAX_WALLET: usize = 96;
 
 /// The version byte of the encoding.
 const VERSION: u8 = 1;
@@ -45,7 +49,8 @@ pub struct Intent {
     pub cluster_id: String,
     /// The id of the signing key.
     pub key_id: [u8; 32],
-    /// The wallet's id in the policy; an identifier.
+    /// The wallet's id in the policy, an identifier. `ID/7` sends from the wallet's deposit address
+    /// 7, and a further `/to/9` names deposit address 9 as the recipient.
     pub wallet: String,
     /// The chain, for example `solana:devnet`; an identifier.
     pub chain: String,
@@ -105,7 +110,7 @@ impl Intent {
         let intent = Self {
             cluster_id: reader.identifier("cluster_id")?,
             key_id: reader.array("key_id")?,
-            wallet: reader.identifier("wallet")?,
+            wallet: reader.text("wallet", MAX_WALLET)?,
             chain: reader.identifier("chain")?,
             raw_tx: reader.bytes("raw_tx", MAX_RAW_TX)?.to_vec(),
             initiator: reader.identifier("initiator")?,
@@ -125,7 +130,6 @@ impl Intent {
     pub fn check(&self) -> Result<(), IntentError> {
         for (field, text) in [
             ("cluster_id", &self.cluster_id),
-            ("wallet", &self.wallet),
             ("chain", &self.chain),
             ("initiator", &self.initiator),
         ] {
@@ -133,6 +137,7 @@ impl Intent {
                 return Err(CodecError::BadText { field }.into());
             }
         }
+        WalletSelector::parse(&self.wallet).map_err(|_| CodecError::BadText { field: "wallet" })?;
         let name = &self.idempotency_key;
         let is_name = is_printable(name) && !name.starts_with(' ') && !name.ends_with(' ');
         for (field, text, max, fits) in [

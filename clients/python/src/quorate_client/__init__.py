@@ -6,11 +6,12 @@ from ._intent import Order, Prepared
 from ._key import InitiatorKey, LocalKey
 from ._status import Status
 from ._verify import Released
-from ._wallet import Pin, Wallet
+from ._wallet import DepositKey, Pin, Wallet
 
 __all__ = [
     "AskError",
     "Client",
+    "DepositKey",
     "Filter",
     "FixError",
     "InitiatorKey",

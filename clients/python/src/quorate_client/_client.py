@@ -11,7 +11,7 @@ from typing import Literal, Self, TypedDict, Unpack
 from pydantic import BaseModel
 
 from . import schema
-from ._codec import identifier, matches, now_ms, request_id
+from ._codec import matches, now_ms, request_id
 from ._errors import (
     NOT_PROOF,
     FixError,
@@ -29,10 +29,11 @@ from ._http import Http, Model, get, pause, post
 from ._intent import Order, Prepared, sign_order
 from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
 from ._replacement import ACCOUNT, check_replacement
+from ._selector import parse_selector
 from ._statement import Call, Matter, sign_statement
 from ._status import Status, obstacle, read_status
 from ._verify import Released, verify
-from ._wallet import Pin, Wallet, read_wallet
+from ._wallet import Pin, Wallet, read_wallet, select_wallet
 
 # Longer than a coordinator may delay its response to a submission.
 DEFAULT_TIMEOUT = 20
@@ -113,8 +114,14 @@ class Client:
         await self._http.aclose()
 
     async def wallet(self, name: str) -> Wallet:
-        """Returns a wallet. The client keeps the first key that it sees for each wallet."""
-        if identifier("wallet", name) in self._wallets:
+        """Returns a wallet, or for a selector such as `deposits/7` one of its deposit addresses.
+
+        The client keeps the first key and range that it sees for each wallet.
+        """
+        return select_wallet(await self._main_wallet(parse_selector(name).id), name)
+
+    async def _main_wallet(self, name: str) -> Wallet:
+        if name in self._wallets:
             return self._wallets[name]
         pin = self._pins.get(name) if self._pins else None
         if self._pins is not None and pin is None:
@@ -274,7 +281,7 @@ class Client:
                     if on_status:
                         _notify(on_status, last)
                 if last.state == "released":
-                    return verify(request, answer, await self.wallet(last.wallet))
+                    return verify(request, answer, await self.wallet(last.intent.wallet))
                 if recent and last.wants_blockhash:
                     await self._put_blockhash(request, recent)
                     recent = None

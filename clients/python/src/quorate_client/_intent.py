@@ -4,9 +4,11 @@ import unicodedata
 from dataclasses import dataclass
 from datetime import timedelta
 
-from ._codec import Reader, fields, identifier, matches, tagged_hash
+from ._chains.bitcoin import split_advice
+from ._codec import Reader, fields, matches, tagged_hash
 from ._errors import decoding, ensure, malformed
 from ._key import Identity
+from ._selector import parse_selector
 from ._wallet import Wallet, plan
 from .schema import Intent
 
@@ -22,7 +24,7 @@ class Order:
     """A payment request.
 
     Attributes:
-        wallet: The wallet's id in the policy.
+        wallet: The wallet's id in the policy. `ID/7` sends from its deposit address 7; `ID/to/7` funds that address.
         raw_tx: Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT.
         idempotency_key: The caller's unique identifier for the payment.
         note: One line for the approvers.
@@ -72,19 +74,20 @@ class Prepared:
 
 async def sign_order(order: Order, wallet: Wallet, who: Identity, now_ms: int) -> Prepared:
     """Signs a payment request dated `now_ms`, and refuses one whose result could not be verified locally."""
+    parse_selector(order.wallet)
     if not matches(order.idempotency_key, r"[!-~]([ -~]{0,126}[!-~])?"):
         raise malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end")
     if not isinstance(order.lifetime, timedelta) or not MILLISECOND <= order.lifetime <= MAX_LIFETIME:
         raise malformed("lifetime", "must be a timedelta from a millisecond to 30 days")
     if not isinstance(order.raw_tx, bytes) or not 0 < len(order.raw_tx) <= MAX_RAW_TX:
-        raise malformed("raw_tx", "must be bytes, from one to 1 MiB")
+        raise malformed("raw_tx", "must be bytes, from one to 1 MiB" + split_advice(order.raw_tx, MAX_RAW_TX))
     with decoding(lambda why: malformed("raw_tx", f"is not for wallet {wallet.id}: {why}")):
         plan(wallet, order.raw_tx)
     encoded = (
         VERSION
         + fields(who.cluster_id)
         + bytes.fromhex(wallet.key_id)
-        + fields(identifier("wallet", order.wallet), wallet.chain, order.raw_tx, who.initiator, order.idempotency_key)
+        + fields(order.wallet, wallet.chain, order.raw_tx, who.initiator, order.idempotency_key)
         + now_ms.to_bytes(8)
         + (now_ms + order.lifetime // MILLISECOND).to_bytes(8)
         + fields(_composed(order.note))

@@ -34,7 +34,8 @@ def read_status(request: str, answer: schema.Request) -> Status:
         signed = Prepared(bytes.fromhex(answer.signed_intent))
         intent = signed.intent
         ensure(answer.id == signed.id == request, f"it is about another request than {request}")
-        agrees = answer.wallet == intent.wallet and answer.idempotency_key == intent.idempotency_key
+        wallet_id = intent.wallet.partition("/")[0]
+        agrees = answer.wallet == wallet_id and answer.idempotency_key == intent.idempotency_key
         ensure(agrees, "it contradicts its intent")
     return Status.model_validate({**dict(answer), "signatures": [], "signed_tx": None, "intent": intent})
 

@@ -1,13 +1,15 @@
 """Wallet keys as reported by the service, and their locally derived addresses."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from . import schema
-from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, solana
+from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, solana, tron
 from ._codec import identifier
+from ._derive import derive_child
 from ._errors import FixError, StopError, decoding, ensure, malformed, wrong_answer
+from ._selector import parse_selector
 
-CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": solana}
+CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": solana, "tron": tron}
 
 
 @dataclass(frozen=True)
@@ -24,13 +26,33 @@ class Pin:
 
 
 @dataclass(frozen=True)
+class DepositKey(WalletKey):
+    """The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from."""
+
+    first: int
+    last: int
+
+    def address(self, index: int) -> str:
+        """Derives a deposit address locally. Raises for an index outside the wallet's range."""
+        return self._child(index)[1]
+
+    def _child(self, index: int) -> tuple[WalletKey, str]:
+        if type(index) is not int or not self.first <= index <= self.last:
+            raise malformed("child", f"{index} is outside the wallet's range {self.first}-{self.last}")
+        with decoding(lambda why: malformed("deposit_key", f"is invalid: {why}")):
+            child = derive_child(self, [index])
+            return child, _chain_of(child).address(child)
+
+
+@dataclass(frozen=True)
 class Wallet(WalletKey):
-    """A wallet of the active policy.
+    """A wallet of the active policy, or one of its deposit addresses.
 
     Attributes:
         address: Derived locally from the public key.
         pinned: Whether the address matches the caller's pin. If not, the coordinator's key is unverified.
         children_pinned: Whether a `Pin` covers the keys derived from `public_key` and `chain_code`.
+        deposit_key: Derives the wallet's deposit addresses, if it has any.
     """
 
     id: str
@@ -38,6 +60,7 @@ class Wallet(WalletKey):
     address: str
     pinned: bool
     children_pinned: bool
+    deposit_key: DepositKey | None = None
 
     def text_message(self, text: str) -> bytes:
         """Returns the `raw_tx` for signing a text: BIP 322, EIP-191 or Solana's off-chain message."""
@@ -45,7 +68,7 @@ class Wallet(WalletKey):
             return _chain_of(self).message(text.encode())
 
 
-def _chain_of(wallet: Wallet) -> Chain:
+def _chain_of(wallet: WalletKey) -> Chain:
     family = wallet.chain.partition(":")[0]
     ensure(family in CHAINS, f"{wallet.chain} is not known to this version of the library")
     return CHAINS[family]
@@ -71,6 +94,7 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
         )
         ensure(len(bytes.fromhex(wallet.key_id)) == len(wallet.chain_code) == 32, "key id and chain code take 32 bytes")
         ensure(_chain_of(wallet).address(wallet) == address, f"{address} is not the address of its key")
+        wallet = replace(wallet, deposit_key=_read_deposit_key(wallet, answer))
     if isinstance(pin, Pin):
         if (pin.public_key, pin.chain_code) != (key.public_key, key.chain_code):
             message = f"wallet {name} is pinned to another public key or chain code than the service shows"
@@ -80,6 +104,35 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
     if pin not in (None, address, address.lower() if address.startswith("0x") else address):
         raise StopError("wrong_key", f"wallet {name} is pinned to {pin}, and the service shows the key of {address}")
     return wallet
+
+
+def _read_deposit_key(own: WalletKey, answer: schema.Wallet) -> DepositKey | None:
+    key, children = answer.key, answer.children
+    if not key or not children:
+        return None
+    root = WalletKey(own.chain, own.scheme, bytes.fromhex(key.root_public_key), bytes.fromhex(key.root_chain_code))
+    # This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
+    derived = derive_child(root, answer.path)
+    ensure((derived.public_key, derived.chain_code) == (own.public_key, own.chain_code), "its root key is another key")
+    parent = derive_child(root, children.parent_path)
+    return DepositKey(own.chain, own.scheme, parent.public_key, parent.chain_code, children.first, children.last)
+
+
+def select_wallet(wallet: Wallet, selector: str) -> Wallet:
+    """Returns a wallet as a selector sees it: with the key and address of the child that sends."""
+    _, child, to_child = parse_selector(selector)
+    if child is None and to_child is None:
+        return wallet
+    if not (parent := wallet.deposit_key):
+        raise FixError("unknown", f"wallet {wallet.id} has no deposit addresses")
+    if wallet.pinned and not wallet.children_pinned:
+        raise malformed("pins", f"need the public key and chain code of wallet {wallet.id} for its deposit addresses")
+    if to_child is not None:
+        parent.address(to_child)
+    if child is None:
+        return replace(wallet, id=selector)
+    key, address = parent._child(child)
+    return replace(wallet, id=selector, public_key=key.public_key, chain_code=key.chain_code, address=address)
 
 
 def plan(wallet: Wallet, raw: bytes) -> Assemble:

@@ -95,7 +95,9 @@ struct Intent {
     /// The id of the wallet's key.
     #[schema(pattern = "^[0-9a-fA-F]{64}$")]
     key_id: String,
-    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    /// The wallet's id. `ID/7` sends from its deposit address 7, and a further `/to/9` names deposit
+    /// address 9 as the recipient.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}(/(0|[1-9][0-9]{0,9}))?(/to/(0|[1-9][0-9]{0,9}))?$")]
     wallet: String,
     /// The wallet's chain, such as `ethereum:1`.
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]

@@ -4,13 +4,21 @@ use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
-use quorate_policy::internal::implementation;
-use quorate_policy::{address, chain::Chain, document::AddressEntry, id::WalletId};
+use quorate_policy::internal::{
+    deposit::{ChildRange, children_of},
+    implementation,
+};
+use quorate_policy::{
+    address,
+    chain::Chain,
+    document::{AddressEntry, Document},
+    id::WalletId,
+};
 use quorate_proto::v1::{self as wire, Failure, FailureCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, each, present};
+use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
 
 /// The highest non-hardened child index.
 const LAST_INDEX: u32 = (1 << 31) - 1;
@@ -27,6 +35,10 @@ const FIRST: Parameter = Parameter {
     about: "With `branch`: the index to begin at.",
     form: Form::Number(0, LAST_INDEX as u64),
 };
+const FIRST_CHILD: Parameter = Parameter {
+    about: "The index to begin at. Left out: the start of the wallet's range.",
+    ..FIRST
+};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -37,6 +49,9 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/wallets/{id}/addresses", addresses)
             .named("listAddresses", "List addresses that a wallet can spend from")
             .with(&[WALLET, BRANCH, FIRST, LIMIT, CURSOR]),
+        Route::get("/v1/wallets/{id}/deposit-addresses", deposit_addresses)
+            .named("listDepositAddresses", "List the deposit addresses of a wallet")
+            .with(&[WALLET, FIRST_CHILD, LIMIT, CURSOR]),
         Route::get("/v1/allowlist", allowlist)
             .named("listAllowlist", "List the recipients that the active policy names")
             .with(&[LIMIT, CURSOR]),
@@ -58,6 +73,23 @@ struct Wallet {
     key: Option<WalletKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    children: Option<WalletChildren>,
+}
+
+/// The range of a wallet's deposit addresses.
+#[derive(Serialize, ToSchema)]
+struct WalletChildren {
+    /// The derivation path from the root key to their parent.
+    parent_path: Vec<u32>,
+    /// The lowest index.
+    first: u32,
+    /// The highest index.
+    last: u32,
+}
+
+fn child_range<'d>(document: &'d Document, wallet: &str) -> Option<&'d ChildRange> {
+    children_of(document, &WalletId::parse(wallet).ok()?)
 }
 
 /// The public side of a wallet's key, once that is active.
@@ -79,8 +111,12 @@ fn child(package: &PublicKeyPackage, path: &[u32]) -> Option<ChildKey> {
     package.derive(&DerivationPath::new(path).ok()?).ok()
 }
 
-impl From<wire::WalletInfo> for Wallet {
-    fn from(wire: wire::WalletInfo) -> Self {
+impl Wallet {
+    fn new(wire: wire::WalletInfo, document: &Document) -> Self {
+        let children = child_range(document, &wire.id).map(|range| {
+            let (first, last) = range.indices().into_inner();
+            WalletChildren { parent_path: range.parent().to_vec(), first, last }
+        });
         let key = PublicKeyPackage::decode(&wire.public_package).ok().and_then(|package| {
             let own = child(&package, &wire.path)?;
             Some(WalletKey {
@@ -100,6 +136,7 @@ impl From<wire::WalletInfo> for Wallet {
             path: wire.path,
             key,
             address: present(wire.address),
+            children,
         }
     }
 }
@@ -168,7 +205,9 @@ async fn list(call: Call) -> Result<WalletPage, Problem> {
         .wallets_from(first.as_ref().map_or("", WalletId::as_str), length.saturating_add(1))?;
     let next_cursor = wallets.get(length).map(|next| hex::encode(&next.id));
     wallets.truncate(length);
-    Ok(WalletPage { items: each(wallets), next_cursor })
+    let policy = call.calls.active_policy()?;
+    let items = wallets.into_iter().map(|wallet| Wallet::new(wallet, policy.document())).collect();
+    Ok(WalletPage { items, next_cursor })
 }
 
 fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
@@ -181,7 +220,7 @@ fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
 }
 
 async fn one(call: Call) -> Result<Wallet, Problem> {
-    Ok(find(&call)?.into())
+    Ok(Wallet::new(find(&call)?, call.calls.active_policy()?.document()))
 }
 
 fn read_index(bytes: &[u8]) -> Option<u32> {
@@ -202,12 +241,37 @@ async fn addresses(call: Call) -> Result<AddressPage, Problem> {
         }
         // The wallet could not spend funds sent to such an address.
         Some(_) => {
-            let problem = Problem::malformed(BRANCH.name, "a wallet of this chain has one address");
-            return Err(problem.hint(
-                "leave `branch` out; for another address, add another wallet to the policy",
-            ));
+            let problem = Problem::malformed(BRANCH.name, "a wallet of this chain has no branches");
+            return Err(problem.hint("leave `branch` out, or list its deposit addresses"));
         }
     };
+    address_page(&wallet, paths, next).await
+}
+
+async fn deposit_addresses(call: Call) -> Result<AddressPage, Problem> {
+    let wallet = find(&call)?;
+    let policy = call.calls.active_policy()?;
+    let range = child_range(policy.document(), &wallet.id).ok_or_else(|| {
+        let failure = Failure::new(FailureCode::Unknown, "the wallet has no deposit addresses");
+        Problem::from(failure.hint("set `children` in the policy")).field(WALLET.name)
+    })?;
+    let indices = range.indices();
+    let first = call.cursor(read_index)?.or(call.number(&FIRST_CHILD)?).unwrap_or(*indices.start());
+    if !indices.contains(&first) {
+        let message = format!("child {first} is outside the range {range}");
+        return Err(Problem::malformed(FIRST_CHILD.name, message).hint("check the index"));
+    }
+    let end = first.saturating_add(call.limit()?);
+    let paths = (first..end).filter_map(|index| range.path_of(index)).collect();
+    address_page(&wallet, paths, Some(end).filter(|end| indices.contains(end))).await
+}
+
+/// Derives the addresses at `paths`. `next` is the first index of the following page.
+async fn address_page(
+    wallet: &wire::WalletInfo,
+    paths: Vec<Vec<u32>>,
+    next: Option<u32>,
+) -> Result<AddressPage, Problem> {
     let package = PublicKeyPackage::decode(&wallet.public_package).map_err(|_| {
         Failure::new(FailureCode::NotYet, "the wallet's key is not active")
             .hint("see `quorate key list`")

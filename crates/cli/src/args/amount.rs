@@ -1,4 +1,4 @@
-//! `--amount` of `quorate request submit` and `explain`.
+//! `--amount`, `--child` and `--to-child` of `quorate request submit` and `explain`.
 
 use clap::{Arg, ArgGroup, ArgMatches, Args, FromArgMatches, Id, builder::Resettable};
 use quorate_policy::{
@@ -6,9 +6,10 @@ use quorate_policy::{
     internal::{Units, WrittenAmount},
 };
 
-use super::SubmitArgs;
+use super::{SubmitArgs, deposit::ChildArgs};
 
-/// Adds `--amount` as an alternative to `--lamports`, and converts it to that field.
+/// Adds `--amount` as an alternative to `--lamports`, and converts it to that field. Also adds the
+/// flags for deposit addresses, and converts them to a wallet selector.
 #[derive(Debug)]
 pub(crate) struct SubmitWithAmount(pub(crate) SubmitArgs);
 
@@ -20,7 +21,7 @@ impl Args for SubmitWithAmount {
             .value_parser(lamports)
             .requires("to")
             .help("The amount of the transfer to --to, such as \"6 SOL\"");
-        SubmitArgs::augment_args(command)
+        ChildArgs::augment_args(SubmitArgs::augment_args(command))
             .arg(amount)
             .group(ArgGroup::new("quantity").args(["amount", "lamports"]))
             .mut_arg("to", |to| to.requires(Resettable::<Id>::Reset).requires("quantity"))
@@ -35,6 +36,8 @@ impl FromArgMatches for SubmitWithAmount {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut args = SubmitArgs::from_arg_matches(matches)?;
         args.lamports = args.lamports.or_else(|| matches.get_one::<u64>("amount").copied());
+        let children = ChildArgs::from_arg_matches(matches)?;
+        args.wallet = args.wallet.map(|wallet| children.selector(&wallet));
         Ok(Self(args))
     }
 

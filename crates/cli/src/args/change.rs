@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
-    internal::WrittenAmount,
+    internal::{WrittenAmount, deposit::ChildRange},
     time::Period,
 };
 
@@ -105,7 +105,7 @@ pub(crate) struct SpendingArgs {
 pub(crate) enum WalletCommand {
     /// Propose a wallet with a daily limit, approvals for large payments and an address list
     #[command(
-        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0/5 --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges"
+        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges"
     )]
     Add(WalletAddArgs),
 }
@@ -125,6 +125,9 @@ pub(crate) struct WalletAddArgs {
     /// Use this child of the key, such as m/0/5
     #[arg(long, value_name = "PATH")]
     pub(crate) path: Option<String>,
+    /// The children of the key that are the wallet's deposit addresses: "m/1/*" or m/1/0-99999
+    #[arg(long, value_name = "RANGE", value_parser = ChildRange::parse)]
+    pub(crate) children: Option<ChildRange>,
     /// A backend or person who may request payments; repeatable [default: the only backend]
     #[arg(long = "initiator", value_name = "ID")]
     pub(crate) initiators: Vec<PrincipalId>,

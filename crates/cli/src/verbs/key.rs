@@ -1,6 +1,7 @@
 //! `quorate key`.
 
 mod age;
+pub(super) mod deposit;
 mod export;
 mod import;
 mod watch;

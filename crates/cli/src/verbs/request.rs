@@ -13,6 +13,8 @@ use quorate_client::{
 };
 use quorate_policy::{
     chain::Address,
+    intent::SignedIntent,
+    internal::deposit::WalletSelector,
     solana::OPEN,
     statement::{Cancel, Statement},
     time::format_utc,
@@ -264,8 +266,12 @@ pub fn shown(status: &Status) -> Reply {
 
 /// A status, real or from a dry run, and its exit code.
 fn described(status: &Status) -> Reply {
-    let mut human =
-        format!("request  {}\nstate    {}\nwallet   {}\n", status.id, status.state, status.wallet);
+    let mut human = format!(
+        "request  {}\nstate    {}\nwallet   {}\n",
+        status.id,
+        status.state,
+        selector(status)
+    );
     let why = status.why();
     if !why.is_empty() {
         human.push_str(&format!("because  {why}\n"));
@@ -320,7 +326,7 @@ pub fn released(end: &Released) -> Reply {
     let human = format!(
         "request    {}\nstate      released; signature verified locally\nwallet     {}\nsigners    {:?}\nsignature  {}\n{result}\n",
         status.id,
-        status.wallet,
+        selector(status),
         status.signers,
         hex::encode(end.signature()),
     );
@@ -333,6 +339,12 @@ pub fn released(end: &Released) -> Reply {
         }
     }
     Reply::new(human, json)
+}
+
+/// Returns the request's wallet with the deposit addresses that its intent names.
+fn selector(status: &Status) -> String {
+    let signed = SignedIntent::decode(&status.signed_intent);
+    signed.map_or_else(|_| status.wallet.clone(), |signed| signed.intent().wallet.clone())
 }
 
 /// A request's status as JSON.
@@ -359,8 +371,11 @@ pub fn object(status: &Status) -> Value {
     let failure_details = status.failure_details.as_ref().map(|f| {
         json!({"code": f.code, "message": f.message, "reasons": f.reasons, "hint": f.hint, "culprits": f.culprits})
     });
+    let (child, to_child) =
+        WalletSelector::parse(&selector(status)).map_or((None, None), |it| (it.child, it.to_child));
     json!({
         "request_id": status.id.to_string(), "state": status.state.as_str(), "wallet": status.wallet,
+        "child": child, "to_child": to_child,
         "idempotency_key": status.idempotency_key, "reasons": reasons, "needs": needs, "decisions": decisions,
         "created_ms": status.created_ms, "updated_ms": status.updated_ms, "timings_us": status.timings_us,
         "signers": status.signers, "failure": status.failure, "policy_hash": hex::encode(&status.policy_hash),

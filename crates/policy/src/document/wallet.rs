@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::chain_name::read_chain;
 use super::notation::AmountContext;
 use super::problem::Problems;
 use super::reader::Value;
 use super::{Document, Match};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind};
-use crate::chains::parse_in_policy;
 use crate::id::WalletId;
 use crate::text::MAX_LABEL_CHARS;
 use crate::time::Period;
@@ -73,7 +73,11 @@ pub(super) fn read_wallet(
     let id = table.required("id", problems, |v, p| v.parsed(p, WalletId::parse));
     let key_id = table.required("key_id", problems, |v, p| v.parsed(p, parse_hex32));
     let path = table.optional("path", problems, |v, p| v.parsed(p, parse_path));
-    let chain = table.required("chain", problems, |v, p| v.parsed(p, parse_in_policy));
+    // `read_children` reads this key, because `Wallet` cannot gain a field.
+    table.take("children");
+    // So does `fee_allowance::read`.
+    table.take("fee_allowance");
+    let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let kinds = table.required("kinds", problems, |v, p| {
         let kinds = v.set(p, |item, p| item.parsed(p, Kind::parse))?;
         if kinds.is_empty() { v.fault("a wallet needs at least one kind", p) } else { Some(kinds) }
@@ -127,7 +131,7 @@ pub(super) fn read_address(
 ) -> Option<AddressEntry> {
     let mut table = value.table(problems)?;
     let label = table.required("label", problems, |v, p| v.label(MAX_LABEL_CHARS, p));
-    let chain = table.required("chain", problems, |v, p| v.parsed(p, parse_in_policy));
+    let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let to = table.required("to", problems, |v, p| v.parsed(p, Address::read));
     let assets = table.required("assets", problems, |v, p| v.one_or_more(p, Asset::read));
     let added = table.required("added", problems, Value::instant);
@@ -151,7 +155,7 @@ pub(super) fn read_address(
 }
 
 /// Parses a path such as `m/0/5`: at most [`MAX_PATH`] canonical decimal numbers below 2^31.
-fn parse_path(text: &str) -> Result<Vec<u32>, &'static str> {
+pub(super) fn parse_path(text: &str) -> Result<Vec<u32>, &'static str> {
     const HARDENED: u32 = 1 << 31;
     let wrong = "a path is m, or m/ and numbers below 2^31 with slashes between; hardened steps need the secret key";
     if text == "m" {

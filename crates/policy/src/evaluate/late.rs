@@ -54,7 +54,7 @@ pub(super) fn complete(
     }
     match hook.bind(&signed.intent().raw_tx, &late.blockhash) {
         Ok(message) => {
-            let bound = Bound { raw: &message, path: &request.wallet.path };
+            let bound = Bound { raw: &message, path: &request.path };
             request.transaction.tasks = vec![hook.task(bound)];
             Payload::Completed(message)
         }

@@ -1,31 +1,69 @@
 //! Checks a request against the policy and decodes its transaction, before any rule is applied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::reason::{Code, Reason};
 use super::{Facts, MAX_SKEW_MS};
 use crate::amount::{Amount, Units};
 use crate::chain::{Address, Asset, Kind};
-use crate::chains::context::DecodeContext;
-use crate::chains::family::WalletRef;
+use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::conflict;
+use crate::deposit::{Sender, resolve_sender};
 use crate::document::{Document, Wallet};
-use crate::id::{PrincipalId, WalletId};
+use crate::id::PrincipalId;
 use crate::intent::SignedIntent;
 use crate::ledger::Debit;
+use crate::reading::Lines;
+use crate::reading::summary::lines_v2;
 use crate::time::format_utc;
-use crate::transaction::{self, Remarks, Transaction, Violation, WalletKeys};
+use crate::transaction::request::decode_from;
+use crate::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
+
+/// A request's transaction and the amounts that limits count for it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outflow {
+    /// The decoded transaction.
+    pub transaction: Transaction,
+    /// The counted transfers, then the highest possible fee plus rent.
+    pub debits: Vec<Debit>,
+    /// The indices of the transfers that stay within the wallet.
+    pub sweeps: Vec<usize>,
+    /// The transaction summary.
+    pub lines: Lines,
+}
+
+/// Returns the outflow of a request whatever the rules say, or `None` if the request is invalid.
+#[must_use]
+pub fn outflow_of(
+    document: &Document,
+    keys: &dyn WalletKeys,
+    signed: &SignedIntent,
+    now_ms: u64,
+) -> Option<Outflow> {
+    let Request { transaction, debits, .. } =
+        Request::check(document, keys, signed, now_ms, SummaryVersion::V2).ok()?;
+    let sweeps = transaction.caveats.deposit.sweeps.keys().copied().collect();
+    let lines = lines_v2(document, signed.intent(), keys, &transaction);
+    Some(Outflow { transaction, debits, sweeps, lines })
+}
 
 /// A request with valid names, signature and transaction.
 #[derive(Debug)]
 pub(super) struct Request<'d> {
     pub(super) wallet: &'d Wallet,
+    /// The signing path: the wallet's, or that of the deposit address that sends.
+    pub(super) path: Vec<u32>,
+    /// The version of the decoders; version 1 only when a receipt of an older build is verified.
+    pub(super) version: SummaryVersion,
     pub(super) initiator: PrincipalId,
     pub(super) transaction: Transaction,
     pub(super) remarks: Remarks,
     pub(super) debits: Vec<Debit>,
     totals: BTreeMap<Asset, Amount>,
-    document: &'d Document,
+    /// The kind, asset, source and recipient of each sweep.
+    sweeps: BTreeSet<(Kind, Asset, Address, Address)>,
+    pub(super) document: &'d Document,
 }
 
 impl<'d> Request<'d> {
@@ -34,6 +72,7 @@ impl<'d> Request<'d> {
         keys: &dyn WalletKeys,
         signed: &SignedIntent,
         now_ms: u64,
+        version: SummaryVersion,
     ) -> Result<Self, Vec<Reason>> {
         let intent = signed.intent();
         let mut reasons = Vec::new();
@@ -55,15 +94,14 @@ impl<'d> Request<'d> {
             );
         }
         let initiator = check_initiator(document, signed, &mut reasons);
-        let wallet =
-            WalletId::parse(&intent.wallet).ok().and_then(|id| document.wallets().get(&id));
-        let Some(wallet) = wallet else {
-            reasons.push(Reason::new(
-                Code::UnknownWallet,
-                format!("the policy has no wallet {}", intent.wallet),
-            ));
-            return Err(reasons);
+        let sender = match resolve_sender(document, intent) {
+            Ok(sender) => sender,
+            Err(error) => {
+                reasons.push(Reason::new(Code::UnknownWallet, error.to_string()));
+                return Err(reasons);
+            }
         };
+        let wallet = sender.wallet;
         if intent.key_id != wallet.key_id {
             let message =
                 format!("the request names another key than that of wallet {}", wallet.id);
@@ -78,12 +116,12 @@ impl<'d> Request<'d> {
         }
         // Decode only for an authenticated initiator.
         let transaction = initiator.as_ref().and_then(|_| {
-            let decoded = decode(document, wallet, &intent.raw_tx, keys);
+            let decoded = decode(document, &sender, &intent.raw_tx, keys, version);
             decoded.map_err(|reason| reasons.push(reason)).ok()
         });
         match (transaction, initiator) {
             (Some(transaction), Some(initiator)) if reasons.is_empty() => {
-                Self::add_up(document, wallet, initiator, transaction)
+                Self::add_up(document, sender, version, initiator, transaction)
                     .map_err(|reason| vec![reason])
             }
             _ => Err(reasons),
@@ -92,7 +130,8 @@ impl<'d> Request<'d> {
 
     fn add_up(
         document: &'d Document,
-        wallet: &'d Wallet,
+        Sender { wallet, path, .. }: Sender<'d>,
+        version: SummaryVersion,
         initiator: PrincipalId,
         (transaction, remarks): (Transaction, Remarks),
     ) -> Result<Self, Reason> {
@@ -103,13 +142,19 @@ impl<'d> Request<'d> {
             asset: Asset::Native,
             amount: transaction.fee_max.saturating_add(transaction.rent),
         };
-        let transfers = transaction.transfers.iter().map(|transfer| Debit {
+        let is_counted = |index: &usize| {
+            !transaction.caveats.deposit.sweeps.contains_key(index)
+                && !remarks.calls.is_exempt(*index)
+        };
+        let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
+        let transfers = counted.map(|(_, transfer)| Debit {
             destination: Some(transfer.to),
             asset: transfer.asset,
             amount: transfer.amount,
             ..fee.clone()
         });
-        let debits: Vec<Debit> = transfers.chain([fee.clone()]).collect();
+        let mut debits: Vec<Debit> = transfers.collect();
+        super::wrapped::add_coin_debits(&mut debits);
         let mut totals: BTreeMap<Asset, Amount> = BTreeMap::new();
         for debit in &debits {
             let total = totals.entry(debit.asset).or_insert(Amount::ZERO);
@@ -120,7 +165,32 @@ impl<'d> Request<'d> {
                 )
             })?;
         }
-        Ok(Self { wallet, initiator, transaction, remarks, debits, totals, document })
+        // Saturating, because an unlimited allowance of the native coin is already the maximum.
+        let native = totals.entry(Asset::Native).or_insert(Amount::ZERO);
+        *native = native.saturating_add(fee.amount);
+        debits.push(fee);
+        let sweeps = transaction.caveats.deposit.sweeps.keys();
+        let sweeps = sweeps.filter_map(|index| transaction.transfers.get(*index));
+        let sweeps = sweeps.map(|it| (it.kind, it.asset, it.from, it.to)).collect();
+        Ok(Self {
+            wallet,
+            path,
+            version,
+            initiator,
+            transaction,
+            remarks,
+            debits,
+            totals,
+            sweeps,
+            document,
+        })
+    }
+
+    /// Returns whether one of the request's transfers moves nothing out of the wallet: it is empty
+    /// or a sweep.
+    pub(super) fn stays_in_wallet(&self, transfer: &Transfer) -> bool {
+        let Transfer { kind, asset, from, to, .. } = *transfer;
+        transfer.is_empty() || self.sweeps.contains(&(kind, asset, from, to))
     }
 
     /// Formats an amount with its unit on the wallet's chain.
@@ -165,19 +235,6 @@ impl<'d> Request<'d> {
 
     /// Checks the wallet's own bounds, which no rule can widen.
     pub(super) fn check_wallet_bounds(&self, denials: &mut Vec<Reason>) {
-        for transfer in &self.transaction.transfers {
-            if !self.wallet.kinds.contains(&transfer.kind) {
-                let (wallet, kind) = (&self.wallet.id, transfer.kind);
-                let message = format!("wallet {wallet} may not make a {kind}");
-                let reason = Reason::new(Code::KindNotAllowed, message);
-                denials.push(match kind {
-                    Kind::Message | Kind::TypedData => reason.remedy(format!(
-                        "\"{kind}\" must be added to the wallet's kinds to allow it"
-                    )),
-                    _ => reason,
-                });
-            }
-        }
         if let Some(Violation { message, remedy }) = self.remarks.violation.clone() {
             denials.push(Reason::new(Code::KindNotAllowed, message).remedy(remedy));
         }
@@ -221,13 +278,16 @@ fn check_initiator(
 
 fn decode(
     document: &Document,
-    wallet: &Wallet,
+    sender: &Sender<'_>,
     raw: &[u8],
     keys: &dyn WalletKeys,
+    version: SummaryVersion,
 ) -> Result<(Transaction, Remarks), Reason> {
-    let context = DecodeContext::of_policy(document, wallet);
-    let wallet = WalletRef { chain: wallet.chain, keys, path: &wallet.path, context };
-    transaction::decode_with_remarks(&wallet, raw).map_err(|refusal| {
+    let context = match version {
+        SummaryVersion::V1 => DecodeContext::without_policy(version),
+        SummaryVersion::V2 => DecodeContext::of_policy(document, sender.wallet),
+    };
+    decode_from(sender, raw, keys, context).map_err(|refusal| {
         let code = match refusal.released() {
             transaction::Refusal::Key => Code::KeyMismatch,
             _ => Code::Undecodable,

@@ -1,9 +1,10 @@
 //! Decodes the payload of a request, for parties that display or verify it.
 
-use super::{Transaction, WalletKeys, decode_with_remarks};
+use super::{Refusal, Remarks, Transaction, WalletKeys, decode_with_remarks};
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
+use crate::deposit::{Sender, resolve_sender, sweep};
 use crate::document::{Document, Wallet};
 use crate::intent::Intent;
 
@@ -18,12 +19,26 @@ pub fn decode_request(
     keys: &dyn WalletKeys,
     version: SummaryVersion,
 ) -> Result<Transaction, DecodeError> {
+    let sender =
+        resolve_sender(document, intent).map_err(|cause| DecodeError::new(Refusal::Key, cause))?;
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
         SummaryVersion::V2 => DecodeContext::of_policy(document, wallet),
     };
-    let wallet = WalletRef { chain: wallet.chain, keys, path: &wallet.path, context };
-    decode_payload(&wallet, &intent.raw_tx)
+    decode_from(&sender, &intent.raw_tx, keys, context).map(|(transaction, _)| transaction)
+}
+
+/// Decodes a payload at the sender's path and marks its sweeps.
+pub(crate) fn decode_from(
+    sender: &Sender<'_>,
+    raw: &[u8],
+    keys: &dyn WalletKeys,
+    context: DecodeContext<'_>,
+) -> Result<(Transaction, Remarks), DecodeError> {
+    let wallet = WalletRef { chain: sender.wallet.chain, keys, path: &sender.path, context };
+    let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
+    sweep::mark(sender, &wallet, &mut transaction, &mut remarks)?;
+    Ok((transaction, remarks))
 }
 
 /// Decodes a transaction or message in the wallet's context.

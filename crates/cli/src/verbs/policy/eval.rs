@@ -1,38 +1,38 @@
 //! `quorate policy eval`: evaluates an intent against a document locally, with an empty ledger.
 
+mod inputs;
+
 use quorate_policy::{
     document::PolicyHash,
     evaluate::{Explanation, Facts, Fraction, Reason, explain},
     intent::SignedIntent,
+    internal::dry_run::{Outflow, outflow_of, with_restrictions},
     ledger::Ledger,
-    transaction::{RootKey, Scheme},
 };
 use serde_json::{Value, json};
 
 use crate::{
-    args::PolicyEvalArgs,
+    args::{PolicyEvalArgs, eval::EvalSources},
     bounded,
     clock::now_ms,
+    context::Context,
     fail::{Exit, Fail},
     output::Reply,
     people,
 };
 
-pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    args: &PolicyEvalArgs,
+    sources: &EvalSources,
+) -> Result<Reply, Fail> {
     let (bytes, document) = super::read(&args.document)?;
     let intent = SignedIntent::decode(&bounded::read(&args.intent, bounded::TRANSACTION_FILE)?)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", args.intent.display())))?;
-    let public_key = hex::decode(&args.public_key)
-        .ok()
-        .filter(|key| matches!(key.len(), 32 | 33))
-        .ok_or_else(|| Fail::invalid("--public-key is not 32 or 33 bytes in hex"))?;
-    let scheme = match (args.scheme.as_deref(), public_key.len()) {
-        (Some(name), _) => Scheme::parse(name),
-        (None, 32) => Some(Scheme::Ed25519),
-        (None, _) => Some(Scheme::Ecdsa),
-    };
-    let keys =
-        RootKey { scheme: scheme.ok_or_else(|| Fail::invalid("unknown --scheme"))?, public_key };
+    let (keys, restrictions) =
+        inputs::collect(context, (args, sources), &document, intent.intent()).await?;
+    let records: Value = restrictions.iter().map(|it| it.record.to_string()).collect();
+    let document = with_restrictions(document, restrictions);
     let approvals = args
         .approvals
         .iter()
@@ -56,7 +56,37 @@ pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
         share_of_limit: Fraction::WHOLE,
     };
     let hash = PolicyHash::of(&bytes);
-    Ok(verdict_reply(&explain(&document, &hash, &keys, &intent, &approvals, &facts)))
+    let reply = verdict_reply(&explain(&document, &hash, &keys, &intent, &approvals, &facts));
+    let reply = reply.field("restrictions", records);
+    Ok(match outflow_of(&document, &keys, &intent, now_ms) {
+        Some(outflow) => with_outflow(reply, &outflow),
+        None => reply,
+    })
+}
+
+/// Adds the summary, the transfers and the amounts that limits count.
+fn with_outflow(reply: Reply, outflow: &Outflow) -> Reply {
+    let Outflow { transaction, debits, sweeps, lines, .. } = outflow;
+    let transfers = transaction.transfers.iter().enumerate().map(|(index, transfer)| {
+        json!({
+            "kind": transfer.kind.to_string(), "asset": transfer.asset.to_string(),
+            "from": transfer.from.to_string(), "to": transfer.to.to_string(),
+            "amount": transfer.amount.to_string(), "sweep": sweeps.binary_search(&index).is_ok(),
+        })
+    });
+    let debits = debits.iter().map(|debit| {
+        json!({
+            "asset": debit.asset.to_string(), "amount": debit.amount.to_string(),
+            "destination": debit.destination.map(|to| to.to_string()),
+        })
+    });
+    reply
+        .field("headlines", lines.headlines().into())
+        .field("lines", lines.details().into())
+        .field("transfers", transfers.collect())
+        .field("debits", debits.collect())
+        .field("fee_max", transaction.fee_max.to_string().into())
+        .field("rent", transaction.rent.to_string().into())
 }
 
 fn instant(name: &str, text: &str) -> Result<u64, Fail> {
@@ -91,9 +121,7 @@ fn verdict_reply(explanation: &Explanation) -> Reply {
             let rules: Vec<&str> = outline.rules.iter().map(AsRef::as_ref).collect();
             let human =
                 format!("would sign, under {}\n{}", rules.join(", "), outline.lines.join("\n"));
-            let json = json!({
-                "verdict": "sign", "rules": rules, "lines": outline.lines, "expires_ms": expires_ms,
-            });
+            let json = json!({"verdict": "sign", "rules": rules, "expires_ms": expires_ms});
             Reply::new(human, json)
         }
     }

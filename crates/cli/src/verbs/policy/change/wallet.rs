@@ -24,8 +24,12 @@ use crate::{
 };
 
 /// The default fee cap of each chain family, in base units.
-const DEFAULT_MAX_FEES: [(&str, u64); 3] =
-    [("bitcoin", 50_000), ("ethereum", 10_000_000_000_000_000), ("solana", 1_000_000)];
+const DEFAULT_MAX_FEES: [(&str, u64); 4] = [
+    ("bitcoin", 50_000),
+    ("ethereum", 10_000_000_000_000_000),
+    ("solana", 1_000_000),
+    ("tron", 50_000_000),
+];
 
 pub(in crate::verbs) async fn run(
     context: &Context,
@@ -61,6 +65,7 @@ pub(in crate::verbs) async fn run(
         .with("id", string(name))
         .with("key_id", string(key_id(context, args).await?))
         .with_optional("path", args.path.as_ref().map(string))
+        .with_optional("children", args.children.as_ref().map(string))
         .with("chain", string(args.chain))
         .with("kinds", strings([Kind::Transfer]))
         .with("max_fee", max_fee);

@@ -1,0 +1,70 @@
+// Tests deposit addresses against vectors from third-party libraries.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
+import { depositAddress } from "../src/index.js";
+import { parseChildRange, parseSelector } from "../src/selector.js";
+import { plan, readWallet, selectWallet, type WalletAnswer } from "../src/wallet.js";
+
+interface Case {
+  range: string;
+  wallet: Required<WalletAnswer>;
+  addresses: Record<string, string>;
+  outside: number[];
+  sweep_from_7?: { raw_tx: string; signature: string; signed_tx: string };
+}
+
+const file = new URL("../../../../vectors/client/deposits.json", import.meta.url);
+const { selectors, cases } = JSON.parse(readFileSync(file, "utf8")) as {
+  selectors: { valid: string[]; invalid: string[] };
+  cases: Case[];
+};
+
+test("selectors have one spelling", () => {
+  for (const text of selectors.valid) parseSelector(text);
+  for (const text of selectors.invalid) assert.throws(() => parseSelector(text), { field: "wallet" }, text);
+});
+
+test("deposit addresses are derived within the range only", () => {
+  for (const { range, wallet: answer, addresses, outside } of cases) {
+    const wallet = readWallet("deposits", answer);
+    const { depositKey } = wallet;
+    assert.ok(depositKey);
+    const { parent_path: parentPath, first, last } = answer.children;
+    assert.deepEqual(parseChildRange(range), { parentPath, first, last });
+    for (const [index, address] of Object.entries(addresses)) {
+      assert.equal(depositAddress(depositKey, Number(index)), address);
+      assert.equal(selectWallet(wallet, `deposits/${index}`).address, address);
+      assert.equal(selectWallet(wallet, `deposits/to/${index}`).address, wallet.address);
+    }
+    for (const index of [...outside, -1, 7.5, Number.NaN]) {
+      assert.throws(() => depositAddress(depositKey, index), { field: "child" });
+    }
+  }
+});
+
+test("a signature verifies under the sending child's key only", () => {
+  for (const { wallet, sweep_from_7: sweep } of cases) {
+    if (!sweep) continue;
+    const assemble = (selector: string) =>
+      plan(selectWallet(readWallet("deposits", wallet), selector), hexToBytes(sweep.raw_tx))(
+        [hexToBytes(sweep.signature)],
+        hexToBytes(sweep.signed_tx),
+      );
+    assert.equal(bytesToHex(assemble("deposits/7")), sweep.signed_tx);
+    for (const other of ["deposits", "deposits/8", "deposits/to/7"]) assert.throws(() => assemble(other));
+  }
+});
+
+test("deposit addresses need a full pin and the root of the pinned key", () => {
+  for (const { wallet } of cases) {
+    const { address, key } = wallet;
+    const pin = { address, publicKey: key.public_key, chainCode: key.chain_code };
+    assert.ok(selectWallet(readWallet("deposits", wallet, pin), "deposits/7").pinned);
+    assert.throws(() => selectWallet(readWallet("deposits", wallet, address), "deposits/7"), { field: "pins" });
+    const otherRoot = { ...wallet, key: { ...key, root_chain_code: "00".repeat(32) } };
+    assert.throws(() => readWallet("deposits", otherRoot, pin), { name: "StopError" });
+  }
+});

@@ -1,0 +1,98 @@
+//! `quorate key address --wallet`: lists the deposit addresses of a wallet.
+
+use std::{num::NonZero, thread};
+
+use quorate_client::DepositAddresses;
+use quorate_policy::{document::Document, internal::deposit::children_of};
+use quorate_proto::keys::DerivationPath;
+use serde_json::{Value, json};
+
+use super::{confirmed, find, public};
+use crate::{
+    args::deposit::FullKeyAddressArgs,
+    context::Context,
+    fail::{Exit, Fail},
+    output::Reply,
+};
+
+const DEFAULT_COUNT: u32 = 20;
+
+pub(in crate::verbs) async fn list(
+    context: &Context,
+    args: &FullKeyAddressArgs,
+) -> Result<Reply, Fail> {
+    let id = args.wallet.as_ref().ok_or_else(|| Fail::new(Exit::Usage, "--wallet is missing"))?;
+    let client = context.connect("operator").await?;
+    let document = Document::parse(&client.policy(0).await?.document).map_err(|error| {
+        Fail::invalid(format_args!("failed to parse the active policy: {error}"))
+            .hint("use the build that the coordinator runs")
+    })?;
+    let wallet = document.wallets().get(id).ok_or_else(|| {
+        Fail::invalid(format_args!("the active policy has no wallet {id}"))
+            .hint("`quorate policy show` lists the wallets")
+    })?;
+    let range = children_of(&document, id).ok_or_else(|| {
+        Fail::invalid(format_args!("wallet {id} has no deposit addresses"))
+            .hint("add a range such as children = \"m/1/*\" with `quorate policy edit`")
+    })?;
+    let info = find(&client, &hex::encode(wallet.key_id)).await?;
+    let key = public(&info)?.ok_or_else(|| {
+        Fail::new(Exit::Unavailable, format_args!("the key of wallet {id} is not active"))
+    })?;
+    let confirmed = confirmed(context, client.cluster(), &info);
+    let parent_path = DerivationPath::new(range.parent()).map_err(Fail::invalid)?;
+    let (parent, scheme) = (key.child(&parent_path)?, key.scheme());
+    let chain = wallet.chain.to_string();
+    let main = key.address(&chain, &DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?)?;
+    let deposits = DepositAddresses::new(key, &chain, &range.to_string())?;
+
+    let (start, end) = range.indices().into_inner();
+    let first = args.first.unwrap_or(start);
+    // Refuses a first index outside the range; the end of the range only shortens the list.
+    deposits.address(first)?;
+    let count = args.args.count.unwrap_or(DEFAULT_COUNT);
+    let indices: Vec<u32> = (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
+    let rows = indices.iter().zip(derive_all(&deposits, &indices)?);
+    let rows = rows.map(|(index, address)| (index, address, format!("{parent_path}/{index}")));
+    if context.output.is_json() {
+        let rows = rows.map(
+            |(index, address, path)| json!({"index": index, "address": address, "path": path}),
+        );
+        let json = json!({
+            "wallet": id.as_str(), "chain": chain, "key_id": hex::encode(wallet.key_id), "confirmed": confirmed.enough,
+            "main_address": main, "children": range.to_string(),
+            "deposit_key": {
+                "chain": chain, "scheme": scheme, "public_key": hex::encode(parent.public_key()),
+                "chain_code": hex::encode(parent.chain_code()), "first": start, "last": end,
+            },
+        });
+        return Ok(Reply::new("", json).field("addresses", rows.collect()));
+    }
+    // On standard error, so that standard output holds only the list.
+    context.output.note(&format!("wallet {id} on {chain}: main address {main}, children {range}"));
+    let text: String = if args.csv {
+        let rows = rows.map(|(index, address, path)| format!("{index},{address},{path}\n"));
+        ["index,address,path\n".to_owned()].into_iter().chain(rows).collect()
+    } else {
+        rows.map(|(_, address, path)| format!("{address}  {path}  {chain}\n")).collect()
+    };
+    Ok(Reply::new(text, Value::Null))
+}
+
+/// Derives the addresses in order, on all processors.
+fn derive_all(deposits: &DepositAddresses, indices: &[u32]) -> Result<Vec<String>, Fail> {
+    let threads = thread::available_parallelism().map_or(1, NonZero::get);
+    let derive = |part: &[u32]| -> Result<Vec<String>, Fail> {
+        part.iter().map(|index| Ok(deposits.address(*index)?)).collect()
+    };
+    thread::scope(|scope| {
+        let parts = indices.chunks(indices.len().div_ceil(threads).max(1));
+        let workers: Vec<_> = parts.map(|part| scope.spawn(move || derive(part))).collect();
+        let mut addresses = Vec::with_capacity(indices.len());
+        for worker in workers {
+            addresses
+                .extend(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        }
+        Ok(addresses)
+    })
+}

@@ -1,0 +1,133 @@
+//! Deposit addresses: the child keys that a wallet owns under its `children` range.
+//!
+//! To spend from one, use a *wallet selector* wherever a wallet id is expected, such as in
+//! [`Order::new`](crate::Order::new), [`Client::wallet`] or [`Signer::new`](crate::Signer::new):
+//!
+//! | selector | sends from | exempt from limits if it pays |
+//! |---|---|---|
+//! | `deposits/7` | child 7 | the main address |
+//! | `deposits/to/7` | the main address | child 7 |
+//! | `deposits/7/to/9` | child 7 | the main address or child 9 |
+
+use std::{fmt, ops::RangeInclusive};
+
+use quorate_policy::{
+    document::Document,
+    id::WalletId,
+    internal::deposit::{ChildRange, WalletSelector, children_of},
+};
+use quorate_proto::keys::DerivationPath;
+
+use crate::{
+    admin::Wallet,
+    connect::Client,
+    error::{Error, Fix},
+    keys::{Child, PublicKey},
+};
+
+/// The deposit addresses of one wallet. They are derived locally, without a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DepositAddresses {
+    key: PublicKey,
+    chain: String,
+    range: ChildRange,
+}
+
+impl DepositAddresses {
+    /// Creates the addresses of a key on a chain, for a range as the policy writes it: `m/1/*`.
+    ///
+    /// # Errors
+    /// [`Fix::Malformed`] for an invalid range.
+    pub fn new(key: PublicKey, chain: &str, range: &str) -> Result<Self, Error> {
+        Ok(Self {
+            key,
+            chain: chain.to_owned(),
+            range: ChildRange::parse(range).map_err(malformed)?,
+        })
+    }
+
+    /// Returns the indices that the wallet can spend from.
+    #[must_use]
+    pub fn indices(&self) -> RangeInclusive<u32> {
+        self.range.indices()
+    }
+
+    /// Derives the address of a child.
+    ///
+    /// # Errors
+    /// [`Fix::Malformed`] if the index is outside the range, or the chain does not support the key.
+    pub fn address(&self, index: u32) -> Result<String, Error> {
+        self.child(index)?.address(&self.chain)
+    }
+
+    fn child(&self, index: u32) -> Result<Child, Error> {
+        let path = self.range.path_of(index).ok_or_else(|| {
+            let range = &self.range;
+            malformed(format_args!("child {index} is outside the range {range}; check the index"))
+        })?;
+        self.key.child(&DerivationPath::new(path).map_err(malformed)?)
+    }
+}
+
+impl Client {
+    /// Returns the deposit addresses of a wallet under the active policy. The coordinator reports
+    /// the key and the range: compare one address with your own records before handing any out.
+    ///
+    /// # Errors
+    /// [`Fix::Unknown`] if the wallet has no deposit addresses or no active key; otherwise as
+    /// [`wallet`](Self::wallet).
+    pub async fn deposit_addresses(&self, wallet: &str) -> Result<DepositAddresses, Error> {
+        let wallet = self.main_wallet(wallet).await?;
+        let range = self.fetch_child_range(&wallet.id).await?;
+        addresses_of(&wallet, range)
+    }
+
+    /// Returns a wallet as a selector sees it: with the key and address of the child that sends.
+    pub(crate) async fn selected_wallet(&self, text: &str) -> Result<Wallet, Error> {
+        let selector = WalletSelector::parse(text).map_err(malformed)?;
+        let mut wallet = self.main_wallet(selector.wallet).await?;
+        let indices = || selector.child.into_iter().chain(selector.to_child);
+        // The policy may have widened the range since it was cached.
+        let cached = self.child_ranges.lock().ok().and_then(|all| all.get(&wallet.id).cloned());
+        let range = match cached.filter(|it| indices().all(|at| it.indices().contains(&at))) {
+            Some(range) => range,
+            None => self.fetch_child_range(&wallet.id).await?,
+        };
+        let addresses = addresses_of(&wallet, range)?;
+        selector.to_child.map(|index| addresses.child(index)).transpose()?;
+        if let Some(index) = selector.child {
+            let child = addresses.child(index)?;
+            wallet.address = child.address(&wallet.chain)?;
+            wallet.public_key = child.public_key().to_vec();
+            wallet.path = child.path().clone();
+        }
+        text.clone_into(&mut wallet.id);
+        Ok(wallet)
+    }
+
+    async fn fetch_child_range(&self, wallet: &str) -> Result<ChildRange, Error> {
+        let document = Document::parse(&self.policy(0).await?.document)
+            .map_err(|_| Error::wrong_answer("a policy that this client cannot parse"))?;
+        let range = WalletId::parse(wallet).ok().and_then(|id| children_of(&document, &id));
+        let range = range.ok_or_else(|| Fix::Unknown {
+            message: format!(
+                "wallet {wallet} has no deposit addresses; omit the child, or set `children` in the policy"
+            ),
+        })?;
+        if let Ok(mut all) = self.child_ranges.lock() {
+            all.insert(wallet.to_owned(), range.clone());
+        }
+        Ok(range.clone())
+    }
+}
+
+fn addresses_of(wallet: &Wallet, range: ChildRange) -> Result<DepositAddresses, Error> {
+    let key = wallet.key.clone().ok_or_else(|| Fix::Unknown {
+        message: format!("the key of wallet {} is not active", wallet.id),
+    })?;
+    Ok(DepositAddresses { key, chain: wallet.chain.clone(), range })
+}
+
+fn malformed(error: impl fmt::Display) -> Error {
+    Fix::Malformed { message: error.to_string() }.into()
+}
