@@ -54,7 +54,9 @@ pub enum Refusal {
     )]
     MaybeDigest,
     /// The message is not readable text.
-    #[error("the message is not readable text; use typed data for binary content")]
+    #[error(
+        "the message is not readable text, and a hash is never signed; send the data that was hashed, as typed data"
+    )]
     NotText,
     /// Typed data for Permit2 that is not a known permit, or lists no tokens.
     #[error("{name} is not a permit that Permit2 accepts, or lists no tokens")]

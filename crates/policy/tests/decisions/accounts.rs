@@ -237,19 +237,18 @@ fn nested_safes_are_read_up_to_the_depth_limit() {
 
 #[test]
 fn large_safe_batches_are_summarised_and_counted_in_full() {
-    for (count, is_allowed) in [(200, true), (2_000, false)] {
-        let batch = multi_send(vec![(0, TOKEN, transfer(DESK, 5)); count]);
-        for intent in safe_forms(MULTI_SEND, 0, &batch, 1, 0) {
-            let decoded = decoded("", &intent);
-            assert_eq!(decoded.transfers.len(), count);
-            assert!(decoded.rendering.iter().any(|line| line.contains("more transfers, in all")));
-            let verdict = decide(&to_allow_list(), &intent);
-            assert!(if is_allowed {
-                is_approved(&verdict)
-            } else {
-                denied(&verdict) == [Code::Limit]
-            });
-        }
+    let forms = |count, amount| {
+        let batch = multi_send(vec![(0, TOKEN, transfer(DESK, amount)); count]);
+        safe_forms(MULTI_SEND, 0, &batch, 1, 0)
+    };
+    for intent in forms(2_000, 1) {
+        let decoded = decoded("", &intent);
+        assert_eq!(decoded.transfers.len(), 2_000);
+        assert!(decoded.rendering.iter().any(|line| line.contains("more transfers, in all")));
+    }
+    for (within, above) in forms(200, 5).iter().zip(&forms(201, 5)) {
+        assert!(is_approved(&decide(&to_allow_list(), within)));
+        assert_eq!(denied(&decide(&to_allow_list(), above)), [Code::Limit]);
     }
 }
 

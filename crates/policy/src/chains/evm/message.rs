@@ -78,6 +78,10 @@ pub(crate) fn task(path: &[u32], message: Vec<u8>) -> Task {
 #[cfg(feature = "ethereum")]
 fn decode_typed(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
     let reader = super::calls::CallReader::new(wallet)?;
+    // Version 1 cannot show a large batch, so it need not decode one.
+    if reader.is_v1() && raw.len() > message::typed::MAX_JSON {
+        return Err(Refusal::TooMuch.into());
+    }
     let data = typed::TypedData::read(raw, reader.chain_id)?;
     let (effects, fee_max) = effect::of(&data, reader)?;
     let task = task(wallet.path, data.preimage());

@@ -183,8 +183,9 @@ impl<'d> UserOperation<'d> {
     fn describe_gas(&self, reader: &mut CallReader<'_>, cost: Amount) {
         let [verification, call, before] = self.gas_limits;
         reader.line(format!(
-            "gas: {call} for the calls, {verification} for verification, {before} before it, at up to {} wei each ({} wei of it to the bundler)",
-            self.max_fee_per_gas, self.max_priority_fee_per_gas
+            "gas: {call} for the calls, {verification} for verification, {before} before it, at up to {} each, {} of it to the bundler",
+            reader.unit().gas_price(amount(&self.max_fee_per_gas)),
+            reader.unit().gas_price(amount(&self.max_priority_fee_per_gas))
         ));
         let Some((paymaster, data)) = self.paymaster else {
             let cost = reader.coins(cost);
