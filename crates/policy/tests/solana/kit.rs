@@ -31,7 +31,7 @@ fn good(corpus: &Value, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a100_kit_messages_decode_and_assemble_as_intended() {
+fn kit_messages_decode_and_assemble_as_intended() {
     let (corpus, keys) = corpus();
     let cases = corpus["good"].as_array().unwrap();
     assert_eq!(cases.len(), 49);
@@ -61,7 +61,7 @@ fn a100_kit_messages_decode_and_assemble_as_intended() {
 }
 
 #[test]
-fn a103_near_misses_are_refused_with_their_cause() {
+fn near_misses_are_refused_with_their_cause() {
     let (corpus, keys) = corpus();
     for case in corpus["refused"].as_array().unwrap() {
         let Err(error) = decode(&bytes(&case["message"]), &keys) else {
@@ -89,7 +89,7 @@ fn refusals_name_the_instruction() {
 }
 
 #[test]
-fn a100_no_changed_or_missing_byte_keeps_the_meaning() {
+fn no_changed_or_missing_byte_keeps_the_meaning() {
     let (corpus, keys) = corpus();
     for name in [
         "a full configuration, 1",
