@@ -381,6 +381,7 @@ fn a102_calls_that_wrap_others_are_unknown() {
 fn a102_types_that_are_not_signed() {
     for (kind, why) in [
         (3_u8, "they carry blobs"),
+        (4, "they hand the account over to a contract"),
         // What EIP-7702 hashes for an authorisation starts with 5.
         (5, "the type is not supported"),
         (0, "the type is not supported"),

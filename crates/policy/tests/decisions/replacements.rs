@@ -9,6 +9,8 @@ use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::SummaryVersion;
+use quorate_policy::internal::summary::{accepts_v1, details};
 use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{self, RootKey, Scheme, WalletKeys};
@@ -104,7 +106,11 @@ fn yes(
     let chain = Chain::parse(&asked.chain).unwrap();
     let path = &policy.document().wallets().values().next().unwrap().path;
     let decoded = transaction::decode(chain, &asked.raw_tx, keys, path).unwrap();
-    let lines = summary_lines(asked, &decoded.rendering);
+    let lines = if accepts_v1(asked, &decoded) {
+        summary_lines(asked, &decoded.rendering)
+    } else {
+        details(asked, &decoded, SummaryVersion::V2).all().to_vec()
+    };
     let hash = *policy.hash().as_bytes();
     let common = common(who, "laptop", NOW - MINUTE);
     let vote = Approval::new(common, asked, hash, Decision::Approve, lines);

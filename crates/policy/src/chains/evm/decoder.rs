@@ -116,7 +116,10 @@ impl Unsigned {
         let parsed = match raw.split_first() {
             Some((1, body)) => Self::Eip2930(whole(body)?),
             Some((2, body)) => Self::Eip1559(whole(body)?),
-            Some((&DELEGATING_TYPE, body)) => Self::Eip7702(whole(body)?),
+            Some((&DELEGATING_TYPE, body)) => {
+                // Callers of the released functions always got this refusal for type 4.
+                Self::Eip7702(whole(body).map_err(|it| DecodeError::new(error::DELEGATION, it))?)
+            }
             Some((0xc0.., _)) => Self::Legacy(legacy(raw)?),
             Some((number @ ..0x80, _)) => return Err(error::unsupported_type(*number)),
             Some(_) | None => return Err(Refusal::Malformed.into()),
