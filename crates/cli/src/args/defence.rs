@@ -46,7 +46,7 @@ pub(crate) enum TightenCommand {
 pub(crate) enum BlocklistCommand {
     /// Add the new addresses in a file to a block list
     #[command(
-        after_help = "Examples:\n  quorate blocklist import sdn.txt --name sdn --source treasury.example --date 2026-12-01 --person svc:siem --signing-key siem.key\n  quorate blocklist import scams.csv --column wallet --name scams --source fraud-desk --date 2026-12-01 --out scams.toml"
+        after_help = "Examples:\n  quorate blocklist import sdn.xml --name sdn --source OFAC --date 2026-12-01 --person svc:siem --signing-key siem.key\n  quorate blocklist import sdn.csv --comments sdn_comments.csv --name sdn --source OFAC --date 2026-12-01 --out sdn.toml\n  quorate blocklist import scams.csv --column wallet --name scams --source fraud-desk --date 2026-12-01 --out scams.toml"
     )]
     Import(Box<WithState<ImportArgs>>),
     /// List the active block lists, or the addresses of one
@@ -176,7 +176,7 @@ pub(crate) struct LiftArgs {
 /// `quorate blocklist import`.
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// A CSV file, or one address per line; chains may be mixed
+    /// One address per line, CSV, a JSON array, or OFAC's CSV or XML; chains may be mixed
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// The name of the block list
@@ -188,10 +188,14 @@ pub(crate) struct ImportArgs {
     /// The publication date, such as 2026-12-01
     #[arg(long, value_name = "DAY")]
     pub(crate) date: String,
-    /// The address column, by heading or by number from 1 [default: the only column with addresses]
+    /// The address column, by heading or by number from 1; in JSON, the names of the address
+    /// fields, separated by commas [default: the only one with addresses]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) column: Option<String>,
-    /// Skip lines without a valid address instead of failing; they are reported either way
+    /// OFAC's sdn_comments.csv, which continues the long remarks of sdn.csv
+    #[arg(long, value_name = "FILE", conflicts_with = "column")]
+    pub(crate) comments: Option<PathBuf>,
+    /// Skip entries without a valid address instead of failing; they are reported either way
     #[arg(long)]
     pub(crate) skip_invalid: bool,
     #[command(flatten)]

@@ -1,6 +1,13 @@
 //! `quorate blocklist`. A block list consists of all active restrictions that carry its name.
 
+mod ascii;
 mod file;
+mod json;
+mod ofac;
+mod parsed;
+mod report;
+mod table;
+mod xml;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +18,8 @@ use quorate_policy::{
     id::RuleId,
     records::Room,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use self::file::FlaggedLine;
 use super::{
     restriction::{PolicySession, RestrictionDocument, quoted},
     tighten,
@@ -22,11 +28,8 @@ use crate::{
     args::defence::{BlocklistCommand, ImportArgs},
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, printable},
+    output::Reply,
 };
-
-/// The maximum number of invalid lines that an error message quotes.
-const MAX_NAMED: usize = 20;
 
 pub(in crate::verbs) async fn run(
     context: &Context,
@@ -94,25 +97,8 @@ fn list(all: &[Listed]) -> Reply {
 }
 
 async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
-    let found = file::read(&args.file, args.column.as_deref())?;
-    let file = args.file.display();
-    let place = |it: &FlaggedLine| format!("{file}:{}: {}", it.line, printable(&it.text));
-    if !found.invalid.is_empty() && (!args.skip_invalid || found.addresses.is_empty()) {
-        let named: Vec<String> = found.invalid.iter().take(MAX_NAMED).map(place).collect();
-        let message = format!(
-            "nothing was imported, because {} lines have no Bitcoin, Ethereum or Solana address:\n{}",
-            found.invalid.len(),
-            named.join("\n")
-        );
-        return Err(Fail::invalid(message).hint(if found.addresses.is_empty() {
-            "the file must have one address per line, or be CSV with an address column"
-        } else {
-            "correct them, or pass --skip-invalid to import the rest and list all skipped lines"
-        }));
-    }
-    if found.addresses.is_empty() {
-        return Err(Fail::invalid(format_args!("{file} contains no address")));
-    }
+    let found = file::read(&args.file, args.column.as_deref(), args.comments.as_deref())?;
+    report::check(&args.file, &found, args.skip_invalid)?;
     let session = PolicySession::for_order(context, &args.order).await?;
     let all = session.client.restrictions().await?;
     // Consider only this signer's entries: another signer's may be lifted independently.
@@ -135,37 +121,20 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     // consent.
     texts.extend(before.into_iter().map(RestrictionDocument::again));
 
-    let mut reply = session.order(&args.order, &texts).await?;
+    let reply = session.order(&args.order, &texts).await?;
     let (total, stay) = (found.addresses.len(), listed.difference(&found.addresses).count());
-    let mut lines =
-        vec![format!("{file} has {total} addresses; {} are new on {}", new.len(), args.name)];
-    lines.extend(found.heading.iter().map(|it| format!("heading  {}", place(it))));
-    lines.extend(found.ignored.iter().map(|it| format!("ignored  {}", place(it))));
-    lines.extend(found.invalid.iter().map(|it| format!("skipped  {}", place(it))));
-    lines.extend(found.doubtful.iter().map(|it| {
-        format!(
-            "doubtful {} is listed as written, but its checksum is wrong: check with the source",
-            place(it)
-        )
-    }));
+    let (file, name) = (args.file.display(), &args.name);
+    let summary = format!("{file} has {total} addresses; {} are new on {name}", new.len());
+    let mut reply = report::add_to(reply.line(&summary), &args.file, &found);
     if stay > 0 {
-        lines.push(format!(
-            "{stay} addresses of {} are not in this file and stay blocked: to unblock them, import the file under a new name and remove the old list",
-            args.name
+        reply = reply.line(&format!(
+            "{stay} addresses of {name} are not in this file and stay blocked: to unblock them, import the file under a new name and remove the old list"
         ));
     }
-    reply = reply.line(&lines.join("\n"));
-    let objects = |all: &[FlaggedLine]| {
-        Value::from_iter(all.iter().map(|it| json!({"line": it.line, "text": it.text})))
-    };
     Ok(reply
         .field("addresses", total.into())
         .field("new", new.len().into())
-        .field("not_in_file", stay.into())
-        .field("heading", found.heading.map(|it| it.line).into())
-        .field("ignored", objects(&found.ignored))
-        .field("skipped", objects(&found.invalid))
-        .field("doubtful", objects(&found.doubtful)))
+        .field("not_in_file", stay.into()))
 }
 
 fn measure(args: &ImportArgs, addresses: &[Address]) -> String {

@@ -1,136 +1,72 @@
-//! Parses a published address list: one address per line, or CSV.
+//! Reads a published address list, whose format is detected from its contents.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{fs::File, io::Read as _, path::Path};
 
-use quorate_coordinator::internal::{Row, Table};
-use quorate_policy::chain::{Address, Misspelt};
+use quorate_coordinator::internal::Table;
+use quorate_proto::internal::bounded::read_open;
 
+use super::{
+    ascii, json, ofac,
+    parsed::{MAX_ENTRIES, ParsedList},
+    table, xml,
+};
 use crate::{bounded, fail::Fail};
 
-/// The maximum number of rows.
-const MAX_ROWS: usize = 500_000;
+/// The number of bytes from which XML is recognised.
+const HEAD: u64 = 1_024;
 
-/// The number of characters of a line that are quoted.
-const SHOWN: usize = 100;
-
-/// A line that needs attention.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct FlaggedLine {
-    /// The line number, from 1.
-    pub(super) line: usize,
-    /// The start of the line.
-    pub(super) text: String,
-}
-
-impl FlaggedLine {
-    fn of(row: &Row<'_>) -> Self {
-        Self { line: row.line, text: row.text.trim().chars().take(SHOWN).collect() }
-    }
-}
-
-/// The contents of a file. Only empty rows and comments without an address are in none of the
-/// fields.
-#[derive(Debug, Default)]
-pub(super) struct ParsedList {
-    pub(super) addresses: BTreeSet<Address>,
-    /// The row that names the columns.
-    pub(super) heading: Option<FlaggedLine>,
-    /// Title rows above the heading, and comments that may contain an address.
-    pub(super) ignored: Vec<FlaggedLine>,
-    /// Other rows without an address.
-    pub(super) invalid: Vec<FlaggedLine>,
-    /// Ethereum addresses with an invalid checksum. They are included in `addresses`, because
-    /// blocking too much is the lesser harm.
-    pub(super) doubtful: Vec<FlaggedLine>,
-}
-
-/// Reads the addresses in the column with the given heading or number, or else in the only column
-/// that has any.
-pub(super) fn read(path: &Path, column: Option<&str>) -> Result<ParsedList, Fail> {
-    parse(&bounded::read(path, bounded::LIST_FILE)?, column)
+/// Reads a list. `column` selects a column or a JSON field, and `comments` is OFAC's file that
+/// continues long remarks.
+pub(super) fn read(
+    path: &Path,
+    column: Option<&str>,
+    comments: Option<&Path>,
+) -> Result<ParsedList, Fail> {
+    let unreadable = |error| Fail::read(path, &error);
+    let comments = comments.map(|path| bounded::read(path, bounded::LIST_FILE)).transpose()?;
+    let (file, mut bytes) = (File::open(path).map_err(unreadable)?, Vec::new());
+    (&file).take(HEAD).read_to_end(&mut bytes).map_err(unreadable)?;
+    let list = if !ascii::convert(&bytes).trim_start().starts_with('<') {
+        bytes.extend(read_open(&file, bounded::LIST_FILE).map_err(unreadable)?);
+        parse(&bytes, column, comments.as_deref())
+    } else if column.is_some() || comments.is_some() {
+        Err("it is XML, which needs neither --column nor --comments".to_owned())
+    } else {
+        xml::parse(bytes.chain(&file))
+    };
+    list.map(ParsedList::finish)
         .map_err(|message| Fail::invalid(format_args!("{}: {message}", path.display())))
 }
 
-fn parse(bytes: &[u8], column: Option<&str>) -> Result<ParsedList, String> {
-    let table = Table::read(bytes, MAX_ROWS).map_err(|error| error.to_string())?;
-    let rows = table.rows().filter(|row| !row.is_comment());
-    let top = rows.clone().take_while(|row| !row.may_have_address());
-    let index = match column {
-        Some(column) => named(column, top.clone())?,
-        None => only_column(rows)?,
-    };
-    // A cell with digits may be a mistyped address, so it is no heading. Of the other rows, the
-    // heading is the first of the widest: titles are narrower, and data rows come later.
-    let is_word = |cell: &str| !cell.is_empty() && !cell.contains(|c: char| c.is_ascii_digit());
-    let candidates = top.filter(|row| is_word(row.cell(index)));
-    let heading = candidates.min_by_key(|row| std::cmp::Reverse(row.cells.len()));
-    let heading = heading.as_ref().map(FlaggedLine::of);
-    let heading_line = heading.as_ref().map_or(0, |it| it.line);
-
-    let mut found = ParsedList { heading, ..ParsedList::default() };
-    let mut is_top = true;
-    for row in table.rows().filter(|row| row.line != heading_line) {
-        if row.is_comment() {
-            found.ignored.extend(row.may_have_address().then(|| FlaggedLine::of(&row)));
-            continue;
+fn parse(
+    bytes: &[u8],
+    column: Option<&str>,
+    comments: Option<&[u8]>,
+) -> Result<ParsedList, String> {
+    let text = ascii::convert(bytes);
+    if let Some(comments) = comments {
+        return ofac::parse(&text, Some(&ascii::convert(comments)));
+    }
+    if json::is_json(&text) {
+        return json::parse(&text, column);
+    }
+    match Table::read(bytes, MAX_ENTRIES) {
+        Ok(table) if !ofac::has_marker(&text) || table::has_address_cell(&table) => {
+            table::parse(&table, column)
         }
-        is_top &= !row.may_have_address();
-        // Without a heading below it, one word with digits is no title but a mistyped address.
-        let is_text = row.cells.len() == 1 && (row.cell(0).contains(' ') || is_word(row.cell(0)));
-        let is_title = row.line < heading_line || is_text;
-        match address(row.cell(index)) {
-            Some((address, is_doubtful)) => {
-                found.addresses.insert(address);
-                found.doubtful.extend(is_doubtful.then(|| FlaggedLine::of(&row)));
-            }
-            None if is_top && is_title => found.ignored.push(FlaggedLine::of(&row)),
-            None => found.invalid.push(FlaggedLine::of(&row)),
-        }
+        // An uncompressed archive would show the marker too.
+        Err(error) if !ofac::has_marker(&text) || text.contains('\0') => Err(error.to_string()),
+        _ => ofac::parse(&text, None),
     }
-    Ok(found)
-}
-
-/// The address in a cell, before any comment, and whether its checksum is wrong.
-fn address(cell: &str) -> Option<(Address, bool)> {
-    let is_padding = |c: char| c.is_whitespace() || matches!(c, '"' | '\'');
-    match Address::read(cell.split('#').next()?.trim_matches(is_padding)) {
-        Ok(address) | Err(Misspelt::Case(address)) => Some((address, false)),
-        Err(Misspelt::Checksum(address)) => Some((address, true)),
-        Err(_) => None,
-    }
-}
-
-/// Finds a column by its heading in the rows above the first address, or by its number.
-fn named<'t>(column: &str, top: impl Iterator<Item = Row<'t>>) -> Result<usize, String> {
-    let by_number = || column.parse::<usize>().ok()?.checked_sub(1);
-    let position = |row: Row<'_>| row.cells.iter().position(|it| it.eq_ignore_ascii_case(column));
-    let by_name = top.filter_map(position).last();
-    by_name.or_else(by_number).ok_or_else(|| format!("no heading {column:?} above the addresses"))
-}
-
-/// Finds the only column with addresses. A second one may list token contracts, which must not be
-/// blocked by mistake.
-fn only_column<'t>(rows: impl Iterator<Item = Row<'t>>) -> Result<usize, String> {
-    let mut columns = BTreeSet::new();
-    for row in rows {
-        for (index, cell) in row.cells.iter().enumerate() {
-            if !columns.contains(&index) && address(cell).is_some() {
-                columns.insert(index);
-            }
-        }
-    }
-    if columns.len() > 1 {
-        let numbers = columns.iter().map(|it| it.saturating_add(1).to_string());
-        return Err(format!(
-            "columns {} have addresses; select one with --column",
-            Vec::from_iter(numbers).join(", ")
-        ));
-    }
-    Ok(columns.first().copied().unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use quorate_policy::chain::Address;
+
+    use super::super::parsed::FlaggedLine;
     use super::*;
 
     /// Examples of EIP-55 and BIP 173, and Solana's System program.
@@ -141,6 +77,10 @@ mod tests {
     fn all() -> BTreeSet<Address> {
         let all = [ETHEREUM, BITCOIN, SOLANA];
         all.map(|text| Address::parse(text).unwrap()).into()
+    }
+
+    fn parse(bytes: &[u8], column: Option<&str>) -> Result<ParsedList, String> {
+        super::parse(bytes, column, None)
     }
 
     fn lines(remarks: &[FlaggedLine]) -> Vec<usize> {
@@ -163,13 +103,13 @@ mod tests {
             let old_mac = text.replace('\n', "\r").into_bytes();
             for bytes in [utf16, latin, old_mac, marked.into_bytes(), text.into_bytes()] {
                 std::fs::write(&path, &bytes).unwrap();
-                let found = read(&path, None).unwrap();
+                let found = read(&path, None, None).unwrap();
                 assert_eq!(found.addresses, all(), "{bytes:?}");
                 assert_eq!(found.invalid, []);
             }
         }
         std::fs::write(&path, b"PK\x03\x04\0\0").unwrap();
-        assert!(read(&path, None).unwrap_err().message.contains("not a text file"));
+        assert!(read(&path, None, None).unwrap_err().message.contains("not a text file"));
     }
 
     #[test]

@@ -1,0 +1,191 @@
+//! The addresses in a list, and everything in it that was not read.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::chain::{Address, Misspelt};
+
+/// The maximum number of rows, and of addresses.
+pub(super) const MAX_ENTRIES: usize = 500_000;
+
+/// The number of characters of a line or address that are quoted.
+const SHOWN: usize = 128;
+
+/// The length of the shortest address.
+const MIN_ADDRESS: usize = 23;
+
+/// A line that needs attention.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct FlaggedLine {
+    /// The line number, from 1.
+    pub(super) line: usize,
+    /// The start of the line, or the value in it.
+    pub(super) text: String,
+}
+
+impl FlaggedLine {
+    pub(super) fn new(line: usize, text: &str) -> Self {
+        Self { line, text: text.trim().chars().take(SHOWN).collect() }
+    }
+}
+
+/// The reason why an address was not read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum UnreadReason {
+    /// The publisher assigns it to a chain that no wallet can be on.
+    UnsupportedChain,
+    /// It stands where an address belongs, but does not parse.
+    Invalid,
+    /// The text that holds it ends or begins in the middle.
+    Truncated,
+    /// A valid address outside the column or field that was read.
+    NotSelected,
+    /// A word that resembles an address, where none is expected.
+    Unrecognised,
+}
+
+impl UnreadReason {
+    /// Returns whether a payable address may be missing from the list because of it.
+    pub(super) const fn stops_import(self) -> bool {
+        matches!(self, Self::Invalid | Self::Truncated)
+    }
+
+    pub(super) const fn code(self) -> &'static str {
+        match self {
+            Self::UnsupportedChain => "unsupported_chain",
+            Self::Invalid => "invalid",
+            Self::Truncated => "truncated",
+            Self::NotSelected => "not_selected",
+            Self::Unrecognised => "unrecognised",
+        }
+    }
+
+    pub(super) const fn description(self) -> &'static str {
+        match self {
+            Self::UnsupportedChain => "its chain is not supported",
+            Self::Invalid => "wrong checksum or length, or an unsupported chain",
+            Self::Truncated => "cut off; the rest is in another file",
+            Self::NotSelected => "outside the column or field that was read",
+            Self::Unrecognised => "resembles an address, but is none of a supported chain",
+        }
+    }
+}
+
+/// An address, or what may be one, that is not imported.
+#[derive(Debug)]
+pub(super) struct UnreadAddress {
+    pub(super) place: FlaggedLine,
+    /// The publisher's currency code, such as `XMR`.
+    pub(super) currency: Option<String>,
+    pub(super) reason: UnreadReason,
+}
+
+/// The contents of a file.
+#[derive(Debug, Default)]
+pub(super) struct ParsedList {
+    pub(super) addresses: BTreeSet<Address>,
+    /// The row that names the columns.
+    pub(super) heading: Option<FlaggedLine>,
+    /// Title rows above the heading, and comments that may contain an address.
+    pub(super) ignored: Vec<FlaggedLine>,
+    /// Rows and values that should hold an address and do not. They stop the import.
+    pub(super) invalid: Vec<FlaggedLine>,
+    /// Ethereum addresses with an invalid checksum. They are included in `addresses`, because
+    /// blocking too much is the lesser harm.
+    pub(super) doubtful: Vec<FlaggedLine>,
+    /// Every word that resembles an address and is not in `addresses`.
+    pub(super) unread: Vec<UnreadAddress>,
+}
+
+impl ParsedList {
+    /// Adds an address. Returns `false` if the text is none.
+    pub(super) fn add(&mut self, line: usize, text: &str) -> bool {
+        let Some((address, is_doubtful)) = read_address(text) else {
+            return false;
+        };
+        self.addresses.insert(address);
+        self.doubtful.extend(is_doubtful.then(|| FlaggedLine::new(line, text)));
+        true
+    }
+
+    /// Records an address that is not imported.
+    pub(super) fn report(
+        &mut self,
+        line: usize,
+        text: &str,
+        currency: Option<&str>,
+        reason: UnreadReason,
+    ) {
+        let currency = currency.map(|code| code.chars().take(SHOWN).collect());
+        self.unread.push(UnreadAddress { place: FlaggedLine::new(line, text), currency, reason });
+    }
+
+    /// Records a value that stands where an address belongs but is not read.
+    pub(super) fn reject(
+        &mut self,
+        line: usize,
+        text: &str,
+        currency: Option<&str>,
+        reason: UnreadReason,
+    ) {
+        self.invalid.extend(reason.stops_import().then(|| FlaggedLine::new(line, text)));
+        self.report(line, text, currency, reason);
+    }
+
+    /// Records the addresses in a text that is not imported. `reason` is for those that do not
+    /// parse.
+    pub(super) fn report_all(&mut self, line: usize, text: &str, reason: UnreadReason) {
+        for word in long_words(text) {
+            if read_address(word).is_some() {
+                self.report(line, word, None, UnreadReason::NotSelected);
+            } else if resembles_address(word) {
+                self.report(line, word, None, reason);
+            }
+        }
+    }
+
+    /// Fails if the list has grown past its bound.
+    pub(super) fn check_size(&self) -> Result<(), String> {
+        let counts =
+            [self.addresses.len(), self.unread.len(), self.invalid.len(), self.doubtful.len()];
+        if counts.into_iter().any(|count| count > MAX_ENTRIES) {
+            return Err(format!("more than {MAX_ENTRIES} addresses; split the file"));
+        }
+        Ok(())
+    }
+
+    /// Drops the reports of addresses that were read in another place.
+    pub(super) fn finish(mut self) -> Self {
+        self.unread.retain(|it| {
+            read_address(&it.place.text).is_none_or(|(it, _)| !self.addresses.contains(&it))
+        });
+        self
+    }
+}
+
+/// Parses an address in any letter case, and returns whether its checksum is wrong.
+pub(super) fn read_address(text: &str) -> Option<(Address, bool)> {
+    match Address::read(text) {
+        Ok(address) | Err(Misspelt::Case(address)) => Some((address, false)),
+        Err(Misspelt::Checksum(address)) => Some((address, true)),
+        Err(_) => None,
+    }
+}
+
+/// Returns the runs of letters and digits.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+/// Returns the words that are long enough to be an address, or start like one.
+pub(super) fn long_words(text: &str) -> impl Iterator<Item = &str> {
+    words(text).filter(|word| word.len() >= MIN_ADDRESS || word.len() > 8 && word.starts_with("0x"))
+}
+
+/// Tells a long word that may be an address from names, numbers and transaction hashes.
+pub(super) fn resembles_address(word: &str) -> bool {
+    let count = |class: fn(&u8) -> bool| word.bytes().filter(class).count();
+    let digits = word.strip_prefix("0x").unwrap_or(word);
+    let is_hash = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let (upper, lower) = (count(u8::is_ascii_uppercase), count(u8::is_ascii_lowercase));
+    !is_hash && (count(u8::is_ascii_digit) > 0 && upper.max(lower) > 0 || upper.min(lower) > 5)
+}

@@ -1,0 +1,153 @@
+//! Streams OFAC's three XML formats.
+//!
+//! | format | root | currency | address |
+//! |---|---|---|---|
+//! | `sdn.xml` | `sdnList` | `id/idType` | `id/idNumber` |
+//! | advanced | `Sanctions` | the `FeatureType` that a `Feature` refers to | its `VersionDetail` |
+//! | enhanced | `sanctionsData` | `feature/type` | `feature/value` |
+//!
+//! All other text is searched like remarks, so an address in an unexpected place is not lost.
+
+use std::{collections::BTreeMap, io::Read};
+
+use quick_xml::{
+    Reader,
+    escape::resolve_xml_entity,
+    events::{BytesRef, BytesStart, Event},
+};
+
+use super::{
+    ascii::AsciiReader,
+    ofac,
+    parsed::{ParsedList, UnreadReason},
+};
+use crate::{bounded, output::printable};
+
+const ROOTS: [&str; 3] = ["sdnList", "Sanctions", "sanctionsData"];
+const ADDRESS_ELEMENTS: [&str; 3] = ["idNumber", "VersionDetail", "value"];
+/// The maximum nesting of elements.
+const MAX_DEPTH: usize = 64;
+/// The maximum size of one tag or text, in bytes.
+const MAX_ITEM: usize = 1 << 20;
+/// The maximum number of currencies that the advanced format defines.
+const MAX_CURRENCIES: usize = 1_000;
+
+/// An element whose end tag has not been read.
+#[derive(Debug)]
+struct OpenElement {
+    /// The currency of the addresses inside it.
+    currency: Option<String>,
+    /// The id of a `FeatureType`.
+    type_id: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Scanner {
+    list: ParsedList,
+    open: Vec<OpenElement>,
+    /// The text since the last tag.
+    text: String,
+    /// The currencies of the advanced format, by the id of their feature type.
+    currencies: BTreeMap<String, String>,
+}
+
+/// Reads a document of at most [`bounded::XML_LIST_FILE`] bytes. Memory does not grow with its size,
+/// only with the number of addresses.
+pub(super) fn parse(source: impl Read) -> Result<ParsedList, String> {
+    let source = source.take(bounded::XML_LIST_FILE.saturating_add(1));
+    let mut reader = Reader::from_reader(AsciiReader::new(source));
+    reader.config_mut().expand_empty_elements = true;
+    let (mut scanner, mut buffer) = (Scanner::default(), Vec::new());
+    loop {
+        buffer.clear();
+        reader.get_mut().budget = MAX_ITEM;
+        let event = reader.read_event_into(&mut buffer);
+        if reader.get_ref().source().limit() == 0 {
+            return Err(format!("larger than {} bytes", bounded::XML_LIST_FILE));
+        }
+        let line = reader.get_ref().line;
+        let result = match event {
+            Ok(Event::Eof) if scanner.open.is_empty() => return Ok(scanner.list),
+            Ok(event) => scanner.read(line, event),
+            Err(quick_xml::Error::Io(error)) => Err(error.to_string()),
+            Err(error) => Err(format!(
+                "invalid XML ({}); download the file again",
+                printable(&error.to_string())
+            )),
+        };
+        result.map_err(|message| format!("line {line}: {message}"))?;
+    }
+}
+
+impl Scanner {
+    fn read(&mut self, line: usize, event: Event<'_>) -> Result<(), String> {
+        match event {
+            Event::Start(tag) => self.start(line, &tag)?,
+            Event::End(tag) => self.end(line, tag.local_name().into_inner()),
+            Event::Text(text) => self.text.push_str(&text),
+            Event::CData(text) => self.text.push_str(&text),
+            Event::GeneralRef(reference) => self.text.push_str(&resolve(&reference)?),
+            Event::Comment(text) => self.list.report_all(line, &text, UnreadReason::Unrecognised),
+            Event::DocType(_) => {
+                return Err("a DOCTYPE is not accepted; OFAC's lists have none".to_owned());
+            }
+            Event::Eof => return Err("the XML ends too early; download the file again".to_owned()),
+            Event::Empty(_) | Event::Decl(_) | Event::PI(_) => {}
+        }
+        if self.text.len() > MAX_ITEM || self.currencies.len() > MAX_CURRENCIES {
+            return Err("a text is too long, or there are too many currencies".to_owned());
+        }
+        self.list.check_size()
+    }
+
+    fn start(&mut self, line: usize, tag: &BytesStart<'_>) -> Result<(), String> {
+        let name = tag.local_name().into_inner();
+        if self.open.is_empty() && !ROOTS.contains(&name) {
+            return Err(format!(
+                "<{}> is not the root of one of OFAC's XML formats; convert the list to CSV or JSON",
+                printable(name)
+            ));
+        }
+        if self.open.len() >= MAX_DEPTH {
+            return Err(format!("elements are nested more than {MAX_DEPTH} deep"));
+        }
+        ofac::read_remarks(&mut self.list, line, &self.text);
+        self.text.clear();
+        let attribute = |element: &str, key: &str| {
+            let found = (name == element).then(|| tag.try_get_attribute(key).ok())??;
+            found.map(|it| it.value.into_owned())
+        };
+        let referred = attribute("Feature", "FeatureTypeID");
+        let currency = referred.and_then(|id| self.currencies.get(&id).cloned());
+        self.open.push(OpenElement { currency, type_id: attribute("FeatureType", "ID") });
+        Ok(())
+    }
+
+    fn end(&mut self, line: usize, name: &str) {
+        let type_id = self.open.pop().and_then(|element| element.type_id);
+        let enclosing = || self.open.iter().rev().find_map(|it| it.currency.as_deref());
+        let currency = ADDRESS_ELEMENTS.contains(&name).then(enclosing).flatten();
+        match (ofac::currency_of(&self.text), currency) {
+            (Some(code), _) => {
+                let code: String = code.chars().take(16).collect();
+                match (type_id, self.open.last_mut()) {
+                    (Some(id), _) => drop(self.currencies.insert(id, code)),
+                    (None, Some(parent)) if matches!(name, "idType" | "type") => {
+                        parent.currency = Some(code);
+                    }
+                    (None, _) => {}
+                }
+            }
+            (None, Some(currency)) => ofac::read_value(&mut self.list, line, currency, &self.text),
+            (None, None) => ofac::read_remarks(&mut self.list, line, &self.text),
+        }
+        self.text.clear();
+    }
+}
+
+/// Resolves a character reference or one of XML's five entities. No other entity is expanded.
+fn resolve(reference: &BytesRef<'_>) -> Result<String, String> {
+    let character = reference.resolve_char_ref().ok().flatten().map(String::from);
+    let text = character.or_else(|| resolve_xml_entity(reference).map(str::to_owned));
+    text.ok_or_else(|| format!("unknown entity &{};", printable(reference)))
+}
