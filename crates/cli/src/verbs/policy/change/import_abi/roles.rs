@@ -1,0 +1,169 @@
+//! Guesses which arguments of a function are the recipient, the token and the amount.
+
+use quorate_policy::{chain::Address, internal::Leaf};
+
+use super::super::listed;
+use super::function::{Function, Meaning, Unit};
+
+const AMOUNT: [&str; 7] = ["amount", "amounts", "amt", "assets", "value", "values", "wad"];
+const RECIPIENT: [&str; 12] = [
+    "behalf",
+    "beneficiaries",
+    "beneficiary",
+    "dst",
+    "payee",
+    "payees",
+    "receiver",
+    "receivers",
+    "recipient",
+    "recipients",
+    "to",
+    "tos",
+];
+const TOKEN: [&str; 5] = ["asset", "assets", "currency", "token", "tokens"];
+/// Words of an amount or token that the caller receives, or of a side payment.
+const SECONDARY: [&str; 11] = [
+    "fee", "gas", "min", "minimum", "out", "output", "price", "receive", "received", "refund",
+    "return",
+];
+/// Words of a function whose amount goes to the caller, unless it names a recipient.
+const INFLOW: [&str; 5] = ["borrow", "claim", "redeem", "unstake", "withdraw"];
+/// Words of the argument that selects another network.
+const REMOTE: [&str; 5] = ["dest", "destination", "dst", "target", "to"];
+const NETWORK: [&str; 4] = ["chain", "domain", "eid", "network"];
+
+/// One entry of a rule's `transfers`.
+#[derive(Debug)]
+pub(super) struct Roles {
+    /// `None` for the called contract.
+    pub(super) recipient: Option<String>,
+    /// `None` for the coins that are attached to the call.
+    pub(super) amount: Option<String>,
+    pub(super) unit: Unit,
+    pub(super) network: Option<String>,
+}
+
+/// An argument with the lower-case words of its name and label.
+#[derive(Debug)]
+struct Candidate<'f> {
+    leaf: Leaf,
+    words: Vec<String>,
+    meaning: Option<&'f Meaning>,
+}
+
+impl Candidate<'_> {
+    fn has(&self, words: &[&str]) -> bool {
+        self.words.iter().any(|word| words.contains(&word.as_str()))
+    }
+
+    fn is_number(&self) -> bool {
+        self.leaf.kind.starts_with("uint")
+    }
+
+    fn is_amount(&self) -> bool {
+        let is_declared = matches!(self.meaning, Some(Meaning::Amount(_)));
+        self.is_number() && (is_declared || self.has(&AMOUNT)) && !self.has(&SECONDARY)
+    }
+
+    fn is_recipient(&self) -> bool {
+        matches!(self.leaf.kind.as_str(), "address" | "bytes32")
+            && self.has(&RECIPIENT)
+            && (self.meaning == Some(&Meaning::Account) || !self.has(&TOKEN))
+            && !self.has(&["fee", "gas", "refund"])
+    }
+
+    fn is_token(&self) -> bool {
+        self.leaf.kind == "address"
+            && self.has(&TOKEN)
+            && !self.has(&SECONDARY)
+            && !self.has(&RECIPIENT)
+    }
+
+    fn is_network(&self) -> bool {
+        self.is_number() && self.has(&REMOTE) && self.has(&NETWORK)
+    }
+}
+
+/// Splits a name or label into lower-case words.
+fn words(text: &str) -> Vec<String> {
+    let (mut spaced, mut was_lower) = (String::new(), false);
+    for c in text.chars() {
+        if was_lower && c.is_ascii_uppercase() {
+            spaced.push(' ');
+        }
+        was_lower = c.is_ascii_lowercase();
+        spaced.push(if c.is_ascii_alphabetic() { c.to_ascii_lowercase() } else { ' ' });
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns the only argument that fits a role, if any. The error says that several do.
+fn only<'c, 'f>(
+    all: &'c [Candidate<'f>],
+    role: &str,
+    fits: impl Fn(&Candidate<'f>) -> bool,
+) -> Result<Option<&'c Candidate<'f>>, String> {
+    let fitting = Vec::from_iter(all.iter().filter(|it| fits(it)));
+    if fitting.len() > 1 {
+        let paths = listed(fitting.iter().map(|it| &it.leaf.path));
+        return Err(format!("several arguments could be the {role}: {paths}"));
+    }
+    Ok(fitting.first().copied())
+}
+
+/// Guesses the roles, and says on what grounds. The error says why there is no guess. `token` is
+/// for an amount whose token the function does not name.
+pub(super) fn guess(
+    function: &Function,
+    token: Option<Address>,
+) -> Result<(Roles, String), String> {
+    let candidate = |leaf: Leaf| {
+        let annotation = function.annotations.get(&leaf.path);
+        let mut words = words(leaf.path.rsplit('.').next().unwrap_or_default());
+        // In a label such as "Amount to send", the word "to" is no recipient.
+        let label = annotation.map(|it| self::words(&it.label)).unwrap_or_default();
+        let is_phrase = label.len() > 1;
+        words.extend(label.into_iter().filter(|word| !is_phrase || word != "to"));
+        Candidate { leaf, words, meaning: annotation.map(|it| &it.meaning) }
+    };
+    let all = Vec::from_iter(function.signature.leaves().into_iter().map(candidate));
+    let recipient = only(&all, "recipient", Candidate::is_recipient)?;
+    let amount = only(&all, "amount", Candidate::is_amount)?;
+    let is_inflow = words(function.signature.name()).iter().any(|it| INFLOW.contains(&it.as_str()));
+    if recipient.is_none() && is_inflow {
+        return Err("by its name it pays the caller".to_owned());
+    }
+    let (unit, grounds) = match amount {
+        Some(Candidate { meaning: Some(Meaning::Amount(Some(unit))), .. }) => {
+            (unit.clone(), "the descriptor gives the token")
+        }
+        Some(amount) => match (only(&all, "token", Candidate::is_token)?, token) {
+            (Some(token), _) => (Unit::Argument(token.leaf.path.clone()), "the token too"),
+            (None, Some(token)) => (Unit::Token(token), "the token is that of --token"),
+            (None, None) if function.is_payable && amount.meaning.is_none() => (
+                Unit::Native,
+                "the amount is taken for the native coin, as the function is payable",
+            ),
+            (None, None) => {
+                let path = &amount.leaf.path;
+                return Err(format!("the token of {path} is unknown (pass --token)"));
+            }
+        },
+        None if function.is_payable && recipient.is_some_and(|it| !it.leaf.is_in_array) => {
+            (Unit::Native, "the amount is the coin sent with the call")
+        }
+        None => return Err("no argument is named like an amount that the wallet pays".to_owned()),
+    };
+    let path = |it: &Candidate<'_>| it.leaf.path.clone();
+    let network = only(&all, "network", Candidate::is_network)?.filter(|_| recipient.is_some());
+    let roles = Roles {
+        recipient: recipient.map(path),
+        amount: amount.map(path),
+        unit,
+        network: network.map(path),
+    };
+    let review = format!(
+        "transfers is guessed from names ({grounds}); check it against the contract's source"
+    );
+    Ok((roles, review))
+}

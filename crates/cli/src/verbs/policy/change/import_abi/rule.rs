@@ -1,0 +1,166 @@
+//! Writes the rule for one function.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::{
+    chain::{Asset, Kind},
+    internal::{Signature, all_kinds, kind_class, token_at},
+};
+
+use super::super::{
+    editor::{NewTable, array, string, strings},
+    listed,
+};
+use super::{
+    Target,
+    function::{Function, Unit},
+    roles::{self, Roles},
+};
+use crate::args::import_abi::ImportAbiArgs;
+
+/// The length of a rule's id before a suffix makes it unique.
+const MAX_STEM: usize = 52;
+
+/// A rule as TOML, with the points that a person must check.
+#[derive(Debug)]
+pub(super) struct DraftRule {
+    pub(super) id: String,
+    pub(super) signature: Signature,
+    /// Its `key = value` lines.
+    pub(super) pairs: Vec<String>,
+    /// Printable ASCII.
+    pub(super) review: Vec<String>,
+    /// The kinds of transfer that the wallet needs for it.
+    pub(super) kinds: Vec<Kind>,
+}
+
+impl DraftRule {
+    /// Drafts a rule whose id is not in `ids`, and adds the id.
+    pub(super) fn new(
+        function: &Function,
+        target: &Target,
+        args: &ImportAbiArgs,
+        ids: &mut BTreeSet<String>,
+    ) -> Self {
+        let signature = function.signature.clone();
+        let (roles, first) = match roles::guess(function, args.token) {
+            Ok((roles, grounds)) => (Some(roles), grounds),
+            Err(why) => (
+                None,
+                format!(
+                    "no transfers, because {why}; limits count only the coin sent with the call, so add transfers if it moves tokens"
+                ),
+            ),
+        };
+        let review = [first].into_iter().chain(unchecked_arguments(function, roles.as_ref()));
+        let kinds = kinds(roles.as_ref(), target);
+        let has_extra_coins =
+            function.is_payable && roles.as_ref().is_some_and(|it| it.unit != Unit::Native);
+        let coins = has_extra_coins.then(|| {
+            "coins sent with the call count as a contract_call to the contract, which must then be an allowed recipient".to_owned()
+        });
+        let review = review.chain(coins).chain(function.omissions.iter().cloned()).collect();
+
+        let fields = function.constraints.iter().fold(NewTable::default(), |table, (path, all)| {
+            table.with(&string(path), strings(all))
+        });
+        let recipients = match &args.list {
+            Some(list) => NewTable::default().with("list", string(list)).inline(),
+            None => string("allowlist"),
+        };
+        let has_recipient = roles.as_ref().is_some_and(|roles| roles.recipient.is_some());
+        let contracts = match target.contracts.first() {
+            Some(only) if target.contracts.len() == 1 => string(only),
+            _ => strings(&target.contracts),
+        };
+        let matches = NewTable::default()
+            .with("wallet", string(&args.wallet))
+            .with("contract", contracts)
+            .with("function", string(&signature))
+            .with_optional("to", has_recipient.then_some(recipients))
+            .with_optional("fields", (!function.constraints.is_empty()).then(|| fields.inline()))
+            .with_optional(
+                "initiator",
+                (!args.initiators.is_empty()).then(|| strings(&args.initiators)),
+            );
+        let id = unique_id(&format!("{}-{}", args.wallet, signature.name()), ids);
+        let mut pairs = vec![
+            format!("id = {}", string(&id)),
+            format!("effect = {}", string("allow")),
+            format!("match = {}", matches.inline()),
+        ];
+        pairs.extend(
+            roles.as_ref().map(|roles| format!("transfers = {}", array([transfer(roles)]))),
+        );
+        Self { id, signature, pairs, review, kinds }
+    }
+
+    /// Returns the lines below `[[rule]]`: the reviews as comments, then the keys.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let comments = self.review.iter().map(|text| format!("# REVIEW: {text}"));
+        comments.chain(self.pairs.iter().cloned()).collect()
+    }
+}
+
+fn unique_id(name: &str, ids: &mut BTreeSet<String>) -> String {
+    let stem: String = name.to_ascii_lowercase().chars().take(MAX_STEM).collect();
+    let mut id = stem.clone();
+    // Start above the number of ids, so that many overloads do not take quadratic time.
+    let mut number = ids.len();
+    while !ids.insert(id.clone()) {
+        number = number.saturating_add(1);
+        id = format!("{stem}-{number}");
+    }
+    id
+}
+
+/// Renders an entry of `transfers`.
+fn transfer(Roles { recipient, amount, unit, network }: &Roles) -> String {
+    let (key, asset) = match unit {
+        Unit::Argument(path) => ("token", path.clone()),
+        Unit::Contract => ("token", "@contract".to_owned()),
+        Unit::Native => ("asset", Asset::Native.to_string()),
+        Unit::Token(token) => {
+            ("asset", token_at(*token).map(|it| it.to_string()).unwrap_or_default())
+        }
+    };
+    NewTable::default()
+        .with("to", string(recipient.as_deref().unwrap_or("@contract")))
+        .with(key, string(asset))
+        .with("amount", string(amount.as_deref().unwrap_or("@value")))
+        .with_optional("network", network.as_ref().map(string))
+        .inline()
+}
+
+/// Names the arguments that can redirect funds and that the rule leaves open.
+fn unchecked_arguments(function: &Function, roles: Option<&Roles>) -> Option<String> {
+    let token =
+        roles.and_then(|it| if let Unit::Argument(path) = &it.unit { Some(path) } else { None });
+    let assigned = [roles.and_then(|it| it.recipient.as_ref()), token];
+    let network = roles.and_then(|it| it.network.as_ref());
+    let open = function.signature.leaves().into_iter().filter(|leaf| {
+        (matches!(leaf.kind.as_str(), "address" | "bytes" | "bytes32")
+            || leaf.path.to_ascii_lowercase().contains("recipient")
+            || network == Some(&leaf.path))
+            && !assigned.contains(&Some(&leaf.path))
+            && !function.constraints.contains_key(&leaf.path)
+    });
+    let open = Vec::from_iter(open.map(|leaf| leaf.path));
+    (!open.is_empty()).then(|| {
+        format!("any value is allowed for {}; restrict what matters in match.fields", listed(open))
+    })
+}
+
+/// Returns `contract_call`, which every defined function needs, and the kind of its transfers.
+fn kinds(roles: Option<&Roles>, target: &Target) -> Vec<Kind> {
+    // All tokens of a chain share one kind, so the contract can stand for them.
+    let token = target.contracts.first().copied().and_then(token_at);
+    let moves_tokens = |kind: &Kind| {
+        kind_class(*kind) == Kind::Erc20Transfer && token.is_some_and(|token| kind.moves(&token))
+    };
+    let transfers = roles.and_then(|roles| match roles.unit {
+        Unit::Native => Some(Kind::Transfer),
+        _ => all_kinds().find(moves_tokens),
+    });
+    [Kind::ContractCall].into_iter().chain(transfers).collect()
+}
