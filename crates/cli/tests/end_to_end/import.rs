@@ -40,6 +40,14 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let account = master.and_then(|master| master.derive_priv(&curve, &steps));
     let account = bitcoin::bip32::Xpub::from_priv(&curve, &account.expect("a key"));
 
+    if quorate_policy::chain::Chain::parse("tron:mainnet").is_ok() {
+        let args = ["key", "import", "tron", "--scheme", "ecdsa", "--dry-run", "--json"];
+        let source = ["--mnemonic-file", &words, "--path", "m/44'/195'/0'/0/0"];
+        // From tronweb's `fromMnemonic`.
+        let expected = ["--expect-address", "TUEZSdKsoDHQMeZwihtdoBiN46zxhGWYdH"];
+        let shown = ok(&quorate(&root, &[args.as_slice(), &source, &expected].concat()));
+        assert!(shown.to_string().contains(expected[1]), "{shown}");
+    }
     let shown = ok(&import("old", &["--dry-run"]));
     let public_key = account.public_key.to_string();
     assert_eq!(shown["public_key"], public_key.as_str());

@@ -3,6 +3,8 @@
 
 #[path = "receipts/approvers.rs"]
 pub(crate) mod approvers;
+#[path = "receipts/tron.rs"]
+mod tron;
 
 use std::{fs, path::Path, process::Output};
 
@@ -191,9 +193,11 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         wallet("segwit", &ecdsa, ("m/1/0", "bitcoin:regtest"), &[], 65_000),
         wallet("taproot", &bip340, ("m/0", "bitcoin:regtest"), &vaults, 65_000),
     ]);
+    sample.wallets.extend(tron::wallet(&ecdsa));
     cluster.install(&sample).await.expect("the policy");
     let client = cluster.client("client").await.expect("a client");
     let fixture = ReceiptFixture { cluster, client, approvers };
+    tron::pay(&fixture).await;
 
     let from = fixture.client.wallet("sol").await.expect("a wallet").ed25519().expect("a key");
     let lamports =

@@ -40,7 +40,7 @@ fn wallet_of(file: &str, files: &BTreeMap<&str, Vec<u8>>) -> Wallet {
 }
 
 /// Each file gives the expected format and signing bytes.
-const UNSIGNED: [(&str, &str, Kind); 14] = [
+const UNSIGNED: [(&str, &str, Kind); 17] = [
     ("btc-psbt", "btc-psbt", Kind::Psbt),
     ("eth-1559-payload", "eth-1559-payload", Kind::EthereumPayload),
     ("eth-1559-empty-signature", "eth-1559-payload", Kind::EthereumEmptySignature),
@@ -54,6 +54,9 @@ const UNSIGNED: [(&str, &str, Kind); 14] = [
     ("sol-sponsored", "sol-sponsored-message", Kind::SolanaCosigned),
     ("sol-v0-message", "sol-v0-message", Kind::SolanaMessage),
     ("sol-v0-unsigned", "sol-v0-message", Kind::SolanaEmptySignature),
+    ("sol-v1-message", "sol-v1-message", Kind::SolanaMessage),
+    ("sol-v1-unsigned", "sol-v1-message", Kind::SolanaEmptySignature),
+    ("sol-v1-sponsored", "sol-v1-message", Kind::SolanaCosigned),
     ("sol-wide-message", "sol-wide-message", Kind::SolanaMessage),
 ];
 
@@ -177,9 +180,14 @@ fn the_same_transaction_is_read_however_it_is_written() {
 fn unusable_files_are_refused_with_their_cause() {
     let files = files();
     let text = |file: &str| format!("0x{}\n", hex::encode(&files[file])).into_bytes();
-    for file in
-        ["btc-signed", "eth-legacy-signed", "eth-1559-signed", "sol-signed", "sol-v0-signed"]
-    {
+    for file in [
+        "btc-signed",
+        "eth-legacy-signed",
+        "eth-1559-signed",
+        "sol-signed",
+        "sol-v0-signed",
+        "sol-v1-signed",
+    ] {
         let wallet = wallet_of(file, &files);
         assert_eq!(read(&files[file], &wallet), Err(Refusal::Signed), "{file}");
         assert_eq!(read(&text(file), &wallet), Err(Refusal::Signed), "{file}");

@@ -188,3 +188,13 @@ fn a100_only_canonical_protobuf_is_accepted() {
     }
     assert!(refusal(&vec![0; 32 * 1024 + 1]).contains("the maximum is 32768"));
 }
+
+/// Approvers sign the lines, and nodes of different builds compare them.
+#[test]
+fn summary_lines_are_pinned() {
+    let mut names = Vec::from_iter(VECTORS["accepted"].as_object().unwrap().keys());
+    names.sort();
+    let lines: Vec<String> = names.into_iter().flat_map(|name| decoded(name).rendering).collect();
+    let digest = alloy_primitives::keccak256(lines.join("\n"));
+    assert_eq!(hex::encode(&digest[..8]), "65d77ee415fc4265", "{lines:#?}");
+}

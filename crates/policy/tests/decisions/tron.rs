@@ -1,0 +1,61 @@
+//! Tron with a ledger and with restrictions.
+
+use quorate_policy::chain::Address;
+use quorate_policy::evaluate::Code;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::transaction::Scheme;
+use serde_json::Value;
+
+use crate::block_lists::list;
+use crate::keys::Local;
+use crate::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::support::*;
+
+const CHAIN: &str = "tron:nile";
+
+fn vectors() -> Value {
+    serde_json::from_str(include_str!("../../../../vectors/tron/transactions.json")).unwrap()
+}
+
+fn text() -> String {
+    let token = vectors()["token"].to_string();
+    let selector = hex::encode(&alloy_primitives::keccak256("deposit(address,uint256)")[..4]);
+    let rules = format!(
+        "[[rule]]\nid = 'all'\neffect = 'allow'\nmatch = {{}}\n\
+         [[rule]]\nid = 'call'\neffect = 'allow'\nmatch = {{ contract = {token}, selector = '0x{selector}' }}\n"
+    );
+    let kinds =
+        "'transfer', 'contract_call', 'resource_delegation', 'trc20_approve', 'trc20_transfer'";
+    let text = document(&(rules + &guardian(SIEM))).replace("solana:devnet", CHAIN);
+    text.replace("\"transfer\"", kinds).replace("\"100000\"", "\"50000000\"")
+}
+
+fn request(name: &str, idempotency_key: &str) -> SignedIntent {
+    let raw = hex::decode(vectors()["accepted"][name]["raw"].as_str().unwrap()).unwrap();
+    let (chain, idempotency_key) = (CHAIN.to_owned(), idempotency_key.to_owned());
+    submit(Intent { chain, idempotency_key, ..intent_of(raw, "svc:payout") })
+}
+
+#[test]
+fn the_same_bytes_are_signed_once_and_other_bytes_are_another_payment() {
+    let (policy, keys) = (installed(&text()), Local::new(Scheme::Ecdsa, 7));
+    let mut case = Case::new(&policy);
+    assert!(case.spend_with(&keys, &request("trx", "first"), &[]));
+    assert_eq!(denied(&case.decide_with(&keys, &request("trx", "second"), &[])), [Code::Conflict]);
+    assert!(is_approved(&case.decide_with(&keys, &request("no_timestamp", "third"), &[])));
+}
+
+#[test]
+fn a_block_list_stops_every_way_to_reach_an_address() {
+    let (open, keys) = (book(&text()), Local::new(Scheme::Ecdsa, 7));
+    let decide = |book, name| Case::new(policy(book)).decide_with(&keys, &request(name, "a"), &[]);
+    let on_tron = Address::parse(vectors()["to"].as_str().unwrap()).unwrap();
+    let closed = [on_tron, Address::Ethereum([0xee; 20])].map(|it| restrict(&open, &list(&[it])));
+    for name in ["trx", "trc20", "trc20_prefixed", "approve", "call", "vote", "delegate"] {
+        assert!(is_approved(&decide(&open, name)), "{name}");
+        for book in &closed {
+            assert_eq!(denied(&decide(book, name)), [Code::DeniedByRule], "{name}");
+        }
+    }
+    assert!(is_approved(&decide(&closed[0], "undelegate")));
+}
