@@ -601,6 +601,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/wallets/{id}/deposit-addresses": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the deposit addresses of a wallet */
+        get: operations["listDepositAddresses"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -791,6 +808,10 @@ export interface components {
             note?: string;
             /** @description The unsigned transaction; 1 byte to 1 MiB. */
             raw_tx: components["schemas"]["Hex"];
+            /**
+             * @description The wallet's id. `ID/7` sends from its deposit address 7, and a further `/to/9` names deposit
+             *     address 9 as the recipient.
+             */
             wallet: string;
         };
         /** @description A new entry that resembles another one, as in address poisoning. */
@@ -1268,6 +1289,7 @@ export interface components {
         Wallet: {
             address?: string;
             chain: string;
+            children?: components["schemas"]["WalletChildren"];
             id: string;
             key?: components["schemas"]["WalletKey"];
             key_id: components["schemas"]["Hex"];
@@ -1275,6 +1297,21 @@ export interface components {
             path: number[];
             /** @description Whether enough nodes are connected to sign. */
             ready: boolean;
+        };
+        /** @description The range of a wallet's deposit addresses. */
+        WalletChildren: {
+            /**
+             * Format: int32
+             * @description The lowest index.
+             */
+            first: number;
+            /**
+             * Format: int32
+             * @description The highest index.
+             */
+            last: number;
+            /** @description The derivation path from the root key to their parent. */
+            parent_path: number[];
         };
         /** @description The public side of a wallet's key, once that is active. */
         WalletKey: {
@@ -2263,6 +2300,37 @@ export interface operations {
                 /** @description Bitcoin only: the addresses below the wallet, 0 for receiving and 1 for change. Left out: the wallet's own. */
                 branch?: number;
                 /** @description With `branch`: the index to begin at. */
+                from_index?: number;
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
+                limit?: number;
+                /** @description The `next_cursor` of the previous page, with the same filters. */
+                cursor?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The wallet's id in the policy. */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AddressPage"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listDepositAddresses: {
+        parameters: {
+            query?: {
+                /** @description The index to begin at. Left out: the start of the wallet's range. */
                 from_index?: number;
                 /** @description Maximum items per page; default 100. A shorter page need not be the last. */
                 limit?: number;

@@ -141,7 +141,13 @@ class Intent(BaseModel):
         ),
     ] = None
     raw_tx: Annotated[Hex, Field(description="The unsigned transaction; 1 byte to 1 MiB.")]
-    wallet: Annotated[str, Field(pattern="^[a-z0-9._:-]{1,64}$")]
+    wallet: Annotated[
+        str,
+        Field(
+            description="The wallet's id. `ID/7` sends from its deposit address 7, and a further `/to/9` names deposit\naddress 9 as the recipient.",
+            pattern="^[a-z0-9._:-]{1,64}(/(0|[1-9][0-9]{0,9}))?(/to/(0|[1-9][0-9]{0,9}))?$",
+        ),
+    ]
 
 
 class LookalikeWarning(BaseModel):
@@ -478,6 +484,24 @@ class WaitingChange(BaseModel):
     missing: Annotated[List[str], Field(description="The signatures still required, one line per group.")]
     signed: Annotated[List[str], Field(description="The people whose signatures count.")]
     summary: Annotated[str, Field(description="One line in English.")]
+
+
+ParentPathItem = TypeAliasType("ParentPathItem", Annotated[int, Field(ge=0)])
+
+
+class WalletChildren(BaseModel):
+    """
+    The range of a wallet's deposit addresses.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    first: Annotated[int, Field(description="The lowest index.", ge=0)]
+    last: Annotated[int, Field(description="The highest index.", ge=0)]
+    parent_path: Annotated[
+        List[ParentPathItem], Field(description="The derivation path from the root key to their parent.")
+    ]
 
 
 class WalletKey(BaseModel):
@@ -861,6 +885,7 @@ class Wallet(BaseModel):
     )
     address: str | None = None
     chain: str
+    children: WalletChildren | None = None
     id: str
     key: WalletKey | None = None
     key_id: Hex

@@ -256,7 +256,8 @@ async fn deposit_addresses(call: Call) -> Result<AddressPage, Problem> {
         Problem::from(failure.hint("set `children` in the policy")).field(WALLET.name)
     })?;
     let indices = range.indices();
-    let first = call.cursor(read_index)?.or(call.number(&FIRST_CHILD)?).unwrap_or(*indices.start());
+    let first =
+        call.cursor(read_index)?.or(call.number(&FIRST_CHILD)?).unwrap_or_else(|| *indices.start());
     if !indices.contains(&first) {
         let message = format!("child {first} is outside the range {range}");
         return Err(Problem::malformed(FIRST_CHILD.name, message).hint("check the index"));

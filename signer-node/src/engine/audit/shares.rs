@@ -4,6 +4,7 @@ use quorate_audit::{Entry, Kind};
 use quorate_core::id::NodeId;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::deposit::{WalletSelector, wallet_id};
 use quorate_policy::ledger::Debit;
 use quorate_policy::statement::{Exportation, SignedStatement};
 use quorate_service::record::Promise;
@@ -104,10 +105,13 @@ impl AuditLog {
 
     fn request_entry(&self, kind: Kind, event: &str, signed: &SignedIntent) -> Entry {
         let intent = signed.intent();
+        let selector = WalletSelector::parse(&intent.wallet).ok();
         self.key_entry(kind, event, &intent.key_id, None)
             .request(signed.digest())
             .actor(intent.initiator.as_str())
-            .with("wallet", intent.wallet.as_str())
+            .with("wallet", wallet_id(&intent.wallet))
+            .with("child", selector.and_then(|it| it.child))
+            .with("to_child", selector.and_then(|it| it.to_child))
             .with("chain", intent.chain.as_str())
     }
 

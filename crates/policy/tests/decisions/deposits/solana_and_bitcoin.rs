@@ -94,7 +94,7 @@ fn a_late_blockhash_is_signed_by_the_child() {
     let sweep = Instruction::transfer(child, solana_address(&[]), SOL);
     let intent = submit(from_child_7(child, sweep, OPEN));
     let blockhash = sign(&Statement::LateBlockhash(LateBlockhash {
-        common: crate::support::common("svc:payout", "key", NOW),
+        common: common("svc:payout", "key", NOW),
         request: intent.digest(),
         blockhash: [5; 32],
     }));
