@@ -82,7 +82,7 @@ fn denial(policy: &str, selector: &str, words: &[&str]) -> Option<String> {
         note: String::new(),
     };
     let signed = SignedIntent::sign(intent, &backend()).expect("a valid intent");
-    let document = Document::parse(policy.as_bytes()).unwrap_or_else(|e| panic!("{e}\n{policy}"));
+    let document = Document::parse(policy.as_bytes()).expect(policy);
     let keys = RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(PUBLIC_KEY).expect("hex") };
     let ledger = Ledger::new();
     let facts = Facts {
