@@ -1,5 +1,7 @@
 //! Safes and ERC-4337 smart accounts. Alloy encodes the calls and hashes the typed data.
 
+#![expect(clippy::string_slice, reason = "signatures and hexadecimal digits are ASCII")]
+
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_dyn_abi::{DynSolType, TypedData};
 use alloy_primitives::{TxKind, U256, keccak256};

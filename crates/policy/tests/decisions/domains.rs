@@ -169,7 +169,7 @@ fn block_lists_see_addresses_in_strings_bytes_and_texts() {
         let domain = json!({"name": "snapshot"});
         request(&typed_data(&format!("Vote({kind} value)"), &domain, &json!({"value": value})))
     };
-    let digits = &STRANGER[2..];
+    let digits = STRANGER.trim_start_matches("0x");
     for intent in [
         with_field("string", format!("pay {STRANGER}, please")),
         with_field("bytes", format!("0x01020304{digits:0>64}")),
