@@ -108,6 +108,7 @@ impl Draft<'_> {
             }
             Action::AllocateStake { account, signs, name, code } => {
                 if !self.allocate_split(account, signs) {
+                    let account = Box::new(account);
                     let error =
                         MessageError::AllocationWithoutSplit { instruction, name, code, account };
                     return Err(error);

@@ -13,7 +13,7 @@ pub(super) enum MessageError {
     Released(#[from] Refusal),
     /// A supported instruction with data or accounts that are not accepted.
     #[error("{name}: {refusal}")]
-    InvalidInstruction { name: InstructionName, refusal: Refusal },
+    InvalidInstruction { name: InstructionName, refusal: Box<Refusal> },
     #[error(
         "instruction {instruction} is {name}, which is not supported; remove it from the transaction"
     )]
@@ -21,7 +21,7 @@ pub(super) enum MessageError {
     #[error(
         "instruction {instruction} is {name}, a call to the unknown program {program}, whose effect cannot be verified; remove it from the transaction"
     )]
-    UnsupportedProgram { instruction: usize, name: InstructionName, program: Address },
+    UnsupportedProgram { instruction: usize, name: InstructionName, program: Box<Address> },
     #[error(
         "instruction {instruction} ({name}) sends the balance of token account {account} to {to}, and the message does not state that amount; close or unwrap towards the wallet, then pay with a transfer"
     )]
@@ -29,8 +29,8 @@ pub(super) enum MessageError {
         instruction: usize,
         name: InstructionName,
         code: u32,
-        account: Address,
-        to: Address,
+        account: Box<Address>,
+        to: Box<Address>,
     },
     #[error(
         "instruction {instruction} ({name}) prepares account {account}, but no stake is split into it; create other accounts with CreateAccount or CreateAccountWithSeed"
@@ -39,7 +39,7 @@ pub(super) enum MessageError {
         instruction: usize,
         name: InstructionName,
         code: u32,
-        account: Address,
+        account: Box<Address>,
     },
     #[error(
         "instruction {instruction} creates {account} for a stake split, but not as a stake account with at most its rent of {max} lamports; the account gets the authorities of the split stake, which the message does not state, so fund it with the rent only"
@@ -75,16 +75,15 @@ impl MessageError {
     /// Returns the closest released variant.
     pub(super) fn released(&self) -> Refusal {
         match *self {
-            Self::Released(ref refusal) | Self::InvalidInstruction { ref refusal, .. } => {
-                refusal.clone()
-            }
+            Self::Released(ref refusal) => refusal.clone(),
+            Self::InvalidInstruction { ref refusal, .. } => Refusal::clone(refusal),
             Self::UnsupportedInstruction { instruction, name, code }
             | Self::BalanceToThirdParty { instruction, name, code, .. }
             | Self::AllocationWithoutSplit { instruction, name, code, .. } => {
                 Refusal::UnknownInstruction { instruction, program: name.program, code }
             }
-            Self::UnsupportedProgram { instruction, program, .. } => {
-                Refusal::UnknownProgram { instruction, program }
+            Self::UnsupportedProgram { instruction, ref program, .. } => {
+                Refusal::UnknownProgram { instruction, program: **program }
             }
             Self::SplitFunding { instruction, .. }
             | Self::WalletAsNewAccount { instruction }

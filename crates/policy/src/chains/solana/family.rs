@@ -212,7 +212,8 @@ fn wordings(effects: &MessageEffects) -> BTreeMap<usize, Wording> {
     let worded = transfers.filter_map(|(index, transfer)| {
         let is_wrapped = token_address(transfer.asset).is_some_and(|it| NATIVE_MINTS.contains(&it));
         let own = effects.headlines.get(&transfer.instruction).map(String::as_str);
-        let template = own.or(is_wrapped.then_some("{amount}, which is wrapped SOL, to {to}"))?;
+        let template =
+            own.or_else(|| is_wrapped.then_some("{amount}, which is wrapped SOL, to {to}"))?;
         Some((index, Wording::new(template)))
     });
     worded.collect()

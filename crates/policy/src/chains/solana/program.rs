@@ -192,10 +192,11 @@ impl DecodedInstruction {
         };
         let (address, data) = (resolve(&compiled.program)?, compiled.data.as_slice());
         let Some(program) = Program::find(&address) else {
-            let program = address;
-            return Err(match InstructionName::of_unsupported(program, data) {
-                Some(name) => MessageError::UnsupportedProgram { instruction, name, program },
-                None => Refusal::UnknownProgram { instruction, program }.into(),
+            return Err(match InstructionName::of_unsupported(address, data) {
+                Some(name) => {
+                    MessageError::UnsupportedProgram { instruction, name, program: address.into() }
+                }
+                None => Refusal::UnknownProgram { instruction, program: address }.into(),
             });
         };
         let (accounts, references) = references_start(program, data)
@@ -245,7 +246,7 @@ impl<'a> Context<'a> {
                 MessageError::UnsupportedInstruction { instruction, name, code }
             }
             MessageError::Released(refusal) if name.instruction.is_some() => {
-                MessageError::InvalidInstruction { name, refusal }
+                MessageError::InvalidInstruction { name, refusal: Box::new(refusal) }
             }
             other => other,
         }

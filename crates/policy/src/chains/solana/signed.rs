@@ -34,5 +34,6 @@ pub(super) fn first_signature(signed: &[u8]) -> Option<&[u8; SIGNATURE]> {
     };
     let (message, signatures) = split(signed)?;
     // The bare signature of an off-chain message can start with the same byte.
-    Message::parse(message).ok().and(signatures.first_chunk())
+    Message::parse(message).ok()?;
+    signatures.first_chunk()
 }

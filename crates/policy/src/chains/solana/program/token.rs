@@ -114,6 +114,7 @@ fn balance_to_third_party(
     to: Address,
 ) -> MessageError {
     let (instruction, name) = (context.instruction, context.name());
+    let (account, to) = (Box::new(account), Box::new(to));
     MessageError::BalanceToThirdParty { instruction, name, code: code.into(), account, to }
 }
 
