@@ -19,11 +19,11 @@ tool() {
     --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
 }
 
-# Describes every library of the workspace at hand in $work/now/FOLDER.json. With the examples, the crates have the features that they have
-# in tests, and what they depend on was checked by the lints.
+# Describes every library of the workspace at hand in $work/now/FOLDER.json, without optional chain families. With the examples, third-party
+# crates have the features that they have in tests, so the lints have already checked them.
 describe() {
   RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow" \
-    cargo doc --quiet --workspace --no-deps --lib --examples
+    cargo doc --quiet --workspace --exclude all-chains --no-deps --lib --examples
   mkdir "$work/now"
   cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/now"
 }

@@ -65,11 +65,12 @@ check_python() {
   uv build --quiet --no-build-isolation
   uv pip install --quiet dist/*.whl
   mypy --cache-dir /dev/null src tests "$example"
-  # The SBOM scripts share these tools.
-  for script in "$root"/{deploy,.ci}/sbom.py; do
+  # The SBOM scripts and the differential tests share these tools.
+  for script in "$root"/{deploy,.ci}/sbom.py "$root"/.ci/{evm,solana}_differential.py; do
     ruff check --isolated --no-cache "$script"
     mypy --config-file '' --cache-dir /dev/null --strict --ignore-missing-imports "$script"
   done
+  ruff check --isolated --no-cache "$root"/.ci/{evm_world,solana_world,policy_eval}.py "$root"/vectors/client/deposits.py
   pytest --quiet
   pays_once python "$example"
 }

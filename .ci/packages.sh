@@ -24,7 +24,7 @@ program() {
   cp Cargo.lock "$1/"
 }
 
-cargo package --quiet --workspace --exclude benches --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
+cargo package --quiet --workspace --exclude all-chains --exclude benches --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
 for package in "$work"/package/*.crate; do tar -xzf "$package" -C "$work"; done
 # The aliases wrap the packages here, so that the workspace is compiled once for both checks.
 cp -r crates/aliases "$work/"

@@ -54,7 +54,7 @@ folders = {
     target["name"]: Path(package["manifest_path"]).parent.name
     for package in workspace["packages"]
     for target in package["targets"]
-    if target["kind"] == ["lib"] and package["name"] not in ("benches", "quorate-node-cli")
+    if target["kind"] == ["lib"] and package["name"] not in ("all-chains", "benches", "quorate-node-cli")
 }
 for library, folder in folders.items():
     doc = json.loads(Path(workspace["target_directory"], "doc", f"{library}.json").read_bytes())
