@@ -1,12 +1,14 @@
 //! Benchmarks the policy decision for each signature of a Bitcoin payment, with and without caching
-//! of the decoded transaction, the comparison of two large policies, and a payment under a small
-//! and a large address book.
+//! of the decoded transaction, the comparison of two large policies, a payment under a small and
+//! a large address book, and ABI decoding.
 //!
 //! `cargo bench -p benches --bench decisions` measures and prints a table; with `-- --test`
 //! everything runs once; further words select rows by name, as in `-- "400 inputs"`.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![expect(clippy::expect_used, clippy::panic, reason = "a benchmark should stop on any failure")]
 
+#[path = "decisions/abi.rs"]
+mod abi;
 #[path = "decisions/address_book.rs"]
 mod address_book;
 #[path = "address_book/fixture.rs"]
@@ -56,6 +58,7 @@ fn main() {
     }
     policies::run(effort, &filter, &document(key));
     address_book::run(effort, &filter);
+    abi::run(effort, &filter);
 }
 
 fn contestants(key: &PublicKeyPackage, inputs: u32) -> Vec<Contestant<'_>> {

@@ -48,7 +48,7 @@ fn check_text(text: &str) {
         assert_eq!(address.to_string(), text);
     }
     if let Ok(chain) = Chain::parse(text) {
-        assert_eq!(chain.to_string(), text);
+        assert_eq!(chain.to_string(), text.replace("bitcoin:testnet4", "bitcoin:testnet"));
     }
 }
 

@@ -51,6 +51,8 @@ def test_deposit_addresses_need_a_full_pin_and_the_root_of_the_pinned_key(case: 
     assert select_wallet(read_wallet("deposits", schema.Wallet(**given), pin), "deposits/7").pinned
     with pytest.raises(FixError, match=r"^pins "):
         select_wallet(read_wallet("deposits", schema.Wallet(**given), pin.address), "deposits/7")
+    assert read_wallet("deposits", schema.Wallet(**given), pin).deposit_key
+    assert read_wallet("deposits", schema.Wallet(**given), pin.address).deposit_key is None
     other_root = schema.Wallet(**{**given, "key": {**key, "root_chain_code": "00" * 32}})
     with pytest.raises(StopError, match="root key"):
         read_wallet("deposits", other_root, pin)

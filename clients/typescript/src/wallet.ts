@@ -44,7 +44,7 @@ export interface Wallet extends WalletKey {
   readonly pinned: boolean;
   /** Whether a `Pin` covers the keys derived from `publicKey` and `chainCode`. */
   readonly childrenPinned: boolean;
-  /** The input of `depositAddress`, if the wallet has deposit addresses. */
+  /** The input of `depositAddress`, if the wallet has deposit addresses. Absent if only its address is pinned. */
   readonly depositKey?: DepositKey;
 }
 
@@ -94,7 +94,10 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
       `wallet ${id} is pinned to another public key or chain code than the service shows`,
     );
   }
-  return { ...wallet, pinned: true, childrenPinned };
+  if (childrenPinned) return { ...wallet, pinned: true, childrenPinned };
+  // An address does not cover the chain code. A false one would yield addresses that nobody can spend from.
+  const { depositKey: _, ...withoutChildren } = wallet;
+  return { ...withoutChildren, pinned: true, childrenPinned };
 }
 
 function readDepositKey(own: WalletKey, { key, path, children }: WalletAnswer): { depositKey?: DepositKey } {
@@ -130,10 +133,10 @@ export function selectWallet(wallet: Wallet, selector: string): Wallet {
   const { child, toChild } = parseSelector(selector);
   if (child === undefined && toChild === undefined) return wallet;
   const { depositKey } = wallet;
-  if (!depositKey) throw new FixError("unknown", `wallet ${wallet.id} has no deposit addresses`);
   if (wallet.pinned && !wallet.childrenPinned) {
     throw malformed("pins", `need the public key and chain code of wallet ${wallet.id} for its deposit addresses`);
   }
+  if (!depositKey) throw new FixError("unknown", `wallet ${wallet.id} has no deposit addresses`);
   if (toChild !== undefined) checkChild(depositKey, toChild);
   return { ...wallet, ...(child === undefined ? {} : depositChild(depositKey, child)), id: selector };
 }

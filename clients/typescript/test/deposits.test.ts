@@ -64,6 +64,8 @@ test("deposit addresses need a full pin and the root of the pinned key", () => {
     const pin = { address, publicKey: key.public_key, chainCode: key.chain_code };
     assert.ok(selectWallet(readWallet("deposits", wallet, pin), "deposits/7").pinned);
     assert.throws(() => selectWallet(readWallet("deposits", wallet, address), "deposits/7"), { field: "pins" });
+    assert.ok(readWallet("deposits", wallet, pin).depositKey);
+    assert.equal(readWallet("deposits", wallet, address).depositKey, undefined);
     const otherRoot = { ...wallet, key: { ...key, root_chain_code: "00".repeat(32) } };
     assert.throws(() => readWallet("deposits", otherRoot, pin), { name: "StopError" });
   }

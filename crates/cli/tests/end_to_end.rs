@@ -18,6 +18,8 @@ mod admission;
 mod audit;
 #[path = "end_to_end/backup.rs"]
 mod backup;
+#[path = "end_to_end/block_list_files.rs"]
+mod block_list_files;
 #[path = "end_to_end/certificates.rs"]
 mod certificates;
 #[path = "end_to_end/chains.rs"]
@@ -36,6 +38,8 @@ mod crashes;
 mod defence;
 #[path = "end_to_end/demo.rs"]
 mod demo;
+#[path = "end_to_end/deposits.rs"]
+mod deposits;
 #[path = "end_to_end/drafts.rs"]
 mod drafts;
 #[path = "end_to_end/durable.rs"]
@@ -52,6 +56,8 @@ mod health;
 mod hostile;
 #[path = "end_to_end/import.rs"]
 mod import;
+#[path = "end_to_end/import_abi.rs"]
+mod import_abi;
 #[path = "end_to_end/incidents.rs"]
 mod incidents;
 #[path = "end_to_end/install.rs"]

@@ -50,6 +50,7 @@
 pub mod admin;
 pub mod ceremony;
 pub mod connect;
+pub mod deposit;
 pub mod error;
 pub mod import;
 pub mod input;
@@ -68,6 +69,7 @@ mod vectors;
 pub mod verify;
 
 pub use connect::{Client, Options};
+pub use deposit::DepositAddresses;
 pub use error::{Ask, Error, Fix, Retry, Stop};
 pub use keys::PublicKey;
 pub use order::{Order, Prepared};

@@ -22,19 +22,24 @@ pub(crate) mod address_list;
 mod amount_format;
 mod asset;
 mod authority;
+mod chain_name;
 mod check;
+pub(crate) mod children;
 pub mod compare;
 mod defence;
 pub mod draft;
+mod fee_allowance;
 mod group;
 mod ledger;
-mod notation;
+pub(crate) mod notation;
 mod people;
 pub(crate) mod problem;
 pub(crate) mod reader;
 pub mod restriction;
 mod retired;
 mod rule;
+pub(crate) mod smart_account;
+pub(crate) mod target;
 mod typed;
 mod wallet;
 
@@ -130,16 +135,23 @@ pub struct Document {
     groups: BTreeMap<GroupId, GroupOptions>,
     has_passkeys_key: bool,
     has_administration_syntax: bool,
+    has_decoding_syntax: bool,
     retired_nodes: BTreeSet<u16>,
     wallets: BTreeMap<WalletId, Wallet>,
+    /// The deposit addresses of each wallet that has them.
+    child_ranges: BTreeMap<WalletId, children::ChildRange>,
+    fee_allowances: BTreeMap<WalletId, crate::amount::Amount>,
     addresses: Vec<AddressEntry>,
     assets: Vec<AssetEntry>,
     rules: Vec<Rule>,
     address_lists: BTreeMap<ListId, AddressList>,
     /// The list of each rule that names one.
     rule_lists: BTreeMap<RuleId, ListId>,
+    /// The function, creation code or domain of each rule that names one.
+    rule_targets: BTreeMap<RuleId, target::RuleTarget>,
     /// The entries of the address lists. They are not part of the text.
     address_index: Arc<AddressIndex>,
+    smart_accounts: smart_account::SmartAccounts,
     ledger: Ledger,
     reinstates: BTreeSet<RecordId>,
     lifts: BTreeSet<RecordId>,
@@ -486,19 +498,27 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
     let wallets =
         read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
     context.add_wallets(&wallets);
+    let fee_allowances =
+        read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
+    let rules = read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p));
+    let (rules, rule_targets) = target::split(rules);
     let parts = Parts {
         authority,
         people: read_all(&mut table, "person", problems, people::read_person),
         machines: read_all(&mut table, "machine", problems, people::read_machine),
         groups: read_all(&mut table, "group", problems, group::read_group),
         wallets,
+        child_ranges: read_all(&mut table, "wallet", problems, children::read_children),
         addresses: read_all(&mut table, "address", problems, wallet::read_address),
         assets,
-        rules: read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p)),
+        rules,
+        rule_targets,
         address_lists: read_all(&mut table, "address_list", problems, address_list::read_list),
         rule_lists: read_all(&mut table, "rule", problems, address_list::read_rule_list),
         defence: Defence::read(&mut table, problems),
     };
+    let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
+    let smart_accounts = smart_account::index(smart_accounts, problems);
     if parts.rules.len() > MAX_RULES {
         let message =
             format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
@@ -518,6 +538,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         cluster_id: cluster_id?,
         not_before_ms: not_before?,
         has_administration_syntax: problems.has_administration_syntax(),
+        has_decoding_syntax: problems.has_decoding_syntax(),
         retired_nodes: retired_nodes?.unwrap_or_default(),
         authority: parts.authority?.value,
         people: by_name(parts.people, |person| person.id.clone()),
@@ -529,6 +550,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
             .map(|placed| (placed.value.id, placed.value.options))
             .collect(),
         wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
+        child_ranges: parts.child_ranges.into_iter().map(|placed| placed.value).collect(),
         addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
         assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
         rules: parts.rules.into_iter().map(|placed| placed.value).collect(),
@@ -539,7 +561,10 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         gate: parts.defence.gate.map(|placed| placed.value),
         address_lists: by_name(parts.address_lists, |list| list.id.clone()),
         rule_lists: parts.rule_lists.into_iter().map(|placed| placed.value).collect(),
+        rule_targets: parts.rule_targets,
         address_index: Arc::default(),
+        fee_allowances: fee_allowances.into_iter().map(|placed| placed.value).collect(),
+        smart_accounts,
         restrictions: Arc::default(),
         suspended: BTreeSet::new(),
     })

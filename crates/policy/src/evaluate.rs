@@ -19,22 +19,28 @@
 //! A denial lists every reason found, with the smallest change that would pass.
 
 mod blocked;
+mod calls;
 mod earlier;
 mod gate;
 mod late;
 mod limits;
 mod lists;
+mod mentions;
 mod messages;
 pub(crate) mod reach;
 mod reason;
-mod request;
+pub(crate) mod replay;
+pub(crate) mod request;
 mod rules;
+mod validity;
 mod votes;
+mod wrapped;
 
 use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::Chain;
+use crate::chains::context::SummaryVersion;
 use crate::conflict::ConflictKey;
 use crate::document::{Document, PolicyHash};
 use crate::governance::Installed;
@@ -42,9 +48,9 @@ use crate::id::{GroupId, PrincipalId, RuleId};
 use crate::intent::{self, Intent, SignedIntent};
 use crate::ledger::{Debit, LedgerView};
 use crate::meter::Metered;
-use crate::reading::Lines;
+use crate::reading::summary::details;
 use crate::records::Moment;
-use crate::statement::{SignedStatement, Statement};
+use crate::statement::SignedStatement;
 use crate::time::{Period, format_utc};
 use crate::transaction::{self, AssembleError, Task, Transaction, WalletKeys};
 
@@ -262,7 +268,7 @@ impl Approved {
         self.chain
     }
 
-    /// The wallet's path below its key.
+    /// The path below the key of the wallet, or of the deposit address that sends.
     #[must_use]
     pub fn path(&self) -> &[u32] {
         &self.path
@@ -346,7 +352,7 @@ pub fn evaluate(
         .remedy(format!("in force from {from}"));
         return Verdict::Denied(Denied { reasons: vec![reason] });
     }
-    match decide(document, hash, keys, intent, approvals, facts) {
+    match decide(SummaryVersion::V2, document, hash, keys, intent, approvals, facts) {
         Decision::Denied(reasons) => Verdict::Denied(Denied { reasons }),
         Decision::Needs(needs) => Verdict::Needs(needs),
         Decision::Pass {
@@ -385,13 +391,7 @@ pub fn explain(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    match decide(document, hash, keys, intent, approvals, facts) {
-        Decision::Denied(reasons) => Explanation::Denied(Denied { reasons }),
-        Decision::Needs(needs) => Explanation::Needs(needs),
-        Decision::Pass { outline, expires_ms, .. } => {
-            Explanation::WouldSign { outline, expires_ms }
-        }
-    }
+    replay::explain_as(SummaryVersion::V2, (document, hash), keys, intent, approvals, facts)
 }
 
 enum Decision {
@@ -410,6 +410,7 @@ enum Decision {
 }
 
 fn decide(
+    version: SummaryVersion,
     document: &Document,
     hash: &PolicyHash,
     keys: &dyn WalletKeys,
@@ -418,7 +419,7 @@ fn decide(
     facts: &Facts<'_>,
 ) -> Decision {
     let intent = signed.intent();
-    let mut request = match Request::check(document, keys, signed, facts.now_ms) {
+    let mut request = match Request::check(document, keys, signed, facts.now_ms, version) {
         Ok(request) => request,
         Err(reasons) => return Decision::Denied(reasons),
     };
@@ -463,13 +464,6 @@ fn decide(
     let gated =
         gate::check(document, (intent, &request), approvals, facts, &mut matched, &mut denials);
 
-    // Skip the name lookups for headlines if nobody has voted.
-    let is_vote = |it: &SignedStatement| matches!(it.statement(), Statement::Approval(_));
-    let lines = if approvals.iter().any(is_vote) {
-        Lines::new(document, intent, &request.transaction)
-    } else {
-        Lines::without_headlines(intent, &request.transaction)
-    };
     let (predecessor, not_inherited) = match earlier::find(document, &request, signed, keys, facts)
     {
         Ok(predecessor) => (predecessor, None),
@@ -484,7 +478,12 @@ fn decide(
         document,
         hash,
         &matched,
-        &votes::Subject { intent, lines: &lines, predecessor: predecessor.as_ref() },
+        &votes::Subject {
+            intent,
+            transaction: &request.transaction,
+            keys,
+            predecessor: predecessor.as_ref(),
+        },
         approvals,
         facts.now_ms,
     );
@@ -497,7 +496,9 @@ fn decide(
     let not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
     let rule_expiry =
         matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
-    let expires_ms = rule_expiry.min(intent.expires_ms);
+    let signing_ms = not_before_ms.max(facts.now_ms);
+    let own_expiry = validity::check(&request, &intent.raw_tx, signing_ms, &mut denials);
+    let expires_ms = rule_expiry.min(intent.expires_ms).min(own_expiry);
     if facts.now_ms >= expires_ms {
         denials.push(
             Reason::new(
@@ -514,6 +515,8 @@ fn decide(
         );
         let remedy = if intent.expires_ms <= not_before_ms {
             "a request's lifetime must be longer than the delay"
+        } else if own_expiry <= not_before_ms {
+            "the transaction's expiration must be later than the end of the delay"
         } else {
             "no request can pass: one matching rule expires before the delay of another has ended"
         };
@@ -550,6 +553,7 @@ fn decide(
         return Decision::Needs(Needs { reasons, groups, not_before_ms, expires_ms });
     }
     let rules = matched.allows().map(|rule| rule.id.clone()).collect();
+    let lines = details(intent, &request.transaction, version);
     let outline = Outline {
         transaction: request.transaction,
         debits: request.debits,
@@ -560,7 +564,7 @@ fn decide(
     Decision::Pass {
         outline: Box::new(outline),
         chain: request.wallet.chain,
-        path: request.wallet.path.clone(),
+        path: request.path,
         expires_ms,
         metered,
         raw_digest,

@@ -3,22 +3,54 @@
 
 pub use crate::amount::units::Units;
 pub use crate::amount::written::{UnitError, WrittenAmount};
+pub use crate::chains::calls::signature::{Leaf, Signature, SignatureError};
 pub use crate::chains::context::{DecodeContext, SummaryVersion};
+#[cfg(feature = "ethereum")]
+pub use crate::chains::evm::abi::{AbiError, DefinedCallError, decode as decode_abi};
+#[cfg(feature = "ethereum")]
+pub use crate::chains::evm::{accounts::AccountError, calls::CallError, decoder::TransactionError};
 #[cfg(feature = "extension-chains")]
-pub use crate::chains::extension::{ExtensionAddress, ExtensionChain, ExtensionId};
+pub use crate::chains::extension::{
+    ExtensionAddress, ExtensionChain, ExtensionId, asset::ExtensionAsset, kind::ExtensionKind,
+};
 pub use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
-pub use crate::chains::hooks::{Bound, ContractCalls, LateBinding, MessageFormat, TokenAccounts};
+pub use crate::chains::hooks::{
+    Bound, ContractCalls, FileContents, FileFormats, LateBinding, MessageFormat, Syntax,
+    TokenAccounts, Validity,
+};
 pub use crate::chains::optional::OptionalFamilies;
 pub use crate::chains::refusal::DecodeError;
 pub use crate::chains::types::Coin;
 pub use crate::chains::{
-    families, family_of_address, implementation, token_accounts, token_address,
+    all_kinds, families, family_of_address, implementation, kind_class, token_accounts,
+    token_address, token_at,
 };
+pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
+pub use crate::evaluate::replay::explain_as;
 pub use crate::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
 pub use crate::time::instant::{InstantError, parse_instant};
+pub use crate::transaction::hash::{EcdsaHash, ecdsa_hash};
 pub use crate::transaction::request::{decode_payload, decode_request};
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {
     pub use crate::records::addresses::*;
+}
+
+/// Deposit addresses: child ranges, wallet selectors and the sender of a request.
+pub mod deposit {
+    pub use crate::deposit::*;
+}
+
+/// Offline evaluation of a request.
+pub mod dry_run {
+    pub use crate::document::restriction::with_restrictions;
+    pub use crate::evaluate::request::{Outflow, outflow_of};
+}
+
+/// The versions of a request's transaction summary.
+pub mod summary {
+    pub use crate::reading::summary::{
+        Summaries, Summary, SummaryError, accepts_v1, decode_intent, details, version_of,
+    };
 }

@@ -64,6 +64,7 @@ pub mod cluster;
 pub mod codec;
 pub mod conflict;
 pub mod credential;
+mod deposit;
 #[cfg(feature = "bitcoin")]
 pub mod descriptor;
 pub mod digest;

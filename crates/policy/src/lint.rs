@@ -1,8 +1,10 @@
 //! Warnings about a valid document that may not mean what its author intended.
 
 mod address_lists;
+mod calls;
 mod credentials;
 mod limits;
+mod smart_accounts;
 mod units;
 
 use core::fmt;
@@ -156,23 +158,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
         }
         if rule.effect == Effect::Allow {
             limits::check(document, rule, &mut report);
-            // Typed data of a named other kind is counted in full.
-            let kinds = rule.matches.kinds.as_ref();
-            let uncounted = match (&rule.matches.contracts, &rule.matches.types) {
-                (_, Some(_)) if kinds.is_some_and(|named| !named.contains(&Kind::TypedData)) => {
-                    None
-                }
-                (_, Some(_)) => Some(
-                    "the effect of typed data is known only for Safe transactions, permits and transfers: for any other, limits count only the number of requests",
-                ),
-                (Some(_), None) => Some(
-                    "its contract calls are not decoded: limits count only the native coin sent with them, not the tokens that they move",
-                ),
-                (None, None) => None,
-            };
-            if let Some(message) = uncounted {
-                report(Lint::CallNotCounted, message.to_owned());
-            }
+            calls::check(document, rule, &mut report);
             lint_approvals(document, rule, &mut report);
             if let Some(nodes) = nodes {
                 warnings.extend(limits::shares(document, rule, nodes));
@@ -240,12 +226,14 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     let kinds: BTreeSet<Kind> = wallets.iter().flat_map(|wallet| &wallet.kinds).copied().collect();
     let possible = |kind: &Kind| {
         let asset_fits = |asset: &Asset| kind.moves(asset);
-        // A rule with selectors matches only unknown calls, and one with types only typed data. An
+        // A rule with selectors matches only those calls, and one with types only typed data. An
         // allow rule with neither matches everything else, but texts only if it names their kind.
         let Match { contracts, types, kinds, .. } = &rule.matches;
         let call_fits = match (contracts, types, rule.effect) {
             (_, Some(_), _) => !matches!(kind, Kind::ContractCall | Kind::Message),
-            (Some(_), None, _) => *kind == Kind::ContractCall,
+            (Some(_), None, _) => {
+                *kind == Kind::ContractCall || calls::has_decoded_calls(document, rule)
+            }
             (None, None, Effect::Allow) => match kind {
                 Kind::ContractCall | Kind::TypedData => false,
                 Kind::Message => kinds.is_some(),
@@ -266,7 +254,9 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     {
         return Some("none of its initiators has an ed25519 key to sign a request with".to_owned());
     }
-    if rule.matches.to == Destinations::Allowlist {
+    // Sweeps match such a rule without any entry.
+    let can_sweep = wallets.iter().any(|wallet| document.children_of(&wallet.id).is_some());
+    if rule.matches.to == Destinations::Allowlist && !can_sweep {
         let assets = rule.matches.assets.as_ref();
         let usable = entries_for(document, &wallets)
             .any(|entry| assets.is_none_or(|assets| !assets.is_disjoint(&entry.assets)));
@@ -274,7 +264,7 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
             return Some("the allow-list has no entry for its wallets and assets".to_owned());
         }
     }
-    if let Some(why) = address_lists::never_matches(document, rule) {
+    if let Some(why) = address_lists::never_matches(document, rule).filter(|_| !can_sweep) {
         return Some(why);
     }
     let deny = document.rules().iter().find(|other| {
@@ -388,6 +378,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         named.extend(list.remove.iter().flatten().chain([&list.add.group]));
     }
     address_lists::check(document, &mut report);
+    smart_accounts::check(document, &mut report);
     named.extend(
         document
             .rules()

@@ -3,6 +3,7 @@
 //! No signer accepts a digest. [`decode`] computes the signing tasks from the raw bytes, in the
 //! same pass as the transfers (attack A100). [`assemble`] then builds the signed transaction.
 
+pub(crate) mod hash;
 mod memory;
 pub(crate) mod request;
 mod terms;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::chains::calls::CallTrace;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef, single_signature};
 use crate::chains::refusal::DecodeError;
@@ -39,6 +41,7 @@ pub enum Scheme {
 
 /// The hash that turns a task's message into the digest that ECDSA signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "extension-chains", non_exhaustive)]
 pub enum Hash {
     /// SHA-256 twice.
     DoubleSha256,
@@ -46,6 +49,9 @@ pub enum Hash {
     Keccak256,
     /// The scheme takes the message as it is.
     None,
+    /// SHA-256, for families that are added through a cargo feature.
+    #[cfg(feature = "extension-chains")]
+    Sha256,
 }
 
 /// The tweak that is added to the key before it signs.
@@ -118,11 +124,18 @@ pub(crate) struct Remarks {
     pub(crate) terms: Terms,
     /// Whether its recent blockhash is supplied after all other conditions are met.
     pub(crate) is_open: bool,
+    /// Whether it is a single coin or token transfer without any other contract call. On chains with
+    /// contracts, nothing else can be a sweep.
+    pub(crate) is_plain_transfer: bool,
+    /// The account that pays the fee, on a chain where it can differ from the sender.
+    pub(crate) fee_payer: Option<Address>,
     /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that
     /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,
     /// The contents that rules can match, if it is typed data.
     pub(crate) typed: Option<message::Typed>,
+    /// The contract calls that lead to each transfer, and the data that was not decoded.
+    pub(crate) calls: CallTrace,
 }
 
 /// An effect of a transaction that no wallet may have.
@@ -146,6 +159,14 @@ pub(crate) struct Caveats {
     pub(crate) has_memo: bool,
     /// The destination tag or memo, on a chain that has them.
     pub(crate) memo: Option<String>,
+    /// The headlines that the decoder words itself, by index in [`Transaction::transfers`].
+    pub(crate) wordings: std::collections::BTreeMap<usize, crate::reading::Wording>,
+    /// The names of contract accounts from which the wallet pays, such as `the Safe`.
+    pub(crate) accounts: std::collections::BTreeMap<Address, &'static str>,
+    /// Whether version 1 of the summary would hide an effect that no older build could have signed.
+    pub(crate) requires_v2: bool,
+    /// The deposit address that sends, and the transfers that stay within the wallet.
+    pub(crate) deposit: crate::deposit::sweep::DepositUse,
 }
 
 /// A decoded transaction. Only [`decode`] constructs one.

@@ -43,6 +43,16 @@ fn the_example_of_the_manual_parses() {
     assert!(call.starts_with("rule eth-stake: its contract calls are not decoded"));
 }
 
+/// Returns the text of a problem as in a build without optional chain families.
+fn without_optional_families(problem: &Problem) -> String {
+    use quorate_policy::internal::{all_kinds, families};
+    let notations = families().filter_map(|family| family.syntax());
+    let notations = notations.flat_map(|it| [it.chain, it.address, it.asset].map(str::to_owned));
+    let released = quorate_policy::chain::Kind::ALL.len();
+    let all = notations.chain(all_kinds().skip(released).map(|kind| format!("\"{kind}\"")));
+    all.fold(problem.to_string(), |text, it| text.replace(&format!(", or {it}"), ""))
+}
+
 /// Every file under `data/bad` begins with its expected problems, one `#! ` line each.
 #[test]
 fn every_bad_document_reports_exactly_its_expected_problems() {
@@ -56,7 +66,7 @@ fn every_bad_document_reports_exactly_its_expected_problems() {
         let expected: Vec<&str> = text.lines().map_while(|line| line.strip_prefix("#! ")).collect();
         let found: Vec<String> = match Document::parse(text.as_bytes()) {
             Ok(_) => Vec::new(),
-            Err(error) => error.problems.iter().map(ToString::to_string).collect(),
+            Err(error) => error.problems.iter().map(without_optional_families).collect(),
         };
         if expected.is_empty() || expected != found {
             let name = file.file_name().unwrap().to_string_lossy().into_owned();
@@ -116,7 +126,9 @@ fn any_unknown_key_anywhere_refuses_the_document() {
             let error = Document::parse(text.as_bytes()).unwrap_err();
             assert_eq!(error.problems.len(), 1, "{error}");
             assert!(error.problems[0].message.starts_with("unknown key"), "{error}");
-            let (kind, known) = known_by_the_reader(&error.problems[0]);
+            let (kind, mut known) = known_by_the_reader(&error.problems[0]);
+            // Only optional families have it, and the example parses in every build.
+            known.remove("fee_allowance");
             let missing: Vec<_> = known.difference(&written[&kind]).collect();
             assert!(missing.is_empty(), "the example lacks {missing:?} in [{kind}]");
             tried += 1;

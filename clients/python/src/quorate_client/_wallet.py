@@ -52,7 +52,7 @@ class Wallet(WalletKey):
         address: Derived locally from the public key.
         pinned: Whether the address matches the caller's pin. If not, the coordinator's key is unverified.
         children_pinned: Whether a `Pin` covers the keys derived from `public_key` and `chain_code`.
-        deposit_key: Derives the wallet's deposit addresses, if it has any.
+        deposit_key: Derives the wallet's deposit addresses, if it has any. `None` if only its address is pinned.
     """
 
     id: str
@@ -94,7 +94,9 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
         )
         ensure(len(bytes.fromhex(wallet.key_id)) == len(wallet.chain_code) == 32, "key id and chain code take 32 bytes")
         ensure(_chain_of(wallet).address(wallet) == address, f"{address} is not the address of its key")
-        wallet = replace(wallet, deposit_key=_read_deposit_key(wallet, answer))
+        # An address does not cover the chain code. A false one would yield addresses that nobody can spend from.
+        if wallet.children_pinned or not wallet.pinned:
+            wallet = replace(wallet, deposit_key=_read_deposit_key(wallet, answer))
     if isinstance(pin, Pin):
         if (pin.public_key, pin.chain_code) != (key.public_key, key.chain_code):
             message = f"wallet {name} is pinned to another public key or chain code than the service shows"
@@ -123,10 +125,10 @@ def select_wallet(wallet: Wallet, selector: str) -> Wallet:
     _, child, to_child = parse_selector(selector)
     if child is None and to_child is None:
         return wallet
-    if not (parent := wallet.deposit_key):
-        raise FixError("unknown", f"wallet {wallet.id} has no deposit addresses")
     if wallet.pinned and not wallet.children_pinned:
         raise malformed("pins", f"need the public key and chain code of wallet {wallet.id} for its deposit addresses")
+    if not (parent := wallet.deposit_key):
+        raise FixError("unknown", f"wallet {wallet.id} has no deposit addresses")
     if to_child is not None:
         parent.address(to_child)
     if child is None:

@@ -47,7 +47,7 @@ fn every_used_key_exists_and_none_is_unused() {
     asked.extend(PARTS.iter().map(|(part, _)| format!("part.{part}")));
     asked.extend(KEYS.iter().map(|(key, _)| format!("key.{key}")));
     asked.extend(State::ALL.map(|state| format!("state.{state}")));
-    asked.extend(Kind::ALL.map(|kind| format!("kind.{kind}")));
+    asked.extend(quorate_policy::internal::all_kinds().map(|kind: Kind| format!("kind.{kind}")));
     assert_eq!(Vec::from_iter(asked.difference(&english)), [""; 0], "missing");
 
     let by_word =

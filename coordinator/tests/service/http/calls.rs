@@ -1,8 +1,10 @@
 //! The API's operations, for admitted callers.
 
 use ed25519_dalek::{Signature, VerifyingKey};
+use quorate_core::{hd::DerivationPath, keys::PublicKeyPackage};
 use quorate_policy::{
     approval::Decision,
+    chain::Address,
     document::PolicyHash,
     intent::Intent,
     statement::{KeyRef, PolicyConsent, Retire, Retirement, Statement, Suspend, Unfreeze},
@@ -52,6 +54,7 @@ async fn a_backend_and_its_approvers_need_only_http() {
     approve_and_cancel(&served, &policy).await;
     list(&served).await;
     operate(&served).await;
+    list_deposit_addresses(&served).await;
     retire(&served).await;
     order(&served).await;
 }
@@ -70,6 +73,7 @@ async fn pay(served: &Served) {
     key.verify_strict(&intent.raw_tx, &signature).expect("verifies");
     let wallet = served.get(MACHINE, "/v1/wallets/h%6Ft").await.ok();
     assert_eq!(wallet["key"]["public_key"], hex::encode(key));
+    assert_eq!(wallet.get("children"), None);
 
     let again = served.post(MACHINE, "/v1/requests", &body).await.ok();
     assert_eq!(again["signed_tx"], paid["signed_tx"]);
@@ -148,6 +152,7 @@ async fn operate(served: &Served) {
     let active = served.get(MACHINE, "/v1/policies/active").await.ok();
     let version = format!("version = 2\nprev_hash = {}", active["hash"]);
     let document = text(&active["document"]).replace("version = 1", &version);
+    let document = document.replace("max_fee = ", "children = \"m/1/5-7\"\nmax_fee = ");
     // With this quorum, one signature leaves a key operation waiting.
     let loosen = "loosen = { quorum = [";
     let document =
@@ -164,6 +169,28 @@ async fn operate(served: &Served) {
     served.get(MACHINE, "/v1/policies/2").await.refused(404, "");
     served.post(OPERATOR, "/v1/policies", &body).await.ok();
     assert_eq!(served.get(MACHINE, "/v1/policies/2").await.ok()["document"], document);
+}
+
+/// Lists the range that [`operate`] has added.
+async fn list_deposit_addresses(served: &Served) {
+    let wallet = served.get(MACHINE, "/v1/wallets/hot").await.ok();
+    let children = json!({ "parent_path": [1], "first": 5, "last": 7 });
+    assert_eq!(wallet["children"], children);
+    assert_eq!(all(served, "/v1/wallets?limit=1", "children").await, [children]);
+
+    let package = hex::decode(text(&wallet["key"]["public_package"])).expect("hex");
+    let package = PublicKeyPackage::decode(&package).expect("a package");
+    let expected = [5, 6, 7].map(|index| {
+        let path = DerivationPath::new(vec![1, index]).expect("a path");
+        let key = package.derive(&path).expect("a child").public_key;
+        Address::from_bytes(key[..].try_into().expect("32 bytes")).to_string()
+    });
+    let target = |query: &str| format!("/v1/wallets/hot/deposit-addresses?{query}");
+    assert_eq!(all(served, &target("limit=2"), "address").await, expected);
+    assert_eq!(all(served, &target("from_index=7"), "path").await, [json!([1, 7])]);
+    for outside in ["from_index=4", "from_index=8"] {
+        served.get(MACHINE, &target(outside)).await.refused(400, "from_index");
+    }
 }
 
 async fn retire(served: &Served) {

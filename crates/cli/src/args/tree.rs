@@ -11,21 +11,23 @@ use quorate_node_cli::{args::StoreCommand, process::SignalHandling};
 
 use super::{
     BackupCommand, BlockhashArgs, CheckConfigArgs, Cli, Common, CompletionArgs, DecideArgs,
-    DemoArgs, DrillCommand, EvidenceCommand, FreezeArgs, HelpArgs, KeyAddressArgs, KeyCreateArgs,
-    KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs, KeyImportArgs,
-    KeyRefreshArgs, KeyReshareArgs, KeyRetireArgs, KeyShowArgs, NodeClockArgs, NodeDrainArgs,
-    NodeEnrollArgs, NodeIndexArgs, NodeRecordArgs, NodeReplaceArgs, NodeStatusArgs,
-    NonceAccountAdvanceArgs, NonceAccountCloseArgs, NonceAccountCreateArgs, NonceAccountShowArgs,
-    OrderIdArgs, OrderListArgs, OrderSubmitArgs, PairRenewArgs, PolicyEvalArgs, PolicyExportArgs,
-    PolicyImportArgs, PolicyInstallArgs, PolicyLintArgs, PolicySignArgs, RequestListArgs,
-    RequestStatusArgs, ServiceCommand, ServiceRunArgs, SuspendArgs,
+    DemoArgs, DrillCommand, EvidenceCommand, FreezeArgs, HelpArgs, KeyCreateArgs, KeyExportArgs,
+    KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs, KeyImportArgs, KeyRefreshArgs,
+    KeyReshareArgs, KeyRetireArgs, KeyShowArgs, NodeClockArgs, NodeDrainArgs, NodeEnrollArgs,
+    NodeIndexArgs, NodeRecordArgs, NodeReplaceArgs, NodeStatusArgs, NonceAccountAdvanceArgs,
+    NonceAccountCloseArgs, NonceAccountCreateArgs, NonceAccountShowArgs, OrderIdArgs,
+    OrderListArgs, OrderSubmitArgs, PairRenewArgs, PolicyExportArgs, PolicyImportArgs,
+    PolicyInstallArgs, PolicyLintArgs, PolicySignArgs, RequestListArgs, RequestStatusArgs,
+    ServiceCommand, ServiceRunArgs, SuspendArgs,
     address::AddressCommand,
     amount::SubmitWithAmount,
     audit::AuditCommand,
     bench::FullBenchArgs,
     change::{ApproverCommand, AssetCommand, LimitCommand, WalletCommand},
     defence::{BlocklistCommand, TightenCommand},
+    deposit::FullKeyAddressArgs,
     device::DeviceCommand,
+    eval::FullEvalArgs,
     incident::{IncidentCommand, ReportCommand},
     init::FullInitArgs,
     install::{InstallArgs, ManualArgs, NodeEnrollFlags},
@@ -331,7 +333,7 @@ pub(crate) enum KeyCommand {
     ExportConsent(KeyExportConsentArgs),
     ExportFetch(KeyExportFetchArgs),
     ExportOpen(KeyExportOpenArgs),
-    Address(KeyAddressArgs),
+    Address(FullKeyAddressArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -348,8 +350,13 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
     )]
     Edit(PolicyEditArgs),
+    /// Draft rules for a contract's functions from its ABI or its ERC-7730 descriptor
+    #[command(
+        after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"
+    )]
+    ImportAbi(Box<super::import_abi::ImportAbiArgs>),
     Lint(PolicyLintArgs),
-    Eval(PolicyEvalArgs),
+    Eval(FullEvalArgs),
     Propose(PolicyInstallArgs),
     Sign {
         #[command(flatten)]

@@ -45,6 +45,9 @@ fn source_of(command: &Command) -> Source {
         Command::Address(AddressCommand::Remove(it)) => it.source(),
         Command::Approve(it) | Command::Reject(it) => it.source_with_request(),
         Command::Blocklist(BlocklistCommand::Import(it)) => it.source(),
+        Command::Key(KeyCommand::Address(it)) => {
+            it.state.clone().map_or(Source::Coordinator, Source::File)
+        }
         Command::Key(KeyCommand::Export(it)) => it.source(),
         Command::Key(KeyCommand::Refresh(it)) => it.source(),
         Command::Key(KeyCommand::Reshare(it)) => it.source(),
@@ -98,6 +101,9 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
             Box::pin(async move { cert::run_request(&context, &it) })
         }
         Command::Cert(CertCommand::Released(it)) => released(context, args::Command::Cert(it)),
+        Command::Key(KeyCommand::Address(it)) if it.wallet.is_some() => {
+            Box::pin(async move { super::key::deposit::list(&context, &it).await })
+        }
         Command::Key(it) => released(context, args::Command::Key(key_command(it))),
         Command::Pair(it) => released(context, args::Command::Pair(pair_command(it))),
         Command::Backup(it) => released(context, args::Command::Backup(it)),
@@ -226,6 +232,9 @@ fn node_command(context: Context, command: NodeCommand) -> Running {
 
 fn policy_command(context: Context, command: PolicyCommand) -> Running {
     let command = match command {
+        PolicyCommand::ImportAbi(it) => {
+            return Box::pin(async move { policy::change::import_abi::run(&context, &it).await });
+        }
         PolicyCommand::Edit(it) => {
             return Box::pin(async move { policy::edit::run(&context, &it).await });
         }
@@ -233,7 +242,11 @@ fn policy_command(context: Context, command: PolicyCommand) -> Running {
             return Box::pin(async move { policy::sign::run(&context, &args, &flags).await });
         }
         PolicyCommand::Lint(it) => args::PolicyCommand::Lint(it),
-        PolicyCommand::Eval(it) => args::PolicyCommand::Eval(it),
+        PolicyCommand::Eval(it) => {
+            return Box::pin(
+                async move { policy::eval::run(&context, &it.args, &it.sources).await },
+            );
+        }
         PolicyCommand::Propose(it) => args::PolicyCommand::Propose(it),
         PolicyCommand::Activate(it) => args::PolicyCommand::Activate(it),
         PolicyCommand::Export(it) => args::PolicyCommand::Export(it),
@@ -299,7 +312,7 @@ fn key_command(command: KeyCommand) -> args::KeyCommand {
         KeyCommand::ExportConsent(it) => args::KeyCommand::ExportConsent(it),
         KeyCommand::ExportFetch(it) => args::KeyCommand::ExportFetch(it),
         KeyCommand::ExportOpen(it) => args::KeyCommand::ExportOpen(it),
-        KeyCommand::Address(it) => args::KeyCommand::Address(it),
+        KeyCommand::Address(it) => args::KeyCommand::Address(it.args),
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) mod change;
 mod changes;
 mod check;
 pub(super) mod edit;
-mod eval;
+pub(super) mod eval;
 mod labels;
 mod lookalikes;
 pub(super) mod records;
@@ -45,7 +45,9 @@ mod warnings;
 pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
         PolicyCommand::Lint(args) => check::run(context, &args),
-        PolicyCommand::Eval(args) => eval::run(&args),
+        PolicyCommand::Eval(args) => {
+            eval::run(context, &args, &crate::args::eval::EvalSources::default()).await
+        }
         PolicyCommand::Propose(args) => install(context, &args, false).await,
         PolicyCommand::Sign(args) => {
             // A program that calls this handles confirmation itself.

@@ -144,6 +144,40 @@ fn remarks_that_are_cut_anywhere_are_joined_or_reported() {
 }
 
 #[test]
+fn currencies_of_other_chains_do_not_stop_an_import() {
+    // From the SDN list, which has it under `BNB`.
+    let beacon = "bnb136ns6lfw4zs5hg4n85vdthaad7hq5m4gtkgf23";
+    let importer = Importer::new();
+    let remarks = each(|_, code, at| format!("{LABEL} {code} {at}; "));
+    for list in xml_lists().into_iter().chain([sdn_row(&remarks)]) {
+        for (code, address) in [("BNB", beacon), ("DOGE", LITECOIN)] {
+            let list = list.replace("LTC", code).replace(LITECOIN, address);
+            assert_eq!(importer.import(list, "").1, [format!("unsupported_chain {address}")]);
+        }
+        let cut = ETH.split_at(41).0;
+        importer.refuses(list.replace("LTC", "BNB").replace(LITECOIN, cut), "", cut);
+    }
+}
+
+#[test]
+fn addresses_without_a_code_or_in_an_attribute_are_not_lost() {
+    let importer = Importer::new();
+    let list = format!("<sdnList><remarks note=\"{SEGWIT}\">{LABEL} {ETH}</remarks></sdnList>");
+    assert_eq!(importer.import(list, ""), (vec![ETH], vec![format!("not_selected {SEGWIT}")]));
+    let row = sdn_row(&format!("{LABEL} {LEGACY} (XBT)."));
+    assert_eq!(importer.import(row, ""), (vec![LEGACY], vec![]));
+}
+
+#[test]
+fn whole_remarks_of_the_maximum_length_need_no_continuation() {
+    let importer = Importer::new();
+    let row = sdn_row(&format!("{:-<999}.", format!("{LABEL} ETH {ETH}; Website ")));
+    importer.refuses(&row, "", "--comments");
+    importer.write("comments", "\x1a");
+    assert_eq!(importer.import(&row, "--comments comments"), (vec![ETH], vec![]));
+}
+
+#[test]
 fn damaged_and_unknown_xml_is_refused() {
     let importer = Importer::new();
     let [list, ..] = xml_lists();

@@ -245,6 +245,33 @@ fn a_descriptor_supplies_deployments_tokens_and_constraints() {
 }
 
 #[test]
+fn roles_do_not_hide_the_recipient_or_the_asset() {
+    let (amount, token, to) = (("uint256", "amount"), ("address", "token"), ("address", "to"));
+    let rule = |name, mutability, inputs: &[(&str, &str)], flags: &str| {
+        Folder::with(&json!([function(name, mutability, inputs)]))
+            .rules(&format!("--contract {CONTRACT} {flags}"))
+    };
+    let has = |rules: String, text: &str| assert!(rules.contains(text), "{rules}");
+    let with_token = format!("--token {TOKEN}");
+
+    let deposit = rule("depositFor", "nonpayable", &[("address", "account"), token, amount], "");
+    has(deposit, r#"{ to = "account", token = "token", amount = "amount" }"#);
+    let behalf = ("address", "onBehalfOf");
+    has(rule("borrow", "nonpayable", &[token, amount, behalf], ""), "it pays the caller");
+    has(rule("borrow", "nonpayable", &[token, amount, behalf, to], ""), r#"{ to = "to", "#);
+
+    // A bridge is payable for its fee, and its amount is in a token.
+    let bridge = |flags| rule("bridge", "payable", &[to, amount, ("uint256", "chainId")], flags);
+    has(bridge(""), r#"{ to = "to", asset = "native", amount = "@value" }"#);
+    has(bridge(&with_token), &format!(r#"asset = "erc20:{TOKEN}", amount = "amount""#));
+    has(bridge(""), "any value is allowed for chainId");
+    let batch = [("address[]", "recipients"), ("uint256[]", "values")];
+    for (name, flags) in [("disperseEther", with_token.as_str()), ("multisend", "")] {
+        has(rule(name, "payable", &batch, flags), r#"asset = "native", amount = "values""#);
+    }
+}
+
+#[test]
 fn unclear_roles_are_reported_and_names_stay_text() {
     let hostile = "x\"\n[[rule]]\nid = \"\u{1b}[2J\u{202e}";
     let amounts = [("address", "token"), ("uint256", "amountA"), ("uint256", "amountB")];

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::chain_name::read_chains;
 use super::check::{Parts, Placed, named_groups};
 use super::compare::Signers;
 use super::problem::Problems;
@@ -11,7 +12,6 @@ use super::reader::Value;
 use super::rule::{Destinations, Effect, Requirement, Rule, read_requirement};
 use super::{Document, GroupOptions};
 use crate::chain::{Asset, Chain};
-use crate::chains::parse_in_policy;
 use crate::credential::CredentialKey;
 use crate::id::{CredentialId, GroupId, PersonId, RuleId};
 use crate::records::addresses::AddressIndex;
@@ -130,7 +130,7 @@ pub(super) fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> O
     problems.note_administration_syntax();
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, ListId::parse));
-    let chains = table.required("chains", problems, |v, p| v.one_or_more(p, parse_in_policy));
+    let chains = table.required("chains", problems, |v, p| read_chains(v, p));
     let assets = table.required("assets", problems, |v, p| v.one_or_more(p, Asset::read));
     let add = table.required("add", problems, read_requirement);
     let delay = table.required("delay", problems, |v, p| v.parsed(p, Period::parse));

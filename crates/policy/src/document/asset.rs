@@ -1,10 +1,11 @@
 //! Display names and decimals of tokens.
 
+use super::chain_name::read_chain;
 use super::problem::Problems;
 use super::reader::Value;
 use crate::amount::written::is_symbol;
 use crate::chain::{Asset, Chain};
-use crate::chains::{parse_in_policy, token_address};
+use crate::chains::token_address;
 
 /// The longest name, in characters: too short for an address of any chain.
 const MAX_NAME: usize = 16;
@@ -28,7 +29,7 @@ pub struct AssetEntry {
 
 pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<AssetEntry> {
     let mut table = value.table(problems)?;
-    let chain = table.required("chain", problems, |v, p| v.parsed(p, parse_in_policy));
+    let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let asset = table.required("asset", problems, |v, p| v.parsed(p, Asset::read));
     let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
     let decimals = table.required("decimals", problems, |v, p| match u8::try_from(v.number(p)?) {

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::address_list::{AddressList, ListId, check_lists};
 use super::asset::AssetEntry;
 use super::authority::Authority;
+use super::children::{ChildRange, check_children};
 use super::defence::{Defence, check_gate};
 use super::group::GroupTable;
 use super::people::{Machine, Person};
 use super::problem::Problems;
 use super::rule::{Requirement, Rule};
+use super::target::{RuleTarget, check_definitions};
 use super::wallet::{AddressEntry, Wallet};
 use crate::credential::CredentialKey;
 use crate::id::{GroupId, PrincipalId, RuleId, WalletId};
@@ -31,9 +33,11 @@ pub(super) struct Parts {
     pub(super) machines: Vec<Placed<Machine>>,
     pub(super) groups: Vec<Placed<GroupTable>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
+    pub(super) child_ranges: Vec<Placed<(WalletId, ChildRange)>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
     pub(super) rules: Vec<Placed<Rule>>,
+    pub(super) rule_targets: BTreeMap<RuleId, RuleTarget>,
     pub(super) address_lists: Vec<Placed<AddressList>>,
     pub(super) rule_lists: Vec<Placed<(RuleId, ListId)>>,
     pub(super) defence: Defence,
@@ -59,9 +63,11 @@ fn unique<K: Ord>(
 pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_principals(parts, problems);
     check_wallets(parts, problems);
+    check_children(parts, problems);
     check_addresses(parts, problems);
     check_assets(parts, problems);
     check_rules(parts, problems);
+    check_definitions(parts, problems);
     check_lists(parts, problems);
     check_gate(parts, problems);
     check_groups(parts, problems);

@@ -257,6 +257,7 @@ fn size(document: &Document) -> usize {
         document.people.len(),
         document.machines.len(),
         document.wallets.len(),
+        document.smart_accounts.len(),
         document.assets.len(),
         document.addresses.len(),
     ];

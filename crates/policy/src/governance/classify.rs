@@ -16,9 +16,10 @@
 //! * Address lists may be deleted, lose chains or assets, or ask more of an addition. Nobody joins
 //!   their `add` group or loses the right to remove entries.
 //! * Labels, asset names and decimals are unchanged, because approvers rely on them.
-//! * The retired nodes are unchanged.
+//! * The smart accounts and the retired nodes are unchanged.
 //! * Guardians are unchanged and no restriction is lifted. A risk gate may be added or made
 //!   stricter.
+//! * No function gets a new definition, or loses its definition while a rule allows its calls.
 //! * Each new allow rule is contained in an old one.
 //! * Each old deny rule is contained in a new one.
 //! * Wherever an old allow rule matched, new rules impose its conditions, or nothing is allowed any
@@ -32,6 +33,7 @@
 mod address_lists;
 mod allow_list;
 mod defence;
+mod definitions;
 mod matches;
 mod rules;
 
@@ -87,6 +89,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_wallets(old, new, &mut loosened);
     compare_addresses(old, new, &mut loosened);
     compare_address_lists(old, new, &mut loosened);
+    compare_smart_accounts(old, new, &mut loosened);
     compare_assets(old, new, &mut loosened);
     compare_rules(old, new, &mut loosened);
     compare_defence(old, new, &mut loosened);
@@ -260,10 +263,33 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
                 && wallet.max_fee <= before.max_fee
                 && wallet.max_replacement_fee <= before.max_replacement_fee
                 && wallet.refresh_every == before.refresh_every
+                // The default varies by transaction, so only two stated allowances compare.
+                && match (old.fee_allowance_of(&wallet.id), new.fee_allowance_of(&wallet.id)) {
+                    (Some(before), Some(after)) => before <= after,
+                    (before, after) => before == after,
+                }
         });
         if !tighter {
             loosened.push(format!("wallet {} is new, redefined, or less restricted", wallet.id));
         }
+        if let Some(range) = new.children_of(&wallet.id)
+            && !old.children_of(&wallet.id).is_some_and(|before| before.includes(range))
+        {
+            loosened.push(format!("wallet {} gains deposit addresses in {range}", wallet.id));
+        }
+    }
+}
+
+/// A new account lets ordinary rules allow its calls. Without its entry, a rule for one of its
+/// functions allows payments that nothing counts.
+fn compare_smart_accounts(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let (before, after) = (old.smart_accounts(), new.smart_accounts());
+    for (_, account) in after.iter().filter(|(key, it)| before.get(key) != Some(it)) {
+        loosened.push(format!("smart account {} is new or redefined", account.name()));
+    }
+    for (_, account) in before.iter().filter(|(key, _)| !after.contains_key(key)) {
+        let name = account.name();
+        loosened.push(format!("smart account {name} is removed, so its calls may go uncounted"));
     }
 }
 

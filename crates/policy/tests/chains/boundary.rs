@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use quorate_policy::internal::families;
 
 /// The files that may name a family, each with its reason.
-const EXCEPTIONS: [(&str, &str); 10] = [
+const EXCEPTIONS: [(&str, &str); 11] = [
     ("chain.rs", "re-exports released paths"),
     ("descriptor.rs", "re-exports released paths"),
     ("document/restriction.rs", "released: `BlockList::solana`"),
+    ("internal.rs", "re-exports the error types of decoders"),
     ("lib.rs", "re-exports released paths"),
     ("lint.rs", "released: `waits_on_solana`"),
     ("message/typed.rs", "re-exports released paths"),

@@ -11,17 +11,24 @@
     reason = "helpers of tests stand outside test functions and fail the test just the same"
 )]
 
+mod abi;
+mod bitcoin_anchors;
 mod bitcoin_fields;
 mod bitcoin_memory;
 mod bitcoin_refusals;
 mod bitcoin_rules;
 mod bitcoin_signed;
 mod bitcoin_sizes;
+mod bitcoin_unsupported;
 mod bitcoin_wallets;
 mod boundary;
 mod conformance;
 mod ethereum;
+mod ethereum_calls;
+mod ethereum_payloads;
 mod keys;
 mod messages;
 mod pinned;
 mod psbt;
+#[cfg(feature = "tron")]
+mod tron;

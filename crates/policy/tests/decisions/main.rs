@@ -10,6 +10,7 @@
     reason = "test helpers outside test functions may panic to fail the test"
 )]
 
+mod accounts;
 mod address_book;
 mod amounts;
 mod approvals;
@@ -17,6 +18,12 @@ mod block_lists;
 mod blockhash;
 mod chains;
 mod comparison;
+mod contract_calls;
+mod deposits;
+mod domains;
+mod ethereum_calls;
+#[path = "../chains/ethereum_payloads.rs"]
+mod ethereum_payloads;
 mod gate;
 mod governance;
 mod headlines;
@@ -41,6 +48,9 @@ mod rules;
 mod search;
 mod security_key;
 mod solana;
+mod summary_versions;
 mod support;
+#[cfg(feature = "tron")]
+mod tron;
 mod verdicts;
 mod webauthn;

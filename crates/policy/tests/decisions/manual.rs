@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
+use alloy_dyn_abi::DynSolValue;
 use alloy_primitives::{Address as EthereumAddress, TxKind, U256, keccak256};
 use bitcoin::ScriptBuf;
 use quorate_policy::chain::{Address, Asset};
@@ -196,7 +197,13 @@ fn ethereum() {
     assert_row("ERC-20 tokens", &evaluate(usdc, U256::ZERO, call));
 
     let deposit = "deposit(bytes,bytes,bytes,bytes32)";
-    let call = [&keccak256(deposit)[..4], &[0; 128]].concat();
+    let own = hex::decode("7e5f4552091a69125d5dfcb7b8c2659029395bdf").unwrap();
+    let credentials = [&[1], &[0; 11][..], &own].concat();
+    let [key, credentials, signature] =
+        [vec![7; 48], credentials, vec![7; 96]].map(DynSolValue::Bytes);
+    let root = DynSolValue::FixedBytes([0; 32].into(), 32);
+    let arguments = DynSolValue::Tuple(vec![key, credentials, signature, root]);
+    let call = [&keccak256(deposit)[..4], &arguments.abi_encode_params()].concat();
     let contract = Address::parse("0x00000000219ab540356cBB839Cbe05303d7705Fa").unwrap();
     let Address::Ethereum(contract) = contract else {
         panic!("a contract");

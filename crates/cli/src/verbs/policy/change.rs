@@ -8,6 +8,7 @@ pub(in crate::verbs) mod approver;
 pub(in crate::verbs) mod asset;
 mod editor;
 mod grants;
+pub(in crate::verbs) mod import_abi;
 pub(in crate::verbs) mod limit;
 pub(in crate::verbs) mod node;
 mod public_key;

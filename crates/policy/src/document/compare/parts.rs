@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{FieldChange, Value};
 use crate::credential::CredentialKey;
 use crate::document::address_list::{AddressList, ListId};
+use crate::document::children::ChildRange;
+use crate::document::smart_account::SmartAccount;
+use crate::document::target::RuleTarget;
 use crate::document::{
     AddressEntry, Allowed, AssetEntry, Destinations, Document, Effect, Gate, GroupOptions,
     Guardian, Machine, Person, Requirement, Rule, Wallet,
@@ -59,6 +62,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&GUARDIAN);
     visitor.part(&GATE);
     visitor.part(&WALLET);
+    visitor.part(&SMART_ACCOUNT);
     visitor.part(&TOKEN);
     visitor.part(&ADDRESS);
     visitor.part(&ADDRESS_LIST);
@@ -200,19 +204,52 @@ const GATE: Section<Gate> = Section {
     ],
 };
 
-const WALLET: Section<Wallet> = Section {
+/// A wallet with the keys that the document keeps separately.
+#[derive(Clone, PartialEq)]
+struct WalletEntry {
+    wallet: Wallet,
+    children: Option<ChildRange>,
+    fee_allowance: Option<crate::amount::Amount>,
+}
+
+const WALLET: Section<WalletEntry> = Section {
     name: "wallet",
-    entries: |document| by_id(&document.wallets),
-    put: |document, name, entry| put_by_id(&mut document.wallets, name.parse(), entry),
+    entries: |document| {
+        let entry = |wallet: &Wallet| {
+            let children = document.children_of(&wallet.id).cloned();
+            let fee_allowance = document.fee_allowance_of(&wallet.id);
+            (wallet.id.to_string(), WalletEntry { wallet: wallet.clone(), children, fee_allowance })
+        };
+        document.wallets.values().map(entry).collect()
+    },
+    put: |document, name, entry| {
+        let fee_allowance = entry.as_ref().and_then(|entry| entry.fee_allowance);
+        put_by_id(&mut document.fee_allowances, name.parse(), fee_allowance);
+        let (wallet, children) = entry.map(|entry| (entry.wallet, entry.children)).unzip();
+        put_by_id(&mut document.child_ranges, name.parse(), children.flatten());
+        put_by_id(&mut document.wallets, name.parse(), wallet);
+    },
     keys: keys![
-        "chain": chain => text,
-        "key_id": key_id => |key| text(&hex::encode(key)),
-        "path": path => |path| text(&path_text(path)),
-        "kinds": kinds => texts,
-        "max_fee": max_fee => |fee| vec![Value::Amount(*fee)],
-        "max_replacement_fee": max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
-        "refresh_every": refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
+        "chain": wallet.chain => text,
+        "key_id": wallet.key_id => |key| text(&hex::encode(key)),
+        "path": wallet.path => |path| text(&path_text(path)),
+        "children": children => texts,
+        "kinds": wallet.kinds => texts,
+        "max_fee": wallet.max_fee => |fee| vec![Value::Amount(*fee)],
+        "max_replacement_fee": wallet.max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "fee_allowance": fee_allowance => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "refresh_every": wallet.refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
     ],
+};
+
+const SMART_ACCOUNT: Section<SmartAccount> = Section {
+    name: "smart_account",
+    entries: |document| document.smart_accounts.values().map(|it| (it.name(), *it)).collect(),
+    put: |document, name, entry| {
+        document.smart_accounts.retain(|_, account| account.name() != name);
+        document.smart_accounts.extend(entry.map(|account| (account.key(), account)));
+    },
+    keys: keys!["entry_point": entry_point => text,],
 };
 
 const TOKEN: Section<AssetEntry> = Section {
@@ -250,11 +287,12 @@ const ADDRESS_LIST: Section<AddressList> = Section {
     ],
 };
 
-/// A rule with its whole `to` key, of which the document keeps the list separately.
+/// A rule with its whole `to` key and its target, which the document keeps separately.
 #[derive(Clone, PartialEq)]
 struct RuleEntry {
     rule: Rule,
     to: (Destinations, Option<ListId>),
+    target: RuleTarget,
 }
 
 const RULE: Section<RuleEntry> = Section {
@@ -262,14 +300,17 @@ const RULE: Section<RuleEntry> = Section {
     entries: |document| {
         let entry = |rule: &Rule| {
             let to = (rule.matches.to.clone(), document.list_id_of(rule).cloned());
-            (rule_name(rule), RuleEntry { rule: rule.clone(), to })
+            let target = document.target_of(rule).clone();
+            (rule_name(rule), RuleEntry { rule: rule.clone(), to, target })
         };
         document.rules.iter().map(entry).collect()
     },
     put: |document, name, entry| {
         let list = entry.as_ref().and_then(|entry| entry.to.1.clone());
         put_by_id(&mut document.rule_lists, name.parse(), list);
-        let rule = entry.map(|RuleEntry { mut rule, to: (to, _) }| {
+        let target = entry.as_ref().map(|entry| entry.target.clone());
+        put_by_id(&mut document.rule_targets, name.parse(), target);
+        let rule = entry.map(|RuleEntry { mut rule, to: (to, _), .. }| {
             rule.matches.to = to;
             rule
         });
@@ -285,8 +326,12 @@ const RULE: Section<RuleEntry> = Section {
         "match.amount_over": rule.matches.amount_over => |over| Vec::from_iter(over.map(Value::Amount)),
         "match.contract": rule.matches.contracts => |all| texts(all.iter().flatten()),
         "match.selector": rule.matches.selectors => |all| texts(all.iter().flatten()),
+        "match.function": target.signature => texts,
+        "match.code_hash": target.code_hashes => |all| texts(all.iter().flatten()),
+        "match.domain": target.domains => |all| texts(all.iter().flatten().map(|name| format!("{name:?}"))),
         "match.type": rule.matches.types => |all| texts(all.iter().flatten()),
         "match.fields": rule.matches.fields => |all| texts(all.iter().map(allowed)),
+        "transfers": target.transfers => texts,
         "limits": rule.limits => |all| all.iter().cloned().map(Value::Limit).collect(),
         "require": rule.require => quorum,
         "delay": rule.delay => period,

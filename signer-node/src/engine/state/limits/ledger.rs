@@ -49,6 +49,18 @@ struct RequestEntry {
     vouched: Vec<Vouched>,
 }
 
+/// A raw transaction digest, the account nonce that identifies its sender if known, and a request.
+type RawIndexKey = ([u8; 32], Option<[u8; 32]>, [u8; 32]);
+
+impl RequestEntry {
+    /// Returns the entry's key in `Ledger::by_raw`. An account nonce is always a transaction's only
+    /// conflict key.
+    fn raw_index_key(&self, intent: [u8; 32]) -> RawIndexKey {
+        let nonce = self.conflicts.first().filter(|_| self.conflicts.len() == 1);
+        (self.raw, nonce.copied(), intent)
+    }
+}
+
 /// The request that holds a conflict key on a chain.
 #[derive(Clone, Copy, Debug)]
 struct ConflictHolder {
@@ -85,8 +97,8 @@ pub(crate) enum RefundStatus {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     own: BTreeMap<[u8; 32], RequestEntry>,
-    /// Pairs of raw transaction digest and request. Different senders can share a digest.
-    by_raw: BTreeSet<([u8; 32], [u8; 32])>,
+    /// The index for duplicate detection. Sweeps of many deposit addresses can share one digest.
+    by_raw: BTreeSet<RawIndexKey>,
     /// The number of each request's last row, kept even after a refund.
     rows: BTreeMap<[u8; 32], u32>,
     /// The holder of each conflict key.
@@ -155,7 +167,7 @@ impl Ledger {
         {
             own.vouched.push(vouched.clone());
         }
-        self.by_raw.insert((own.raw, entry.intent));
+        self.by_raw.insert(own.raw_index_key(entry.intent));
         for name in &entry.conflicts {
             let before = self.held.get(name);
             let before = before.filter(|held| held.version == entry.version);
@@ -180,7 +192,7 @@ impl Ledger {
         let Some(own) = self.own.remove(intent) else {
             return;
         };
-        self.by_raw.remove(&(own.raw, *intent));
+        self.by_raw.remove(&own.raw_index_key(*intent));
         for name in &own.conflicts {
             if self.held.get(name).is_some_and(|held| held.by == *intent) {
                 self.held.remove(name);

@@ -7,10 +7,13 @@ use super::parsed::{FlaggedLine, ParsedList, UnreadReason, long_words, resembles
 /// The words before a currency code, in lower case.
 const MARKER: &str = "digital currency address";
 
-/// OFAC's codes of chains that no wallet can be on. Any other code may stand for a supported chain:
-/// `USDT` covers Ethereum, Tron and Omni on Bitcoin, so only the address tells its chain.
-const UNSUPPORTED_CURRENCIES: [&str; 9] =
-    ["BCH", "BSV", "BTG", "DASH", "LTC", "XMR", "XRP", "XVG", "ZEC"];
+/// The codes whose addresses are expected to parse. OFAC keeps adding codes of other chains, and
+/// those must not stop an import.
+const SUPPORTED_CURRENCIES: [&str; 10] =
+    ["ARB", "BSC", "BTC", "ETC", "ETH", "SOL", "TRX", "USDC", "USDT", "XBT"];
+
+/// The maximum length of a currency code. A longer word after the marker is an address.
+const MAX_CODE: usize = 8;
 
 /// The length at which `sdn.csv` cuts remarks. The rest is in `sdn_comments.csv`.
 const MAX_REMARKS: usize = 1_000;
@@ -31,20 +34,39 @@ pub(super) fn has_marker(text: &str) -> bool {
 pub(super) fn currency_of(label: &str) -> Option<&str> {
     let (before, after) = split_at_marker(label)?;
     let mut after = words(after);
-    after.next().filter(|_| before.trim().is_empty() && after.next().is_none())
+    let code = after.next().filter(|code| code.len() <= MAX_CODE);
+    code.filter(|_| before.trim().is_empty() && after.next().is_none())
 }
 
 /// Reads a value that the publisher lists as an address of this currency.
 pub(super) fn read_value(list: &mut ParsedList, line: usize, currency: &str, value: &str) {
-    let is_unsupported = UNSUPPORTED_CURRENCIES.iter().any(|it| it.eq_ignore_ascii_case(currency));
-    let reason =
-        if is_unsupported { UnreadReason::UnsupportedChain } else { UnreadReason::Invalid };
+    let is_supported = SUPPORTED_CURRENCIES.iter().any(|it| it.eq_ignore_ascii_case(currency));
+    // A code does not determine the chain: `BNB` has Ethereum addresses and others.
+    let reason = |text: &str| {
+        if is_supported || text.starts_with("0x") || text.starts_with("bc1") {
+            UnreadReason::Invalid
+        } else {
+            UnreadReason::UnsupportedChain
+        }
+    };
     if long_words(value).next().is_none() {
-        list.reject(line, value, Some(currency), reason);
+        list.reject(line, value, Some(currency), reason(value.trim()));
     }
     for word in long_words(value) {
         if !list.add(line, word) {
-            list.reject(line, word, Some(currency), reason);
+            list.reject(line, word, Some(currency), reason(word));
+        }
+    }
+}
+
+/// Reads the text after a marker that has no currency code.
+fn read_without_currency(list: &mut ParsedList, line: usize, item: &str, labelled: &str) {
+    if long_words(labelled).next().is_none() {
+        list.reject(line, item, None, UnreadReason::Invalid);
+    }
+    for word in long_words(labelled) {
+        if !list.add(line, word) {
+            list.reject(line, word, None, UnreadReason::Invalid);
         }
     }
 }
@@ -61,9 +83,9 @@ pub(super) fn read_remarks(list: &mut ParsedList, line: usize, remarks: &str) {
         if let Some(labelled) = labelled {
             let is_gap = |c: char| !c.is_ascii_alphanumeric();
             let labelled = labelled.trim_matches(is_gap);
-            match labelled.split_once(is_gap) {
+            match labelled.split_once(is_gap).filter(|(code, _)| code.len() <= MAX_CODE) {
                 Some((currency, value)) => read_value(list, line, currency, value),
-                None => list.reject(line, item, None, UnreadReason::Invalid),
+                None => read_without_currency(list, line, item, labelled),
             }
         }
     }
@@ -101,10 +123,16 @@ impl<'t> Entry<'t> {
     }
 
     /// Returns whether the remarks continue in the comments file. Whole ones end with a full stop.
-    /// Saving the file in another program can change their length slightly.
-    fn is_cut(self) -> bool {
+    /// Saving the file in another program can change their length slightly. A cut can also follow
+    /// a full stop, which only the comments file rules out.
+    fn is_cut(self, has_comments: bool) -> bool {
         let distance = self.remarks.len().abs_diff(MAX_REMARKS);
-        !self.middle.is_empty() && (distance == 0 || distance <= 10 && !self.remarks.ends_with('.'))
+        let is_cut = if self.remarks.ends_with('.') {
+            distance == 0 && !has_comments
+        } else {
+            distance <= 10
+        };
+        !self.middle.is_empty() && is_cut
     }
 
     /// Reads a row of the comments file whose beginning is missing.
@@ -146,7 +174,7 @@ pub(super) fn parse(text: &str, comments: Option<&str>) -> Result<ParsedList, St
                 match continuations.remove(entry.id) {
                     Some(rest) => read_remarks(&mut list, line, &[entry.remarks, &rest].concat()),
                     None if entry.middle.is_empty() => entry.read_continuation(&mut list, line),
-                    None if entry.is_cut() => entry.read_cut(&mut list, line),
+                    None if entry.is_cut(comments.is_some()) => entry.read_cut(&mut list, line),
                     None => read_remarks(&mut list, line, entry.remarks),
                 }
             }

@@ -7,6 +7,7 @@
 //! | enhanced | `sanctionsData` | `feature/type` | `feature/value` |
 //!
 //! All other text is searched like remarks, so an address in an unexpected place is not lost.
+//! Addresses in comments and attributes are reported.
 
 use std::{collections::BTreeMap, io::Read};
 
@@ -113,6 +114,10 @@ impl Scanner {
         }
         ofac::read_remarks(&mut self.list, line, &self.text);
         self.text.clear();
+        // The check for repeated names would take quadratic time.
+        for attribute in tag.attributes().with_checks(false).flatten() {
+            self.list.report_all(line, &attribute.value, UnreadReason::Unrecognised);
+        }
         let attribute = |element: &str, key: &str| {
             let found = (name == element).then(|| tag.try_get_attribute(key).ok())??;
             found.map(|it| it.value.into_owned())
@@ -129,7 +134,7 @@ impl Scanner {
         let currency = ADDRESS_ELEMENTS.contains(&name).then(enclosing).flatten();
         match (ofac::currency_of(&self.text), currency) {
             (Some(code), _) => {
-                let code: String = code.chars().take(16).collect();
+                let code = code.to_owned();
                 match (type_id, self.open.last_mut()) {
                     (Some(id), _) => drop(self.currencies.insert(id, code)),
                     (None, Some(parent)) if matches!(name, "idType" | "type") => {

@@ -185,19 +185,16 @@ impl LedgerView for LimitCheck<'_> {
     }
 
     fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
-        let nonce = conflict::account_nonce(uses);
-        // A row without conflict keys does not identify its sender, so it matches every sender.
-        let same_sender = |other: &[u8; 32]| {
-            let both = nonce.as_ref().zip(self.ledger.own.get(other));
-            both.is_none_or(|(nonce, own)| {
-                own.conflicts.is_empty() || own.conflicts.contains(nonce)
-            })
+        let find = |first_nonce, last_nonce| {
+            let keys = (*raw_digest, first_nonce, [0; 32])..=(*raw_digest, last_nonce, [0xff; 32]);
+            let mut requests = self.ledger.by_raw.range(keys).map(|(_, _, request)| *request);
+            requests.find(|other| *other != self.intent)
         };
-        let same_bytes = (*raw_digest, [0; 32])..=(*raw_digest, [0xff; 32]);
-        let requests = self.ledger.by_raw.range(same_bytes);
-        requests
-            .map(|(_, request)| *request)
-            .find(|other| *other != self.intent && same_sender(other))
+        match conflict::account_nonce(uses) {
+            // A row without a nonce does not identify its sender, so it matches every sender.
+            nonce @ Some(_) => find(nonce, nonce).or_else(|| find(None, None)),
+            None => find(None, Some([0xff; 32])),
+        }
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {

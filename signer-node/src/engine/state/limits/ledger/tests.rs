@@ -364,4 +364,13 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
     assert_eq!(duplicate(7, 2), Some([2; 32]));
     assert_eq!(duplicate(7, 3), None);
     assert_eq!(duplicate(8, 3), Some([3; 32]), "the sender is unknown");
+    assert!(view.conflict(&[7; 32]).is_some(), "a lookup without a nonce matches every sender");
+    let own = limit_check(&ledger, &keepers, 1, at, &[]);
+    assert_eq!(own.duplicate(&[7; 32], &[nonce(1)]), None);
+    assert_eq!(own.conflict(&[7; 32]), Some([2; 32]));
+
+    ledger.record(&LedgerRow::GivenBack { intent: [1; 32], number: 1 });
+    let view = limit_check(&ledger, &keepers, 9, at, &[]);
+    assert_eq!(view.duplicate(&[7; 32], &[nonce(1)]), None);
+    assert_eq!(view.duplicate(&[7; 32], &[nonce(2)]), Some([2; 32]));
 }

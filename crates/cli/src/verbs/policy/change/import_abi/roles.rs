@@ -20,6 +20,21 @@ const RECIPIENT: [&str; 12] = [
     "to",
     "tos",
 ];
+/// Words of an address that gets the funds, or control of them, if no argument is a [`RECIPIENT`].
+const HOLDER: [&str; 10] = [
+    "account",
+    "accounts",
+    "dest",
+    "destination",
+    "destinations",
+    "for",
+    "owner",
+    "spender",
+    "user",
+    "users",
+];
+/// Words of a function whose amounts are in the native coin.
+const NATIVE: [&str; 3] = ["eth", "ether", "native"];
 const TOKEN: [&str; 5] = ["asset", "assets", "currency", "token", "tokens"];
 /// Words of an amount or token that the caller receives, or of a side payment.
 const SECONDARY: [&str; 11] = [
@@ -70,6 +85,13 @@ impl Candidate<'_> {
             && self.has(&RECIPIENT)
             && (self.meaning == Some(&Meaning::Account) || !self.has(&TOKEN))
             && !self.has(&["fee", "gas", "refund"])
+    }
+
+    fn is_holder(&self) -> bool {
+        self.leaf.kind == "address"
+            && self.has(&HOLDER)
+            && !self.has(&TOKEN)
+            && !self.has(&SECONDARY)
     }
 
     fn is_token(&self) -> bool {
@@ -123,33 +145,54 @@ pub(super) fn guess(
         // In a label such as "Amount to send", the word "to" is no recipient.
         let label = annotation.map(|it| self::words(&it.label)).unwrap_or_default();
         let is_phrase = label.len() > 1;
-        words.extend(label.into_iter().filter(|word| !is_phrase || word != "to"));
+        let is_preposition = |word: &str| is_phrase && matches!(word, "for" | "to");
+        words.extend(label.into_iter().filter(|word| !is_preposition(word)));
         Candidate { leaf, words, meaning: annotation.map(|it| &it.meaning) }
     };
     let all = Vec::from_iter(function.signature.leaves().into_iter().map(candidate));
-    let recipient = only(&all, "recipient", Candidate::is_recipient)?;
-    let amount = only(&all, "amount", Candidate::is_amount)?;
-    let is_inflow = words(function.signature.name()).iter().any(|it| INFLOW.contains(&it.as_str()));
+    let name = words(function.signature.name());
+    let is_named = |words: &[&str]| name.iter().any(|it| words.contains(&it.as_str()));
+    let is_inflow = is_named(&INFLOW);
+    // A withdrawal or loan on behalf of an account is charged to it, and does not pay it.
+    let is_payer = |it: &Candidate<'_>| is_inflow && it.has(&["behalf"]);
+    let recipient = only(&all, "recipient", |it| it.is_recipient() && !is_payer(it))?;
+    let holder = only(&all, "recipient", |it| it.is_holder() && !is_inflow).ok().flatten();
+    let recipient = recipient.or(holder);
+    let mut amount = only(&all, "amount", Candidate::is_amount)?;
     if recipient.is_none() && is_inflow {
         return Err("by its name it pays the caller".to_owned());
     }
+    let has_one_recipient = recipient.is_some_and(|it| !it.leaf.is_in_array);
     let (unit, grounds) = match amount {
         Some(Candidate { meaning: Some(Meaning::Amount(Some(unit))), .. }) => {
             (unit.clone(), "the descriptor gives the token")
         }
-        Some(amount) => match (only(&all, "token", Candidate::is_token)?, token) {
+        Some(found) => match (only(&all, "token", Candidate::is_token)?, token) {
             (Some(token), _) => (Unit::Argument(token.leaf.path.clone()), "the token too"),
+            (None, _) if function.is_payable && found.meaning.is_none() && is_named(&NATIVE) => {
+                (Unit::Native, "the function's name gives the native coin")
+            }
             (None, Some(token)) => (Unit::Token(token), "the token is that of --token"),
-            (None, None) if function.is_payable && amount.meaning.is_none() => (
-                Unit::Native,
-                "the amount is taken for the native coin, as the function is payable",
-            ),
+            // Routers and bridges are payable although their amounts are in tokens. Taken for the
+            // native coin, a million tokens with 6 decimals would look like dust.
+            (None, None) if function.is_payable && has_one_recipient => {
+                amount = None;
+                (
+                    Unit::Native,
+                    "only the coin sent with the call is counted; pass --token if the amount argument is in a token",
+                )
+            }
+            (None, None)
+                if function.is_payable && found.meaning.is_none() && recipient.is_some() =>
+            {
+                (Unit::Native, "a payable batch without a token is taken to pay the native coin")
+            }
             (None, None) => {
-                let path = &amount.leaf.path;
+                let path = &found.leaf.path;
                 return Err(format!("the token of {path} is unknown (pass --token)"));
             }
         },
-        None if function.is_payable && recipient.is_some_and(|it| !it.leaf.is_in_array) => {
+        None if function.is_payable && has_one_recipient => {
             (Unit::Native, "the amount is the coin sent with the call")
         }
         None => return Err("no argument is named like an amount that the wallet pays".to_owned()),

@@ -139,8 +139,9 @@ fn unchecked_arguments(function: &Function, roles: Option<&Roles>) -> Option<Str
     let assigned = [roles.and_then(|it| it.recipient.as_ref()), token];
     let network = roles.and_then(|it| it.network.as_ref());
     let open = function.signature.leaves().into_iter().filter(|leaf| {
-        (matches!(leaf.kind.as_str(), "address" | "bytes" | "bytes32")
-            || leaf.path.to_ascii_lowercase().contains("recipient")
+        let name = leaf.path.to_ascii_lowercase();
+        (matches!(leaf.kind.as_str(), "address" | "bytes" | "bytes20" | "bytes32" | "string")
+            || ["chain", "receiver", "recipient"].iter().any(|word| name.contains(word))
             || network == Some(&leaf.path))
             && !assigned.contains(&Some(&leaf.path))
             && !function.constraints.contains_key(&leaf.path)
