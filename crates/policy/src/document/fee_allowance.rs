@@ -11,7 +11,7 @@ use crate::chains::parse_in_policy;
 use crate::id::WalletId;
 
 impl Document {
-    /// Returns the allowance that a wallet states in place of its chain's default.
+    /// Returns the allowance that a wallet states. It applies where its chain's default is lower.
     pub(crate) fn fee_allowance_of(&self, wallet: &WalletId) -> Option<Amount> {
         self.fee_allowances.get(wallet).copied()
     }

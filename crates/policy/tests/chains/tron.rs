@@ -51,7 +51,8 @@ fn refusal(raw: &[u8]) -> String {
 fn signed_bytes_and_ids_equal_those_of_tronweb_and_wallet_core() {
     for group in ["accepted", "wallet_core"] {
         for (name, vector) in VECTORS[group].as_object().unwrap() {
-            let public_key = bytes(vector.get("public_key").unwrap_or(&VECTORS["public_key"]));
+            let public_key =
+                bytes(vector.get("public_key").unwrap_or_else(|| &VECTORS["public_key"]));
             let key = RootKey { scheme: Scheme::Ecdsa, public_key };
             let (raw, signature) = (bytes(&vector["raw"]), bytes(&vector["signature"]));
             let tasks = decode(chain(), &raw, &key, &[]).unwrap().tasks;
@@ -97,7 +98,11 @@ fn every_type_decodes_to_its_transfers() {
         ("claim_rewards", "own_account 0 native OWN OWN", "voting rewards"),
         ("vote", "stake 3000000 native OWN TO; stake 4000000 native OWN OTHER", "replace all"),
         ("delegate", "resource_delegation 5000000 native OWN TO", "without a lock"),
-        ("delegate_default_lock", "resource_delegation 5000000 native OWN TO", "about 72 h"),
+        (
+            "delegate_default_lock",
+            "resource_delegation 5000000 native OWN TO",
+            "72 h), which also extends earlier locks",
+        ),
         ("delegate_longest_lock", "resource_delegation 5000000 native OWN TO", "about 720 h"),
         ("undelegate", "own_account 0 native OWN OWN", "return of the energy of 5 TRX from TO"),
     ] {
@@ -196,5 +201,5 @@ fn summary_lines_are_pinned() {
     names.sort();
     let lines: Vec<String> = names.into_iter().flat_map(|name| decoded(name).rendering).collect();
     let digest = alloy_primitives::keccak256(lines.join("\n"));
-    assert_eq!(hex::encode(&digest[..8]), "65d77ee415fc4265", "{lines:#?}");
+    assert_eq!(hex::encode(&digest[..8]), "422eaee55b81b47f", "{lines:#?}");
 }

@@ -59,3 +59,20 @@ fn a_block_list_stops_every_way_to_reach_an_address() {
     }
     assert!(is_approved(&decide(&closed[0], "undelegate")));
 }
+
+#[test]
+fn a_listed_evm_address_is_found_in_arguments_and_as_the_owner_of_tokens() {
+    let selector = hex::encode(&alloy_primitives::keccak256("deposit(address,uint256)")[..4]);
+    let function = "function = 'deposit(address account,uint256 amount)'";
+    let open = book(&text().replace(&format!("selector = '0x{selector}'"), function));
+    let keys = Local::new(Scheme::Ecdsa, 7);
+    let decide =
+        |book: &_, name| Case::new(policy(book)).decide_with(&keys, &request(name, "a"), &[]);
+    for (name, role) in [("call", "to"), ("trc20_from", "other")] {
+        let listed = bitcoin::base58::decode_check(vectors()[role].as_str().unwrap()).unwrap();
+        let listed = Address::Ethereum(listed[1..].try_into().unwrap());
+        assert!(is_approved(&decide(&open, name)), "{name}");
+        let closed = restrict(&open, &list(&[listed]));
+        assert_eq!(denied(&decide(&closed, name)), [Code::DeniedByRule], "{name}");
+    }
+}

@@ -64,6 +64,10 @@ pub(super) fn read(
         }
         TokenCall::Transfer { function, from, to, amount } => {
             effects.remarks.is_plain_transfer = from.is_none();
+            if let Some(owner) = from {
+                // A block list may have the owner's key as an EVM address.
+                effects.remarks.calls.mention("the owner of the tokens", &owner);
+            }
             let (from, to) = (from.map_or(own, from_account), from_account(to));
             let line = format!(
                 "transfer {amount} base units of token {contract}{or_item} from {from} to {to}"
@@ -112,6 +116,10 @@ fn read_other_call(
     context: &DecodeContext<'_>,
     site: &CallSite<'_>,
 ) -> Result<(), TronError> {
+    // Also for a defined function: its decoded arguments are only Tron addresses, and a block list
+    // may have their keys as EVM addresses.
+    let arguments = site.data.get(4..).unwrap_or_default();
+    effects.remarks.calls.mention(format!("the calldata of {}", site.contract), arguments);
     let Some(call) = decode_defined(context, site)? else {
         record_unknown(effects, site.contract, site.value, site.data);
         return Ok(());
@@ -131,8 +139,6 @@ fn read_other_call(
 fn record_unknown(effects: &mut Effects, contract: Address, value: Amount, data: &[u8]) {
     let selector = data.first_chunk().copied().map(Selector);
     record_frame(effects, contract, selector, None, Decoding::Unknown);
-    let arguments = data.get(4..).unwrap_or_default();
-    effects.remarks.calls.mention(format!("the calldata of {contract}"), arguments);
     let line = format!(
         "call {contract} with {} from {} and {} bytes of data, whose effect is unknown",
         trx(value),

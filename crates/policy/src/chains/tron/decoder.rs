@@ -52,7 +52,9 @@ fn decode_for(wallet: &WalletRef<'_>, own: Address, bytes: &[u8]) -> Result<Deco
     }
     let stated = wallet.context.policy.and_then(|(policy, it)| policy.fee_allowance_of(&it.id));
     caveats.requires_v2 |= stated.is_some();
-    let allowance = stated.unwrap_or_else(|| fee::default_allowance(bytes, &raw, &contract));
+    // The initiator chooses the size, so a fixed amount alone would not bound the bandwidth.
+    let allowance =
+        fee::default_allowance(bytes, &raw, &contract).max(stated.unwrap_or(Amount::ZERO));
     let fee_limit = Amount::from_u64(raw.fee_limit);
     let fee_max = fee_limit.saturating_add(allowance);
     trailer.extend([
@@ -70,7 +72,7 @@ fn decode_for(wallet: &WalletRef<'_>, own: Address, bytes: &[u8]) -> Result<Deco
             transaction::id(bytes)
         ),
     ]);
-    let rendering = summary::lines(&entries, &transfers, trailer, &trx);
+    let rendering = summary::listing(&entries, &transfers, &trailer, &trx, &mut remarks);
     let task = Task {
         scheme: Scheme::Ecdsa,
         path: wallet.path.to_vec(),
@@ -118,7 +120,10 @@ impl Effects {
                     || "without a lock".to_owned(),
                     |blocks| {
                         let hours = blocks.div_ceil(BLOCKS_PER_HOUR);
-                        format!("locked for {blocks} blocks (about {hours} h)")
+                        // The chain keeps one end of the lock for each receiver and resource.
+                        format!(
+                            "locked for {blocks} blocks (about {hours} h), which also extends earlier locks"
+                        )
                     },
                 );
                 let line = format!(

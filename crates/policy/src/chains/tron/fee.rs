@@ -1,7 +1,7 @@
 //! The fees that `fee_limit` does not bound: bandwidth, a memo and a new account.
 //!
-//! Their prices are chain parameters that can change by vote, so a wallet may state its own
-//! `fee_allowance` in place of these defaults. All prices are in sun.
+//! Their prices are chain parameters that can change by vote, so a wallet may state a higher
+//! `fee_allowance`. All prices are in sun.
 
 use super::contract::Contract;
 use super::transaction::{RawTransaction, SIGNATURE_LENGTH, signed};

@@ -93,6 +93,8 @@ fn a_wallet_may_state_its_fee_allowance() {
     let fee = approved(verdict(&stated("3 TRX"), "trc20", NOW)).outline().transaction.fee_max;
     assert_eq!(fee, Amount::from_u64(33_000_000));
     assert_eq!(denial(verdict(&stated("21 TRX"), "trc20", NOW)), [Code::FeeTooHigh]);
+    let fee = |rest: &str| approved(verdict(rest, "memo", NOW)).outline().transaction.fee_max;
+    assert_eq!(fee(&stated("1 TRX")), fee(ALLOW), "a lower allowance does not hide fees");
 
     let parse = |rest: &str| Document::parse(policy(rest).as_bytes()).unwrap();
     let (default, low, high) = (parse(ALLOW), parse(&stated("1")), parse(&stated("2")));
