@@ -52,14 +52,24 @@ fn tokens(mint: [u8; 32], owner: u8, amount: u64) -> Instruction {
 }
 
 fn request(number: u32, wallet: &str, note: &str, moves: &[Instruction]) -> NewRequest {
-    let plain = new(number);
     let raw_tx = build::message(Address::from_bytes(WALLET), moves, [9; 32], Version::Legacy);
+    request_on((Chain::SolanaMainnet, [0x11; 32]), number, wallet, note, raw_tx.expect("a message"))
+}
+
+fn request_on(
+    (chain, key_id): (Chain, [u8; 32]),
+    number: u32,
+    wallet: &str,
+    note: &str,
+    raw_tx: Vec<u8>,
+) -> NewRequest {
+    let plain = new(number);
     let intent = Intent {
         cluster_id: "c-01".into(),
-        key_id: [0x11; 32],
+        key_id,
         wallet: wallet.into(),
-        chain: "solana:mainnet".into(),
-        raw_tx: raw_tx.expect("a message"),
+        chain: chain.to_string(),
+        raw_tx,
         initiator: plain.initiator.clone(),
         idempotency_key: plain.idempotency_key.clone(),
         created_ms: 1,
@@ -75,11 +85,17 @@ fn request(number: u32, wallet: &str, note: &str, moves: &[Instruction]) -> NewR
 }
 
 async fn open(backend: &impl Backend) -> Arc<dyn Store> {
+    open_with(backend, "").await
+}
+
+/// Opens a store whose policy has these further tables.
+async fn open_with(backend: &impl Backend, tables: &str) -> Arc<dyn Store> {
     let store = backend.open();
+    let document = include_str!("../../../crates/policy/tests/data/full.toml");
     let policy = PolicyRow {
         version: 42,
         hash: new(0).policy_hash,
-        document: include_str!("../../../crates/policy/tests/data/full.toml").into(),
+        document: format!("{document}{tables}").into(),
         signatures: Vec::new(),
         installed_ms: 0,
     };
@@ -235,6 +251,47 @@ pub(super) async fn spam_tokens_hide_no_payment(backend: &impl Backend) {
         search.asset = Some(token);
         assert_eq!(pages(store, search).await.0, [0]);
     }
+}
+
+#[tokio::test]
+async fn tron_payments_are_found_with_their_transaction_id() {
+    let Ok(chain) = Chain::parse("tron:nile") else {
+        return super::skip::report("tron", "run the tests with --workspace");
+    };
+    let vectors = include_str!("../../../vectors/tron/transactions.json");
+    let vectors: serde_json::Value = serde_json::from_str(vectors).expect("JSON");
+    let field = |pointer| vectors.pointer(pointer).and_then(|it| it.as_str()).expect("text");
+    let bytes = |pointer| hex::decode(field(pointer)).expect("hexadecimal");
+
+    let backend = SqliteBackend::new();
+    let wallet = format!(
+        "[[wallet]]\nid = 'tron'\nkey_id = '{}'\nchain = '{chain}'\nkinds = ['transfer']\nmax_fee = '1'\n",
+        "77".repeat(32)
+    );
+    let store = &*open_with(&backend, &wallet).await;
+    let payloads = ["/accepted/trc20_prefixed/raw", "/accepted/trx/raw", "/accepted/delegate/raw"];
+    for (number, payload) in (0..).zip(payloads) {
+        let request = request_on((chain, [0x77; 32]), number, "tron", "", bytes(payload));
+        submit(store, request, approve(1), number.into()).await;
+    }
+    let mut released = release(9);
+    released.release.as_mut().expect("a release").signed_tx =
+        bytes("/accepted/trc20_prefixed/signed").into();
+    store.advance(id(0), released).await.expect("stored");
+    let key = RootKey { scheme: Scheme::Ecdsa, public_key: bytes("/public_key") };
+    let keys: KeyFinder = Arc::new(move |_| Some(Arc::new(key.clone())));
+    assert_eq!(store.index_payments(keys).await, Ok(Indexed::All));
+
+    for search in [text(field("/to")), asking(|s| s.chain = Some(chain))] {
+        assert_eq!(pages(store, search).await.0, [2, 1, 0]);
+    }
+    let token = Asset::parse(&format!("trc20:{}", field("/token"))).expect("a token");
+    let found = store.search(asking(|s| s.asset = Some(token)), [].into()).await.expect("read");
+    let [payment] = found.payments.as_slice() else { panic!("expected one payment") };
+    let transfer = &payment.transfers[0];
+    assert_eq!((transfer.kind.as_str(), transfer.amount), ("trc20_transfer", 250_000_000.into()));
+    let hash = payment.versions[0].transaction_hash.as_deref();
+    assert_eq!(hash, Some(field("/accepted/trc20_prefixed/id")));
 }
 
 #[tokio::test]
