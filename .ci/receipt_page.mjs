@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -135,6 +136,25 @@ test("a receipt from a cluster with two builds shows both versions of the summar
       assert.equal(await verifyInPage({ ...good, ...change }), "refused");
     }
   }
+  await page.fill("#fingerprint", fingerprint);
+});
+
+test("a summary that fewer than a threshold of nodes logged is not verified", async () => {
+  const good = vector("solana");
+  const lines = ["a payment to somebody else"];
+  const liar = { lines_sha256: createHash("sha256").update(`${lines[0]}\n`).digest("hex") };
+  const honest = fixtures.reattest(good, [{}, {}]);
+  const forged = { ...fixtures.reattest(good, [{}, {}, liar]), lines, lines_v1: good.lines };
+  for (const [receipt, verdict] of [[honest, "verified"], [forged, "partial"]]) {
+    await page.fill("#fingerprint", "");
+    assert.equal(await verifyInPage(receipt), "consistent", await page.innerText("#explanation"));
+    await page.fill("#fingerprint", await page.innerText('#signature dt:text-is("Fingerprint") + dd'));
+    assert.equal(await verifyInPage(receipt), verdict);
+    assert.equal(await page.isHidden("#unattested-summary"), verdict === "verified");
+  }
+  await page.fill("#distrust", "3");
+  assert.equal(await verifyInPage(forged), "refused");
+  await page.fill("#distrust", "");
   await page.fill("#fingerprint", fingerprint);
 });
 

@@ -42,6 +42,8 @@ export interface VerifiedReceipt {
   isTrusted: boolean;
   /** The payload's format, if only the CLI can verify its signature. */
   unsupportedFormat: string | undefined;
+  /** Whether a threshold of trusted nodes logged `lines`. Otherwise a dishonest node may have made them up. */
+  isSummaryAttested: boolean;
   intent: Intent;
   path: string;
   policyVersion: number;
@@ -143,11 +145,13 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
   if (retired.some(isCounted)) return verifyReceipt(text, trustAnchor, [...distrusted, ...retired]);
   const isLogged = (summary: string[]) =>
     allAttestations.some(({ entry }) => entry.details.lines_sha256 === hashOfLines(summary));
+  const linesHash = hashOfLines(lines);
+  const summaryAttestations = details.filter((logged) => logged.lines_sha256 === linesHash).length;
   await inField("lines", () => {
     const hashes: unknown[] = summaries.map(hashOfLines);
     ensure(
       summaries.flat().every((line) => !line.includes("\n")) &&
-        isLogged(lines) &&
+        summaryAttestations > 0 &&
         details.every((logged) => hashes.includes(logged.lines_sha256)),
       "the nodes logged a different transaction summary",
     );
@@ -207,6 +211,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     receipt,
     isTrusted,
     unsupportedFormat,
+    isSummaryAttested: summaryAttestations >= roster.threshold,
     intent,
     path,
     policyVersion: policy.version,

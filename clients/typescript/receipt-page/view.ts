@@ -56,11 +56,12 @@ export function showVerdict(state: VerdictState, title: string, explanation: str
 }
 
 export function showReceipt(verified: VerifiedReceipt): void {
-  const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified;
+  const { receipt, intent, approvals, attestations, release, unsupportedFormat, isSummaryAttested } = verified;
   const { cluster, key, signed_tx: signedTx } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => createElement("li", line)));
   element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
   element("older-summary").hidden = !receipt.lines_v1;
+  element("unattested-summary").hidden = isSummaryAttested;
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
@@ -84,14 +85,18 @@ export function showReceipt(verified: VerifiedReceipt): void {
         ),
   });
 
-  const caveat = unsupportedFormat
+  const signatureCaveat = unsupportedFormat
     ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.`
     : "";
+  const summaryCaveat = isSummaryAttested
+    ? ""
+    : " The transaction summary is not verified: too few nodes logged it. Check it with the CLI.";
+  const caveat = signatureCaveat + summaryCaveat;
   if (!verified.isTrusted) {
     const advice = "Get the fingerprint from the cluster's operator and enter it above.";
     const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;
     showVerdict("consistent", "Not verified: internally consistent only", explanation);
-  } else if (unsupportedFormat) {
+  } else if (caveat) {
     showVerdict(
       "partial",
       "Partly verified",

@@ -9556,10 +9556,12 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
   const retired = policy.retired_nodes ?? [];
   if (retired.some(isCounted)) return verifyReceipt(text, trustAnchor, [...distrusted, ...retired]);
   const isLogged = (summary) => allAttestations.some(({ entry }) => entry.details.lines_sha256 === hashOfLines(summary));
+  const linesHash = hashOfLines(lines);
+  const summaryAttestations = details.filter((logged) => logged.lines_sha256 === linesHash).length;
   await inField("lines", () => {
     const hashes = summaries.map(hashOfLines);
     ensure(
-      summaries.flat().every((line) => !line.includes("\n")) && isLogged(lines) && details.every((logged) => hashes.includes(logged.lines_sha256)),
+      summaries.flat().every((line) => !line.includes("\n")) && summaryAttestations > 0 && details.every((logged) => hashes.includes(logged.lines_sha256)),
       "the nodes logged a different transaction summary"
     );
   });
@@ -9619,6 +9621,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     receipt,
     isTrusted,
     unsupportedFormat,
+    isSummaryAttested: summaryAttestations >= roster.threshold,
     intent,
     path,
     policyVersion: policy.version,
@@ -9667,11 +9670,12 @@ function showVerdict(state, title, explanation) {
   element("result").hidden = !["verified", "partial", "consistent"].includes(state);
 }
 function showReceipt(verified2) {
-  const { receipt, intent, approvals, attestations, release, unsupportedFormat } = verified2;
+  const { receipt, intent, approvals, attestations, release, unsupportedFormat, isSummaryAttested } = verified2;
   const { cluster, key, signed_tx: signedTx } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => createElement("li", line)));
   element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
   element("older-summary").hidden = !receipt.lines_v1;
+  element("unattested-summary").hidden = isSummaryAttested;
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
@@ -9692,12 +9696,14 @@ function showReceipt(verified2) {
       createElement("code", signedTx)
     )
   });
-  const caveat = unsupportedFormat ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.` : "";
+  const signatureCaveat = unsupportedFormat ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.` : "";
+  const summaryCaveat = isSummaryAttested ? "" : " The transaction summary is not verified: too few nodes logged it. Check it with the CLI.";
+  const caveat = signatureCaveat + summaryCaveat;
   if (!verified2.isTrusted) {
     const advice = "Get the fingerprint from the cluster's operator and enter it above.";
     const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;
     showVerdict("consistent", "Not verified: internally consistent only", explanation);
-  } else if (unsupportedFormat) {
+  } else if (caveat) {
     showVerdict(
       "partial",
       "Partly verified",
