@@ -11,9 +11,10 @@ use crate::chain::Chain;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
-use crate::deposit::{SenderError, resolve_sender, wallet_id};
+use crate::deposit::{Sender, SenderError, resolve_sender, wallet_id};
 use crate::document::Document;
 use crate::intent::Intent;
+use crate::message::is_message;
 use crate::transaction::request::decode_request;
 use crate::transaction::{self, Transaction, WalletKeys};
 
@@ -72,7 +73,11 @@ pub(crate) fn lines_v2(
     keys: &dyn WalletKeys,
     transaction: &Transaction,
 ) -> Lines {
-    let own = resolve_sender(document, intent).ok().and_then(|sender| {
+    // An approver's client gets the wallet's key from the coordinator. The signed details of a
+    // transaction expose a false key, but those of typed data need not name the wallet. There, a
+    // false key could make any recipient appear as the wallet's own address.
+    let is_bound = |sender: &Sender<'_>| !is_message(sender.wallet.chain.family(), &intent.raw_tx);
+    let own = resolve_sender(document, intent).ok().filter(is_bound).and_then(|sender| {
         let context = DecodeContext::of_policy(document, sender.wallet);
         let (chain, path) = (sender.wallet.chain, &sender.wallet.path);
         WalletRef { chain, keys, path, context }.address().ok()

@@ -15,7 +15,9 @@ use quorate_policy::internal::{explain_as, policy_needs_decoding, restriction_ne
 use quorate_policy::ledger::Ledger;
 use quorate_policy::reading::{Lines, Reading};
 use quorate_policy::statement::{SignedStatement, Statement};
+use serde_json::json;
 
+use crate::accounts::typed_data;
 use crate::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
 use crate::readings::{asset, decoded, token};
 use crate::support::*;
@@ -147,6 +149,25 @@ fn headlines_name_the_paying_account_and_the_wallets_own_address() {
     assert_eq!(headlines(coins(OTHER, 0)), [format!("0 ETH to {}, {UNLISTED}", at(OTHER))]);
 }
 
+/// The details of a Safe's typed data do not name the wallet, so they would not expose a false key.
+#[test]
+fn typed_data_never_names_a_recipient_as_the_wallets_own_address() {
+    let (own, zero) = (at(own_address()).to_string(), at([0; 20]).to_string());
+    let confirmation = typed_data(
+        "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)",
+        &json!({"chainId": 1, "verifyingContract": at(SAFE).to_string()}),
+        &json!({
+            "to": own, "value": "1000000000000000000", "data": "0x", "operation": 0, "safeTxGas": 0,
+            "baseGas": 0, "gasPrice": 0, "gasToken": zero, "refundReceiver": zero, "nonce": 7,
+        }),
+    );
+    let raw_tx = confirmation.to_string().into_bytes();
+    let intent = Intent { raw_tx, ..coins(DESK, 1).intent().clone() };
+    let summary = Summary::v2(safe_policy().document(), &intent, &keys()).unwrap();
+    let expected = format!("1 ETH to {own}, {UNLISTED}, from the Safe {}", at(SAFE));
+    assert_eq!(summary.lines.headlines(), [expected]);
+}
+
 #[test]
 fn an_approval_from_before_the_upgrade_counts_beside_a_new_one() {
     let (policy, signed) = (safe_policy(), safe_payment(2_500_000_000));
@@ -208,6 +229,11 @@ fn version_1_does_not_count_for_a_function_that_the_policy_defines() {
         let verdict = decide(&policy, &signed, hiding, v2);
         assert_eq!(needs(&verdict), [Code::ApprovalsMissing, Code::ApprovalIgnored]);
     }
+}
+
+#[test]
+fn an_empty_list_under_a_new_key_needs_the_upgrade() {
+    assert!(policy_needs_decoding(&parse(&format!("smart_account = []\n{}", ethereum("")))));
 }
 
 #[test]
