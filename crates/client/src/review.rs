@@ -1,5 +1,7 @@
 //! Review of a request by an approver: fetch its bytes, decode them locally, and sign a decision.
 
+use std::cmp::Ordering;
+
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Chain,
@@ -197,9 +199,15 @@ impl Client {
             )
         });
         let mut verified: Vec<SignedReading> = verified.collect();
-        // The coordinator has chosen the version that counts at every node.
+        // The coordinator has asked for the version that counts at every node. Follow the majority,
+        // so that a node cannot void the others' summaries by answering in another version.
         let version = |signed: &SignedReading| version_of(signed.reading().lines());
-        let offered = verified.iter().map(version).max().unwrap_or(review.version);
+        let count = |wanted| verified.iter().filter(|signed| version(signed) == wanted).count();
+        let offered = match count(SummaryVersion::V2).cmp(&count(SummaryVersion::V1)) {
+            Ordering::Greater => SummaryVersion::V2,
+            Ordering::Less => SummaryVersion::V1,
+            Ordering::Equal => review.version,
+        };
         review.version = offered.min(review.highest);
         let lines = review.summaries.get(review.version).lines.clone();
         verified.retain(|signed| version(signed) == version_of(&lines));

@@ -50,7 +50,7 @@ async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
     approvals_of_a_false_summary_are_refused(&mut world, &kept, &review).await;
-    the_event_table_has_the_proof(&world, &disputed, payments + 3).await;
+    the_event_table_has_the_proof(&world, &disputed, payments + 4).await;
 }
 
 async fn all_agree(world: &mut TestCluster) {
@@ -213,6 +213,7 @@ async fn inconclusive_faults_do_not_block_approval(world: &mut TestCluster) {
         (faulty::OTHER_POLICY, Behind),
         (faulty::BAD_SIGNATURE, Silent),
         (faulty::NO_ANSWER, Silent),
+        (faulty::OTHER_VERSION, Silent),
     ] {
         let request = waiting(world, lamports).await;
         let review = reviewed(world, &request, verdict).await;

@@ -33,6 +33,7 @@ pub(crate) const OTHER_RECIPIENT: u64 = 7_001;
 pub(super) const OTHER_POLICY: u64 = 7_002;
 pub(super) const BAD_SIGNATURE: u64 = 7_003;
 pub(super) const NO_ANSWER: u64 = 7_004;
+pub(super) const OTHER_VERSION: u64 = 7_005;
 
 /// Takes the place of the stopped node 3 until the set is dropped.
 pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
@@ -89,6 +90,9 @@ fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::Sign
     }
     if pays(BAD_SIGNATURE) {
         return Some(v1::SignedReading { text, ..honest });
+    }
+    if pays(OTHER_VERSION) {
+        text = text.replace("quorate/reading/v1", "quorate/reading/v2");
     }
     if pays(OTHER_POLICY) {
         text = text.replace(&parse(&text).policy().to_string(), &"0".repeat(64));
