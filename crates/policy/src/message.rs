@@ -50,6 +50,9 @@ pub(crate) struct Typed {
     /// Whether only a rule that names the domain can allow it, because it lacks a verifying
     /// contract or a chain id.
     pub(crate) needs_domain: bool,
+    /// Whether the request is a call with the same effect as signing this data. A rule for the type
+    /// does not allow that call, but can deny it or add conditions. Some fields may be absent.
+    pub(crate) is_call: bool,
     /// The name of the primary type.
     pub(crate) name: String,
     pub(crate) fields: Vec<Field>,

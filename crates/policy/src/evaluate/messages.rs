@@ -27,10 +27,20 @@ pub(super) fn is_denied(
         Some(contract) => contracts.contains(contract),
         None => contracts.is_empty(),
     };
+    // A field that the call lacks could have any value.
+    let allows_field =
+        |field: &Field| matches.fields.get(&field.path).is_none_or(|allowed| allowed.has(field));
+    let has_fields = || {
+        if typed.is_call {
+            typed.fields.iter().all(allows_field)
+        } else {
+            violated_field(&matches.fields, &typed.fields).is_none()
+        }
+    };
     matches.contracts.as_ref().is_some_and(has_contract)
         && matches.types.as_ref().is_some_and(|types| types.contains(&typed.name))
         && domains.is_none_or(|all| typed.domain.as_ref().is_some_and(|name| all.contains(name)))
-        && violated_field(&matches.fields, &typed.fields).is_none()
+        && has_fields()
 }
 
 /// Returns the path of the first constrained field that is absent or not allowed. In a list, every

@@ -12,6 +12,7 @@ use quorate_policy::document::compare::compare;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::Change;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::summary::Summary;
 use quorate_policy::internal::{
     AccountError, DecodeError, SummaryVersion, decode_request, policy_needs_decoding,
 };
@@ -217,6 +218,60 @@ fn value_sent_with_exec_transaction_is_a_payment_to_the_contract() {
 }
 
 #[test]
+fn exec_transaction_needs_the_kind_contract_call() {
+    let policy = installed(&text_with("'transfer'", &to_allow_list()));
+    let decide = |intent: &SignedIntent| Case::new(&policy).decide_with(&keys(), intent, &[]);
+    let [confirmation, execution] = safe_forms(DESK, 1, "0x", 0, 0);
+    assert!(is_approved(&decide(&confirmation)));
+    let without_payment = exec_transaction(STRANGER, 0, "0x", 0, 0);
+    let [nested, _] = safe_forms(STRANGER, 0, &without_payment, 0, 0);
+    for intent in [execution, transaction(STRANGER, 0, &without_payment), nested] {
+        assert_eq!(denied(&decide(&intent)), [Code::KindNotAllowed]);
+    }
+}
+
+#[test]
+fn exec_transaction_does_not_bypass_rules_for_confirmations() {
+    let rule = |effect: &str, safe: &str, fields: &str, conditions: &str| {
+        format!(
+            "[[rule]]\nid = 'safe'\neffect = '{effect}'\n\
+             match = {{ contract = '{safe}', type = 'SafeTx'{fields} }}\n{conditions}\n"
+        )
+    };
+    let limit = "limits = [{ scope = 'tx', asset = 'native', max = '4' }]";
+    let to = |address: &str| {
+        let address: alloy_primitives::Address = address.parse().unwrap();
+        format!(", fields = {{ to = '{address}', nonce = '7' }}")
+    };
+    let forms = safe_forms(DESK, 5, "0x", 0, 0);
+    for (rule, expected) in [
+        (rule("allow", SAFE, "", limit), Some(Code::Limit)),
+        (rule("deny", SAFE, "", ""), Some(Code::DeniedByRule)),
+        (rule("deny", SAFE, &to(DESK), ""), Some(Code::DeniedByRule)),
+        (rule("deny", SAFE, &to(STRANGER), ""), None),
+        (rule("deny", ACCOUNT, "", ""), None),
+    ] {
+        for intent in &forms {
+            let verdict = decide(&(to_allow_list() + &rule), intent);
+            match expected {
+                None => assert!(is_approved(&verdict), "{rule}: {:?}", sentences(&verdict)),
+                Some(code) => assert_eq!(denied(&verdict), [code], "{rule}"),
+            }
+        }
+    }
+    let [confirmation, execution] = forms.map(|it| decide(&rule("allow", SAFE, "", ""), &it));
+    assert!(is_approved(&confirmation));
+    assert_eq!(denied(&execution), [Code::NoRule]);
+}
+
+#[test]
+fn large_json_without_calldata_is_refused_before_it_is_parsed() {
+    let unclosed = format!("{{\"message\":[{}", "{\"\":0},".repeat(20_000));
+    let error = refusal("", &ask(unclosed.into_bytes(), "large")).to_string();
+    assert!(error.contains("typed data has at most"), "{error}");
+}
+
+#[test]
 fn confirming_and_executing_count_twice() {
     let policy = installed(&text_with(KINDS, &to_allow_list()));
     let [confirmation, execution] = safe_forms(TOKEN, 0, &transfer(DESK, 600), 0, 0);
@@ -391,6 +446,28 @@ fn gas_is_the_fee_unless_a_paymaster_pays() {
         (operation_with("preVerificationGas", &U256::MAX.to_string()), AccountError::GasOverflow),
     ] {
         assert_eq!(refusal(&named(), &intent).cause(), Some(&expected));
+    }
+}
+
+#[test]
+fn a_shortened_summary_still_shows_the_fee() {
+    let call = format!("({SAFE},0,{})", exec_transaction(DESK, 1, "0x", 0, 0));
+    let calls = format!("[{}]", vec![call; 200].join(","));
+    let batch = encode("executeBatch((address,uint256,bytes)[])", &calls);
+    let lines = decoded(&named(), &request(&operation(&batch))).rendering.join("\n");
+    assert!(lines.contains("lines are not shown"), "{lines}");
+    assert!(lines.contains(&format!("fee at most {GAS_COST} wei")), "{lines}");
+}
+
+#[test]
+fn the_gas_of_an_unnamed_account_is_not_a_payment_to_a_stranger() {
+    let document = parse(&text_with(KINDS, ""));
+    for (to, strangers) in [(DESK, None), (STRANGER, Some("1 not on the allow-list"))] {
+        let intent = request(&operation(&execute(to, 1, "0x")));
+        let summary = Summary::v2(&document, intent.intent(), &keys()).unwrap();
+        let headline = &summary.lines.all()[0];
+        assert!(headline.contains("1 as gas of an unnamed account"), "{headline}");
+        assert_eq!(headline.split("; ").find(|it| it.ends_with("allow-list")), strangers);
     }
 }
 

@@ -8,11 +8,12 @@ use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::{AccountError, UINT256, ZERO_ADDRESS, amount, decode, multi_send};
 use crate::amount::Amount;
-use crate::chain::Address;
+use crate::chain::{Address, Kind};
 use crate::chains::evm::calls::{Call, CallReader};
-use crate::chains::evm::message::typed::Struct;
+use crate::chains::evm::message::typed::{Struct, Value, field};
 use crate::chains::refusal::DecodeError;
-use crate::message::Refusal;
+use crate::message::{Refusal, Typed};
+use crate::transaction::Violation;
 
 /// The `encodeType` string of a confirmation.
 pub(in crate::chains::evm) const TYPE: &str = "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)";
@@ -73,6 +74,29 @@ impl<'d> SafeTransaction<'d> {
             refund_receiver: account(receiver)?,
         };
         Some((transaction, signed.as_bytes()?))
+    }
+
+    /// Returns the confirmation of this transaction as rules match it, without the nonce.
+    fn as_confirmation(&self) -> Typed {
+        let values = [
+            ("to", Value::Address(self.call.to)),
+            ("value", Value::Uint(self.call.value)),
+            ("data", Value::Bytes(self.call.data.to_vec())),
+            ("operation", Value::Uint(self.operation)),
+            ("safeTxGas", Value::Uint(self.safe_tx_gas)),
+            ("baseGas", Value::Uint(self.base_gas)),
+            ("gasPrice", Value::Uint(self.gas_price)),
+            ("gasToken", Value::Address(self.gas_token)),
+            ("refundReceiver", Value::Address(self.refund_receiver)),
+        ];
+        Typed {
+            contract: Some(Address::Ethereum(self.call.from)),
+            domain: None,
+            needs_domain: false,
+            is_call: true,
+            name: "SafeTx".to_owned(),
+            fields: values.iter().map(|(name, value)| field(name, value)).collect(),
+        }
     }
 
     fn read(&self, reader: &mut CallReader<'_>) -> Result<(), DecodeError> {
@@ -140,7 +164,23 @@ pub(super) fn read_execution(
     let arguments = decode(function, &types, call.arguments())?;
     let (transaction, signatures) = SafeTransaction::from_arguments(call.to, &arguments)
         .ok_or(AccountError::Arguments { function, problem: "they have other types" })?;
+    // A Safe takes the sender for a confirming owner, so the call must not bypass rules for `SafeTx`.
+    if call.from == reader.wallet {
+        reader.remarks.typed.get_or_insert_with(|| transaction.as_confirmation());
+    }
     // Any contract can have a function with this selector.
+    if let Some((_, wallet)) = reader.context.policy
+        && !wallet.kinds.contains(&Kind::ContractCall)
+    {
+        reader.remarks.violation = Some(Violation {
+            message: format!(
+                "wallet {} does not have the kind \"contract_call\", which a call of execTransaction of {} needs",
+                wallet.id,
+                Address::Ethereum(call.to)
+            ),
+            remedy: "add \"contract_call\" to the wallet's kinds, or confirm the Safe transaction as typed data".to_owned(),
+        });
+    }
     reader.line(format!(
         "{} calls execTransaction of {} with {} bytes of signatures; if that contract is a Safe, it makes these calls:",
         Address::Ethereum(call.from),

@@ -85,11 +85,12 @@ impl<'d> UserOperation<'d> {
         !self.call.data.is_empty() && !execute::is_execution(self.call.data)
     }
 
-    /// Reads the operation and returns the fee that counts against the wallet's `max_fee`.
+    /// Reads the operation. Returns the fee that counts against the wallet's `max_fee`, and the lines
+    /// about gas, which a shortened summary must not omit.
     pub(in crate::chains::evm) fn read(
         &self,
         reader: &mut CallReader<'_>,
-    ) -> Result<Amount, DecodeError> {
+    ) -> Result<(Amount, Vec<String>), DecodeError> {
         let (entry_point, account) = (Address::Ethereum(self.call.from), self.account());
         reader.line(format!(
             "signs user operation {} of the smart account {account}, which anybody can submit to {entry_point}:",
@@ -110,8 +111,10 @@ impl<'d> UserOperation<'d> {
                 Amount::ZERO
             }
         };
-        self.describe_gas(reader, cost);
-        Ok(fee)
+        if let Some((_, data)) = self.paymaster {
+            describe_bytes(reader, "paymaster data", data);
+        }
+        Ok((fee, self.gas_lines(reader, cost)))
     }
 
     const fn account(&self) -> Address {
@@ -125,7 +128,7 @@ impl<'d> UserOperation<'d> {
         match self.initializer {
             None => {}
             Some((delegate, [])) => reader.line(format!(
-                "valid only while the account delegates to {} (EIP-7702)",
+                "initCode names {}: the account's EIP-7702 delegate, or a factory that is called without data",
                 Address::Ethereum(delegate)
             )),
             // Typed data does not distinguish a factory from an EIP-7702 delegate, whose calldata
@@ -180,22 +183,21 @@ impl<'d> UserOperation<'d> {
         Ok(if self.paymaster.is_some() { Amount::ZERO } else { amount(&cost) })
     }
 
-    fn describe_gas(&self, reader: &mut CallReader<'_>, cost: Amount) {
+    fn gas_lines(&self, reader: &CallReader<'_>, cost: Amount) -> Vec<String> {
         let [verification, call, before] = self.gas_limits;
-        reader.line(format!(
+        let gas = format!(
             "gas: {call} for the calls, {verification} for verification, {before} before it, at up to {} each, {} of it to the bundler",
             reader.unit().gas_price(amount(&self.max_fee_per_gas)),
             reader.unit().gas_price(amount(&self.max_priority_fee_per_gas))
-        ));
-        let Some((paymaster, data)) = self.paymaster else {
-            let cost = reader.coins(cost);
-            return reader.line(format!("fee at most {cost} paid by {}", self.account()));
+        );
+        let fee = match self.paymaster {
+            None => format!("fee at most {} paid by {}", reader.coins(cost), self.account()),
+            Some((paymaster, _)) => format!(
+                "fee paid by the paymaster {}, which may charge the account in tokens, within an allowance that the account grants it",
+                Address::Ethereum(paymaster)
+            ),
         };
-        reader.line(format!(
-            "fee paid by the paymaster {}, which may charge the account in tokens, within an allowance that the account grants it",
-            Address::Ethereum(paymaster)
-        ));
-        describe_bytes(reader, "paymaster data", data);
+        vec![gas, fee]
     }
 }
 

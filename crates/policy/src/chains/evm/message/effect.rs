@@ -58,7 +58,7 @@ pub(super) fn of(
     if reader.is_v1() {
         contract_of(data, false)?;
     }
-    let mut fee = Amount::ZERO;
+    let (mut fee, mut trailer) = (Amount::ZERO, Vec::new());
     // Decoded calls stand for the fields, and may be summarised. Other fields are shown in full.
     let shows_fields = match data.type_text.as_str() {
         safe::TYPE => {
@@ -67,7 +67,7 @@ pub(super) fn of(
         }
         user_operation::TYPE if !reader.is_v1() => {
             let operation = UserOperation::parse(contract_of(data, false)?, message)?;
-            fee = operation.read(&mut reader)?;
+            (fee, trailer) = operation.read(&mut reader)?;
             operation.is_opaque()
         }
         _ => {
@@ -76,11 +76,11 @@ pub(super) fn of(
         }
     };
     let mut effects = if shows_fields {
-        let mut effects = reader.finish(Vec::new());
+        let mut effects = reader.finish(trailer);
         effects.lines.extend(data.heading().into_iter().chain(data.fields()));
         effects
     } else {
-        reader.finish(data.heading())
+        reader.finish([trailer, data.heading()].concat())
     };
     let is_permit = matches!(data.type_text.as_str(), PERMIT | DAI_PERMIT);
     effects.remarks.typed = Some(data.for_rules(!data.domain.is_standard() && !is_permit));

@@ -40,7 +40,9 @@ pub(super) struct TypedData {
 impl TypedData {
     /// Parses the JSON of typed data for a chain. Does not panic on any input.
     pub(super) fn read(raw: &[u8], chain_id: u64) -> Result<Self, Refusal> {
-        if raw.len() > MAX_RAW_TX {
+        // Calldata is hexadecimal, so this bounds the parsed JSON before memory is allocated for it.
+        let structure = || raw.iter().filter(|byte| !byte.is_ascii_hexdigit()).count();
+        if raw.len() > MAX_RAW_TX || structure() > MAX_JSON {
             return Err(Refusal::TooMuch);
         }
         let json = Json::read(raw)?;
@@ -102,19 +104,25 @@ impl TypedData {
     }
 
     pub(super) fn for_rules(&self, needs_domain: bool) -> Typed {
-        let field = |(at, value): (String, &Value)| Field {
-            path: without_indices(&at),
-            text: value.to_string(),
-            amount: value.amount(),
-            is_bytes: value.is_bytes(),
-        };
+        let leaves = self.message.leaves().into_iter();
         Typed {
             contract: self.domain.contract.map(Address::Ethereum),
             domain: self.domain.name.clone(),
             needs_domain,
+            is_call: false,
             name: self.name.clone(),
-            fields: self.message.leaves().into_iter().map(field).collect(),
+            fields: leaves.map(|(at, value)| field(&at, value)).collect(),
         }
+    }
+}
+
+/// Returns a leaf value as rules match it.
+pub(in crate::chains::evm) fn field(at: &str, value: &Value) -> Field {
+    Field {
+        path: without_indices(at),
+        text: value.to_string(),
+        amount: value.amount(),
+        is_bytes: value.is_bytes(),
     }
 }
 
