@@ -238,27 +238,11 @@ fn a_large_batch_is_summarised_and_commits_to_every_transfer() {
     assert_eq!(error.cause(), Some(&CallError::TooMany { max: 4096 }));
 }
 
-/// Wraps a call in `execTransaction` of a Safe.
-fn through_safe(to: [u8; 20], operation: u128, data: &[u8]) -> Vec<u8> {
-    let (zero, nobody) = (|| uint(0), || account([0; 20]));
-    let call = [account(to), zero(), bytes(data), uint(operation)];
-    let rest = [zero(), zero(), zero(), nobody(), nobody(), bytes(&[1; 65])];
-    calldata(
-        "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
-        &[&call[..], &rest].concat(),
-    )
-}
-
 #[test]
 fn a_batch_of_many_assets_fits_an_approval() {
-    let multi_send = hex!("9641d764fc13c8B624c04430C7356C1C7C8102e2");
-    let packed = (0..2000_u128).flat_map(|index| {
-        let data = token_transfer(TO, u128::MAX - index);
-        let token = [1 + (index % 200) as u8; 20];
-        [&[0][..], &token, &[0; 32], &U256::from(data.len()).to_be_bytes::<32>(), &data].concat()
-    });
-    let batch = calldata("multiSend(bytes)", &[bytes(&packed.collect::<Vec<u8>>())]);
-    let decoded = read(1, [0xfa; 20], 0, &through_safe(multi_send, 1, &batch)).unwrap();
+    let calls = (0..2000_u128)
+        .map(|index| ([1 + (index % 200) as u8; 20], token_transfer(TO, u128::MAX - index)));
+    let decoded = read(1, [0xfa; 20], 0, &safe_batch(calls)).unwrap();
     assert_eq!(decoded.transfers.len(), 2000);
     assert_fits(&decoded);
     assert_shows(&decoded, "more transfers of other assets or kinds");

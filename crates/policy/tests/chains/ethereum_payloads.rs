@@ -130,3 +130,23 @@ pub(crate) fn delegating(
         ..TxEip7702::default()
     }
 }
+
+/// Wraps a call in `execTransaction` of a Safe.
+pub(crate) fn through_safe(to: [u8; 20], operation: u128, data: &[u8]) -> Vec<u8> {
+    let (zero, nobody) = (|| uint(0), || account([0; 20]));
+    let call = [account(to), zero(), bytes(data), uint(operation)];
+    let rest = [zero(), zero(), zero(), nobody(), nobody(), bytes(&[1; 65])];
+    calldata(
+        "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
+        &[&call[..], &rest].concat(),
+    )
+}
+
+/// Has a Safe make calls without a value through `MultiSendCallOnly`.
+pub(crate) fn safe_batch(calls: impl Iterator<Item = ([u8; 20], Vec<u8>)>) -> Vec<u8> {
+    let packed = calls.flat_map(|(to, data)| {
+        [&[0][..], &to, &[0; 32], &U256::from(data.len()).to_be_bytes::<32>(), &data].concat()
+    });
+    let batch = calldata("multiSend(bytes)", &[bytes(&packed.collect::<Vec<u8>>())]);
+    through_safe(hex!("9641d764fc13c8B624c04430C7356C1C7C8102e2"), 1, &batch)
+}

@@ -360,14 +360,14 @@ impl<'a> CallReader<'a> {
 
     /// Returns the effects, with `trailer` as the last lines. In version 2 the lines fit an approval
     /// if `trailer` has less than 4 KiB.
-    pub(crate) fn finish(self, trailer: Vec<String>) -> Effects {
+    pub(crate) fn finish(mut self, trailer: Vec<String>) -> Effects {
         let trailer = self.notes.iter().map(|note| (*note).to_owned()).chain(trailer);
         let lines = if self.is_v1() {
             self.entries.into_iter().flat_map(|entry| entry.lines).chain(trailer).collect()
         } else {
-            summary::lines(&self.entries, &self.transfers, trailer.collect(), &|it| {
-                self.unit.amount(it)
-            })
+            let (trailer, unit): (Vec<String>, _) = (trailer.collect(), self.unit);
+            let coins = |amount| unit.amount(amount);
+            summary::listing(&self.entries, &self.transfers, &trailer, &coins, &mut self.remarks)
         };
         Effects { transfers: self.transfers, lines, caveats: self.caveats, remarks: self.remarks }
     }

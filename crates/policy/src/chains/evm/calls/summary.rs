@@ -5,14 +5,14 @@
 //! A last line has the hash of the complete listing.
 
 use core::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::render::allowance_text;
 use crate::amount::Amount;
 use crate::chain::{Asset, Kind};
 use crate::digest::keccak256;
 use crate::statement::MAX_BODY;
-use crate::transaction::Transfer;
+use crate::transaction::{Remarks, Transfer, Violation};
 
 /// The most bytes that the lines may take in an approval, leaving space for its other fields.
 const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);
@@ -20,8 +20,9 @@ const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);
 const MAX_LISTED: usize = 8 * 1024;
 /// The overhead of one line in an approval.
 const LINE_OVERHEAD: usize = "line: \n".len();
-/// The most sums of omitted transfers. A sum takes less than 400 bytes.
-const MAX_SUMS: usize = 12;
+/// The number of sums in the summary of a batch that is denied because not all fit. A sum takes less
+/// than 450 bytes.
+const MAX_SUMS: usize = 10;
 
 /// The role of some lines, which decides their priority when space is short.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,41 +70,63 @@ impl Selection<'_> {
 
 /// Returns the lines of `entries`, shortened if necessary, followed by `trailer`.
 /// `coins` formats an amount of the native coin.
-pub(crate) fn lines(
+///
+/// Sets a violation in `remarks` if there are too many assets to show the sum of each. Transfers
+/// of worthless tokens could otherwise push a real one out of the summary.
+pub(crate) fn listing(
     entries: &[Entry],
     transfers: &[Transfer],
-    trailer: Vec<String>,
+    trailer: &[String],
     coins: &dyn Fn(Amount) -> String,
+    remarks: &mut Remarks,
 ) -> Vec<String> {
     let all = || entries.iter().flat_map(|entry| &entry.lines);
-    if size(all()).saturating_add(size(&trailer)) <= MAX_LINES {
-        return all().cloned().chain(trailer).collect();
+    if size(all().chain(trailer)) <= MAX_LINES {
+        return all().chain(trailer).cloned().collect();
     }
-    let free = MAX_LISTED.saturating_sub(size(&trailer));
+    let groups = groups(entries, transfers);
+    let complete: String = all().flat_map(|line| [line.as_str(), "\n"]).collect();
+    let hash = hex::encode(keccak256(complete.as_bytes()));
+    let shorten = |listed: usize, max_sums: usize| {
+        let is_shown = select(entries, &groups, listed.saturating_sub(size(trailer)));
+        let is_shown = |index: usize| is_shown.get(index) == Some(&true);
+        let shown = entries.iter().enumerate().filter(|(index, _)| is_shown(*index));
+        let mut lines: Vec<String> = shown.flat_map(|(_, entry)| &entry.lines).cloned().collect();
+        let omitted = all().count().saturating_sub(lines.len());
+        lines.extend(sums(&groups, &is_shown, coins, max_sums));
+        lines.push(format!(
+            "{omitted} lines are not shown; the complete listing has the Keccak-256 hash 0x{hash}"
+        ));
+        lines.extend_from_slice(trailer);
+        lines
+    };
+    let sizes = [MAX_LISTED, MAX_LISTED / 2, MAX_LISTED / 4].into_iter();
+    let mut with_all_sums = sizes.map(|listed| shorten(listed, usize::MAX));
+    with_all_sums.find(|lines| size(lines) <= MAX_LINES).unwrap_or_else(|| {
+        remarks.violation.get_or_insert_with(|| Violation {
+            message: format!(
+                "the batch has {} different assets or kinds of transfer, too many to show each in its summary",
+                groups.len()
+            ),
+            remedy: "split it into batches of at most 30 assets".to_owned(),
+        });
+        shorten(MAX_LISTED, MAX_SUMS)
+    })
+}
+
+/// Chooses the entries that are listed in `free` bytes.
+fn select(entries: &[Entry], groups: &Groups<'_>, free: usize) -> Vec<bool> {
     let mut selection = Selection { entries, is_shown: vec![false; entries.len()], free };
     let with_role = |role| {
         let each = entries.iter().enumerate();
         each.filter(move |(_, entry)| entry.role == role).map(|(index, _)| index)
     };
-    let groups = groups(entries, transfers);
     selection.show(with_role(Role::Context), free / 3);
     selection.show(with_role(Role::Detail), free / 4);
-    selection.show(largest_first(&groups), free);
+    selection.show(largest_first(groups), free);
     selection.show(with_role(Role::Context), free);
     selection.show(with_role(Role::Detail), free);
-
-    let is_shown = |index: usize| selection.is_shown.get(index) == Some(&true);
-    let shown = entries.iter().enumerate().filter(|(index, _)| is_shown(*index));
-    let mut lines: Vec<String> = shown.flat_map(|(_, entry)| &entry.lines).cloned().collect();
-    let omitted = all().count().saturating_sub(lines.len());
-    lines.extend(sums(&groups, &is_shown, coins));
-    let listing: String = all().flat_map(|line| [line.as_str(), "\n"]).collect();
-    lines.push(format!(
-        "{omitted} lines are not shown; the complete listing has the Keccak-256 hash 0x{}",
-        hex::encode(keccak256(listing.as_bytes()))
-    ));
-    lines.extend(trailer);
-    lines
+    selection.is_shown
 }
 
 fn size<'l>(lines: impl IntoIterator<Item = &'l String>) -> usize {
@@ -111,60 +134,66 @@ fn size<'l>(lines: impl IntoIterator<Item = &'l String>) -> usize {
     each.fold(0, usize::saturating_add)
 }
 
-/// The amounts and entry indices of the transfers of each kind and asset, largest first.
-type Groups = BTreeMap<(Kind, Asset), Vec<(Amount, usize)>>;
+/// The transfers of each kind and asset with the indices of their entries, largest first.
+type Groups<'t> = BTreeMap<(Kind, Asset), Vec<(&'t Transfer, usize)>>;
 
-fn groups(entries: &[Entry], transfers: &[Transfer]) -> Groups {
+fn groups<'t>(entries: &[Entry], transfers: &'t [Transfer]) -> Groups<'t> {
     let mut groups = Groups::new();
     for (index, entry) in entries.iter().enumerate() {
         if let Role::Transfer(transfer) = entry.role
-            && let Some(Transfer { kind, asset, amount, .. }) = transfers.get(transfer)
+            && let Some(transfer) = transfers.get(transfer)
         {
-            groups.entry((*kind, *asset)).or_default().push((*amount, index));
+            groups.entry((transfer.kind, transfer.asset)).or_default().push((transfer, index));
         }
     }
     for group in groups.values_mut() {
-        group.sort_by_key(|(amount, index)| (Reverse(*amount), *index));
+        group.sort_by_key(|(transfer, index)| (Reverse(transfer.amount), *index));
     }
     groups
 }
 
 /// Orders entries by their rank within their group. Amounts of different assets are not comparable,
 /// and many small transfers of one asset must not displace the only transfer of another.
-fn largest_first(groups: &Groups) -> impl Iterator<Item = usize> {
+fn largest_first(groups: &Groups<'_>) -> Vec<usize> {
     let ranked = groups.values().flat_map(|group| group.iter().enumerate());
     let mut ranked: Vec<(usize, usize)> = ranked.map(|(rank, (_, index))| (rank, *index)).collect();
     ranked.sort_by_key(|(rank, _)| *rank);
-    ranked.into_iter().map(|(_, index)| index)
+    ranked.into_iter().map(|(_, index)| index).collect()
 }
 
-/// Summarises the transfers that have no line of their own.
+/// Summarises the transfers that have no line of their own, in at most `max_sums` sums.
 fn sums(
-    groups: &Groups,
+    groups: &Groups<'_>,
     is_shown: &dyn Fn(usize) -> bool,
     coins: &dyn Fn(Amount) -> String,
+    max_sums: usize,
 ) -> Vec<String> {
-    let mut omitted = groups.iter().filter_map(|(key, group)| {
-        let amounts = group.iter().filter(|(_, index)| !is_shown(*index));
-        let amounts: Vec<Amount> = amounts.map(|(amount, _)| *amount).collect();
-        Some((*key, *amounts.first()?, amounts))
+    let mut omitted = groups.values().filter_map(|group| {
+        let rest = group.iter().filter(|(_, index)| !is_shown(*index));
+        let rest: Vec<&Transfer> = rest.map(|(transfer, _)| *transfer).collect();
+        Some((*rest.first()?, rest))
     });
-    let sum = |((kind, asset), most, amounts): ((Kind, Asset), Amount, Vec<Amount>)| {
-        let total = amounts.iter().copied().fold(Amount::ZERO, Amount::saturating_add);
-        let total = match asset {
+    let sum = |(largest, rest): (&Transfer, Vec<&Transfer>)| {
+        let total = rest.iter().map(|it| it.amount).fold(Amount::ZERO, Amount::saturating_add);
+        let total = match largest.asset {
             Asset::Native => coins(total),
             token => format!("{} of {token}", allowance_text(total)),
         };
-        let what = match kind {
+        let what = match largest.kind {
             Kind::ContractCall => "calls of unknown effect",
             Kind::Erc20Approve => "allowances",
             Kind::Stake => "staking calls",
             _ => "transfers",
         };
-        format!("{} more {what}, in all {total}, none above {most} base units", amounts.len())
+        let to = match rest.iter().map(|it| it.to).collect::<BTreeSet<_>>().len() {
+            1 => largest.to.to_string(),
+            count => format!("{count} addresses"),
+        };
+        let (count, most) = (rest.len(), largest.amount);
+        format!("{count} more {what}, in all {total}, none above {most} base units, to {to}")
     };
-    let mut lines: Vec<String> = omitted.by_ref().take(MAX_SUMS).map(sum).collect();
-    let others = omitted.map(|(_, _, amounts)| amounts.len()).fold(0, usize::saturating_add);
+    let mut lines: Vec<String> = omitted.by_ref().take(max_sums).map(sum).collect();
+    let others = omitted.map(|(_, rest)| rest.len()).fold(0, usize::saturating_add);
     if others > 0 {
         lines.push(format!("{others} more transfers of other assets or kinds, not summed here"));
     }
