@@ -248,3 +248,64 @@ fn approvals_carry_over_to_fee_bumps_of_delegations_and_creations() {
     assert!(carries(creation(30), creation(60)));
     assert!(!carries(call(1, [0; 20], 0, &code), creation(60)));
 }
+
+#[test]
+fn worthless_tokens_cannot_push_a_transfer_out_of_the_summary() {
+    let (book, token) = (policy_with(1, KINDS, &rule("", "")), [0xf0; 20]);
+    let batch = |tokens: u8| {
+        let decoys = (1..=tokens).cycle().take(200).map(|it| ([it; 20], token_transfer(DESK, 9)));
+        let calls = decoys.chain([(token, token_transfer(OTHER, 5_000_000))]);
+        call(1, [0xfa; 20], 0, &safe_batch(calls))
+    };
+    let Verdict::Approved(approved) = decide_for(&keys(), &book, batch(60)) else {
+        panic!("a batch of 61 assets is denied");
+    };
+    let (token, to) = (Address::Ethereum(token).to_string(), Address::Ethereum(OTHER).to_string());
+    let lines = &approved.outline().lines;
+    let is_shown = |line: &String| ["5000000", &token, &to].iter().all(|it| line.contains(it));
+    assert!(lines.iter().any(is_shown), "{lines:#?}");
+
+    let said = check(&book, batch(150), Some(Code::KindNotAllowed));
+    assert!(said.contains("151 different assets") && said.contains("split it"), "{said}");
+}
+
+#[test]
+fn a_limit_on_the_coins_token_does_not_lapse() {
+    let on_token = rule("", &limit(Asset::Erc20(CELO), 10));
+    let transfer = call(42_220, CELO, 0, &token_transfer(DESK, 11));
+    let book = policy_with(42_220, KINDS, &on_token);
+    let said = check(&book, transfer.clone(), Some(Code::KindNotAllowed));
+    assert!(said.contains("name the asset \"native\""), "{said}");
+
+    // The coin's own limit covers the wallet's payments, but never covered a third party's coins.
+    let on_coin = rule("", &limit(Asset::Native, ETHER)).replace("\"r\"", "\"coin\"");
+    let book = policy_with(42_220, KINDS, &(on_token + &on_coin));
+    check(&book, transfer, None);
+    let arguments = [account(OTHER), account(DESK), uint(11)];
+    let pull = calldata("transferFrom(address,address,uint256)", &arguments);
+    check(&book, call(42_220, CELO, 0, &pull), Some(Code::KindNotAllowed));
+}
+
+#[test]
+fn a_denied_built_in_call_is_allowed_by_the_suggested_kind_and_rule() {
+    let exit = [&[1; 48][..], &[0; 8]].concat();
+    for (chain, contract, value, data, words) in [
+        (1, EXITS, 1, exit, "no rule allows the exit of validator 0x0101"),
+        (1, CONSOLIDATIONS, 1, vec![1; 96], "to compounding, for a fee of"),
+        (1, DEPOSITS, 32 * ETHER, deposit(1, DESK), "does not have the kind \"stake\""),
+        (1, WETH, 5, calldata("deposit()", &[]), "deposit"),
+        (1, WETH, 0, calldata("withdraw(uint256)", &[uint(5)]), "withdraw"),
+        (1, COLLECTION, 0, erc721(DESK, 7), "safeTransferFrom"),
+        (1, [0xfa; 20], 0, through_safe(WETH, 0, &token_transfer(DESK, 5)), "execTransaction"),
+        (42_220, CELO, 0, token_transfer(DESK, 5), "counts as native"),
+    ] {
+        let raw = call(chain, contract, value, &data);
+        let said =
+            check(&policy_with(chain, "\"message\"", ""), raw.clone(), Some(Code::KindNotAllowed));
+        assert!(said.contains(words), "{said}");
+        let kind = said.split_once("\" must be added to the wallet's kinds").unwrap().0;
+        let kind = format!("\"{}\", \"contract_call\"", kind.rsplit_once('"').unwrap().1);
+        let matches = said.split_once("match = { ").unwrap().1.split_once(" }").unwrap().0;
+        check(&policy_with(chain, &kind, &rule(matches, "")), raw, None);
+    }
+}

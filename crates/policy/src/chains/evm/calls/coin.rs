@@ -7,6 +7,7 @@ use super::contracts::{CoinContract, coin_contract, wrapped_coin};
 use super::{Call, CallReader};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
+use crate::chains::calls::Decoding;
 use crate::chains::refusal::DecodeError;
 use crate::document::{Document, Effect, Rule, Wallet};
 use crate::reading::Wording;
@@ -76,7 +77,15 @@ impl CallReader<'_> {
         transfer.amount = Amount::from_u256(transfer.amount.to_u256().saturating_mul(scale));
         if transfer.kind == Kind::Erc20Transfer {
             transfer.kind = Kind::Transfer;
-        } else if let Some((document, wallet)) = self.context.policy
+        }
+        // The caller could make this transfer as a plain payment, so the coin's rules suffice if
+        // there are any. They do not for an allowance, a third party's coins or a defined function.
+        let is_payment = transfer.kind == Kind::Transfer
+            && self.pending.as_ref().is_some_and(|frame| {
+                frame.decoding == Decoding::Token && frame.caller == transfer.from
+            });
+        if let Some((document, wallet)) = self.context.policy
+            && !(is_payment && super::rules_of(document, wallet).any(names_coin))
             && let Some(rule) = restricts_token_only(document, wallet, token)
         {
             self.remarks.violation = Some(Violation {
@@ -95,8 +104,12 @@ impl CallReader<'_> {
     }
 }
 
-/// Finds a rule that restricts the coin only under its token's name. It would no longer restrict an
-/// allowance. Transfers need no such check, because they meet the rules of plain payments.
+fn names_coin(rule: &Rule) -> bool {
+    rule.limits.iter().any(|limit| limit.asset == Some(Asset::Native))
+        || rule.matches.assets.as_ref().is_some_and(|assets| assets.contains(&Asset::Native))
+}
+
+/// Finds a rule that restricts the coin only under its token's name, which no transfer has.
 fn restricts_token_only<'d>(
     document: &'d Document,
     wallet: &Wallet,
