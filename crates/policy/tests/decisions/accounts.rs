@@ -247,8 +247,8 @@ fn exec_transaction_does_not_bypass_rules_for_confirmations() {
     for (rule, expected) in [
         (rule("allow", SAFE, "", limit), Some(Code::Limit)),
         (rule("deny", SAFE, "", ""), Some(Code::DeniedByRule)),
-        (rule("deny", SAFE, &to(DESK), ""), Some(Code::DeniedByRule)),
-        (rule("deny", SAFE, &to(STRANGER), ""), None),
+        (rule("allow", SAFE, &to(DESK), limit), Some(Code::Limit)),
+        (rule("allow", SAFE, &to(STRANGER), limit), None),
         (rule("deny", ACCOUNT, "", ""), None),
     ] {
         for intent in &forms {
