@@ -10,18 +10,16 @@ but does not charge the priority fee of their configuration, so that fee is comp
 """
 
 import argparse
-import json
 import random
 import struct
-import subprocess
 import sys
 import tempfile
 from collections import Counter
 from collections.abc import Callable
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from policy_eval import Evaluator
 from solana_world import (
     BUDGET,
     MEMOS,
@@ -41,7 +39,6 @@ from solana_world import (
 from solders import compute_budget
 from solders import system_program as system
 from solders.instruction import AccountMeta, Instruction
-from solders.keypair import Keypair
 from solders.message import (
     Message,
     MessageV0,
@@ -56,8 +53,13 @@ from solders.transaction_metadata import FailedTransactionMetadata
 
 FORMATS = ("legacy", "version 0", "version 1")
 SIGNATURE_FEE = 5_000
-CREATED_MS = 1_796_083_200_000
-EVALUATED_AT = "2026-12-01T00:00:01Z"
+POLICY = f"""kinds = ["transfer", "spl_transfer"]
+max_fee = "{SOL}"
+[[rule]]
+id = "all"
+effect = "allow"
+match = {{ wallet = "hot" }}
+"""
 Instructions = list[Instruction]
 
 
@@ -272,60 +274,6 @@ def generate(world: World, rng: random.Random, first: str) -> tuple[list[str], V
     return [*names, message_format], VersionedTransaction(message, [world.keys[it] for it in signers])
 
 
-class Evaluator:
-    """Runs `quorate policy eval` under a policy that allows every transfer."""
-
-    def __init__(self, program: Path, home: Path, wallet: Pubkey) -> None:
-        self.initiator, officer, second = (Keypair.from_seed(bytes([n] * 32)) for n in (1, 2, 3))
-        self.intent, policy = home / "intent", home / "policy.toml"
-        people = "".join(
-            f'[[person]]\nid = "{name}"\ngroups = ["ops"]\n'
-            f'credential = [{{ id = "key", kind = "ed25519", key = "{bytes(key.pubkey()).hex()}" }}]\n'
-            for name, key in (("alice", officer), ("bob", second))
-        )
-        policy.write_text(f"""schema = 1
-policy_id = "differential"
-version = 1
-cluster_id = "c-01"
-not_before = "2026-11-01T00:00:00Z"
-[governance]
-tighten = {{ quorum = [{{ group = "ops", min = 1 }}] }}
-loosen = {{ quorum = [{{ group = "ops", min = 2 }}], delay = "48h" }}
-freeze = {{ any_of = ["ops"] }}
-unfreeze = {{ quorum = [{{ group = "ops", min = 2 }}], delay = "4h" }}
-{people}[[machine]]
-id = "backend"
-key = "{bytes(self.initiator.pubkey()).hex()}"
-[[wallet]]
-id = "hot"
-key_id = "{"11" * 32}"
-chain = "solana:localnet"
-kinds = ["transfer", "spl_transfer"]
-max_fee = "{SOL}"
-[[rule]]
-id = "all"
-effect = "allow"
-match = {{ wallet = "hot" }}
-""")
-        self.command = [program, "policy", "eval", policy, "--intent", self.intent, "--public-key", bytes(wallet).hex()]
-
-    def evaluate(self, message: bytes) -> dict[str, Any]:
-        def fields(*values: bytes) -> bytes:
-            return b"".join(len(value).to_bytes(4) + value for value in values)
-
-        def tagged(tag: str, value: bytes) -> bytes:
-            return sha256(sha256(f"quorate/policy/v1/{tag}".encode()).digest() * 2 + fields(value)).digest()
-
-        intent = b"\x01" + fields(b"c-01") + b"\x11" * 32 + fields(b"hot", b"solana:localnet", message, b"backend", b"key")
-        intent += CREATED_MS.to_bytes(8) + (CREATED_MS + 60_000).to_bytes(8) + fields(b"")
-        self.intent.write_bytes(intent + bytes(self.initiator.sign_message(tagged("intent/signature", tagged("intent", intent)))))
-        done = subprocess.run([*self.command, "--at", EVALUATED_AT, "--json"], capture_output=True, timeout=60, check=False)
-        answer: dict[str, Any] = json.loads(done.stdout or "{}")
-        if "verdict" not in answer:
-            sys.exit(f"policy eval failed: {done.stdout.decode()}{done.stderr.decode()}")
-        return answer
-
-
 def differences(world: World, transaction: VersionedTransaction, result: Any, answer: dict[str, Any]) -> list[str]:
     """Compares the accounts after a transaction with its evaluation."""
     me = world.wallet.pubkey()
@@ -393,7 +341,7 @@ def main() -> int:
     problems = []
 
     with tempfile.TemporaryDirectory(prefix="quorate-differential-") as home:
-        evaluator = Evaluator(args.quorate.resolve(), Path(home), world.wallet.pubkey())
+        evaluator = Evaluator(args.quorate.resolve(), Path(home), "solana:localnet", bytes(world.wallet.pubkey()), POLICY)
         for index in range(args.count):
             names, transaction = generate(world, rng, list(OPERATIONS)[index % len(OPERATIONS)])
             message = to_bytes_versioned(transaction.message)
