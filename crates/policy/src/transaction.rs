@@ -129,6 +129,9 @@ pub(crate) struct Remarks {
     pub(crate) is_plain_transfer: bool,
     /// The account that pays the fee, on a chain where it can differ from the sender.
     pub(crate) fee_payer: Option<Address>,
+    /// Transfers, by [`Transfer::instruction`], that pay the rent of a new account of their
+    /// recipient. They are never sweeps: a token's issuer can prevent that account from being closed.
+    pub(crate) rent_transfers: BTreeSet<usize>,
     /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that
     /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,

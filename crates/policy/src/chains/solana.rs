@@ -6,7 +6,7 @@
 //! | program | instructions |
 //! |---|---|
 //! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce, stake and wrapped SOL accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount`; `Allocate`, `AllocateWithSeed` and `Assign` for the destination of a stake split |
-//! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee`, `SyncNative`, `UnwrapLamports`, `CloseAccount` towards the wallet, `InitializeAccount` for wrapped SOL |
+//! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee`, `SyncNative`, `UnwrapLamports`, `CloseAccount` towards the wallet or, from a deposit address, the main address, `InitializeAccount` for wrapped SOL |
 //! | Associated Token Account | `Create`, `CreateIdempotent` |
 //! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw`, `Split`, `Merge` |
 //! | Memo (versions 1, 2 and 4) | text |
@@ -149,7 +149,7 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
         _ => Version::Legacy,
     };
     let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
-        decode_message(raw, wallet).map_err(|error| error.released())?;
+        decode_message(raw, wallet, &|_| false).map_err(|error| error.released())?;
     Ok(Transaction {
         version,
         transfers: effects.transfers,
@@ -174,7 +174,14 @@ struct DecodedMessage {
     blockhash: [u8; 32],
 }
 
-fn decode_message(raw: &[u8], wallet: &[u8; 32]) -> Result<DecodedMessage, MessageError> {
+/// Returns whether an address is the main address of the deposit address that sends.
+type MainAddressCheck<'a> = &'a dyn Fn(&Address) -> bool;
+
+fn decode_message(
+    raw: &[u8],
+    wallet: &[u8; 32],
+    is_main_address: MainAddressCheck<'_>,
+) -> Result<DecodedMessage, MessageError> {
     check_length(raw, 1)?;
     let message = Message::parse(raw)?;
     let wallet = Address::from_bytes(*wallet);
@@ -185,7 +192,7 @@ fn decode_message(raw: &[u8], wallet: &[u8; 32]) -> Result<DecodedMessage, Messa
         return Err(Refusal::NotCanonical.into());
     }
 
-    let mut effects = draft::effects(&message, wallet)?;
+    let mut effects = draft::effects(&message, wallet, is_main_address)?;
     let fee_payer = message.signers().first().copied().unwrap_or(wallet);
     effects.lines.push(render::fee(effects.fee, &fee_payer));
     effects.lines.push(render::envelope(&message.format, raw.len(), &message.blockhash));

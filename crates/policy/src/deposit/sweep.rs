@@ -61,6 +61,7 @@ pub(crate) fn mark(
     let transfers = transaction.transfers.iter().enumerate();
     let sweeps: BTreeMap<usize, OwnAddress> = transfers
         .filter(|(_, transfer)| is_direct && is_payment_from(from, transfer))
+        .filter(|(_, transfer)| !remarks.rent_transfers.contains(&transfer.instruction))
         .filter_map(|(index, transfer)| {
             let mut own = recipients.iter();
             own.find(|(_, owner)| holds(*owner, transfer.asset, transfer.to))

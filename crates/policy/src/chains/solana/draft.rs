@@ -13,9 +13,10 @@ use super::error::MessageError;
 use super::known::Program;
 use super::program::{AccountType, Action, DecodedInstruction, NewTokenAccount, Token};
 use super::wire::{Format, Message, v1};
-use super::{MAX_TRANSFERS, OPEN, Refusal, render};
+use super::{MAX_TRANSFERS, MainAddressCheck, OPEN, Refusal, render};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
+use crate::reading::Wording;
 use crate::transaction::Transfer;
 
 /// The effects of a message's instructions.
@@ -24,12 +25,14 @@ pub(super) struct MessageEffects {
     /// At most one for each instruction, in their order.
     pub(super) transfers: Vec<Transfer>,
     /// The headlines of transfers that their kind does not describe, by instruction.
-    pub(super) headlines: BTreeMap<usize, String>,
+    pub(super) headlines: BTreeMap<usize, Wording>,
     pub(super) lines: Vec<String>,
     /// The highest possible fee, regardless of who pays it.
     pub(super) fee: u64,
     /// The rent that the wallet deposits in accounts that it may not control.
     pub(super) rent: u64,
+    /// The instructions whose transfer is the rent of a new token account.
+    pub(super) rent_transfers: BTreeSet<usize>,
     pub(super) memo: Option<String>,
     pub(super) references: BTreeSet<Address>,
     pub(super) nonce_account: Option<Address>,
@@ -65,9 +68,15 @@ struct Created {
 }
 
 /// Decodes the instructions of a message that has passed [`Message::check`].
-pub(super) fn effects(message: &Message, wallet: Address) -> Result<MessageEffects, MessageError> {
+pub(super) fn effects(
+    message: &Message,
+    wallet: Address,
+    is_main_address: MainAddressCheck<'_>,
+) -> Result<MessageEffects, MessageError> {
     let instructions: Vec<_> = (message.instructions.iter().enumerate())
-        .map(|(index, compiled)| DecodedInstruction::decode(index, message, compiled, &wallet))
+        .map(|(index, compiled)| {
+            DecodedInstruction::decode(index, message, compiled, &wallet, is_main_address)
+        })
         .collect();
     let mut draft = Draft {
         message,
@@ -115,7 +124,7 @@ impl Draft<'_> {
                 }
             }
             Action::Budget(request) => self.request_budget(request, instruction)?,
-            Action::Close(account) => self.close(account, instruction)?,
+            Action::Close { account, to } => self.close(account, to, instruction)?,
             Action::Create { account, purpose, lamports, signs } => {
                 let created = Created { instruction, purpose, signs, is_owned: false };
                 self.create(account, created, lamports)?;
@@ -218,7 +227,7 @@ impl Draft<'_> {
         &mut self,
         accounts: (Address, Address),
         spent: u64,
-        headline: String,
+        headline: Wording,
         instruction: usize,
     ) -> Result<(), Refusal> {
         self.effects.headlines.insert(instruction, headline);

@@ -89,7 +89,8 @@ impl ChainFamily for Solana {
 
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
-            decode_message(raw, &public_key(wallet)?).map_err(MessageError::into_decode_error)?;
+            decode_message(raw, &public_key(wallet)?, &|to| is_main_address(wallet, to))
+                .map_err(MessageError::into_decode_error)?;
         let wordings = match wallet.context.version {
             SummaryVersion::V1 if effects.headlines.is_empty() => BTreeMap::new(),
             // The headlines of version 1 would call a split or a merge a withdrawal.
@@ -104,6 +105,7 @@ impl ChainFamily for Solana {
         let mut remarks = Remarks {
             is_open: blockhash == OPEN,
             fee_payer: Some(fee_payer),
+            rent_transfers: effects.rent_transfers,
             violation: effects.overfunded_nonce.map(overfunded_nonce),
             ..Remarks::default()
         };
@@ -211,12 +213,22 @@ fn wordings(effects: &MessageEffects) -> BTreeMap<usize, Wording> {
     let transfers = effects.transfers.iter().enumerate();
     let worded = transfers.filter_map(|(index, transfer)| {
         let is_wrapped = token_address(transfer.asset).is_some_and(|it| NATIVE_MINTS.contains(&it));
-        let own = effects.headlines.get(&transfer.instruction).map(String::as_str);
-        let template =
-            own.or_else(|| is_wrapped.then_some("{amount}, which is wrapped SOL, to {to}"))?;
-        Some((index, Wording::new(template)))
+        let wrapped =
+            || is_wrapped.then(|| Wording::new("{amount}, which is wrapped SOL, to {to}"));
+        Some((index, effects.headlines.get(&transfer.instruction).cloned().or_else(wrapped)?))
     });
     worded.collect()
+}
+
+/// Returns whether `address` is the main address of the deposit address that sends. Clients verify
+/// signatures without the policy, and then accept any ancestor of the sending key. A main address
+/// that is not an ancestor is therefore never accepted.
+fn is_main_address(wallet: &WalletRef<'_>, address: &Address) -> bool {
+    let mut ancestors = (0..wallet.path.len()).filter_map(|len| wallet.path.get(..len));
+    ancestors.any(|path| {
+        wallet.context.policy.is_none_or(|(_, entry)| entry.path == path)
+            && WalletRef { path, ..*wallet }.address().is_ok_and(|it| it == *address)
+    })
 }
 
 fn public_key(wallet: &WalletRef<'_>) -> Result<[u8; 32], Refusal> {

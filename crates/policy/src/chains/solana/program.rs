@@ -6,11 +6,11 @@ mod system;
 mod token;
 
 pub(super) use self::budget::{BudgetRequest, is_heap_size};
-use super::Refusal;
 use super::error::MessageError;
 use super::known::Program;
 use super::names::InstructionName;
 use super::wire::{Compiled, Message};
+use super::{MainAddressCheck, Refusal};
 use crate::chain::Address;
 use crate::codec::{CodecError, Reader};
 use crate::transaction::Transfer;
@@ -30,8 +30,11 @@ pub(super) enum Action {
         code: u32,
     },
     Budget(BudgetRequest),
-    /// Closes a token account and sends its lamports to the wallet.
-    Close(Address),
+    /// Closes a token account and sends its lamports to the sending or the main address.
+    Close {
+        account: Address,
+        to: Address,
+    },
     /// Funds a new, uninitialised account from the wallet.
     Create {
         account: Address,
@@ -95,7 +98,7 @@ impl Action {
             | Self::Delegate { stake: account, .. }
             | Self::Initialize { account, .. }
             | Self::Sync(account) => [Some(*account), None],
-            Self::Close(account) | Self::Create { account, .. } | Self::Unwrap { account, .. } => {
+            Self::Create { account, .. } | Self::Unwrap { account, .. } => {
                 [Some(*wallet), Some(*account)]
             }
             Self::Budget(_) | Self::Memo(_) => [None, None],
@@ -104,7 +107,9 @@ impl Action {
             }
             Self::OpenTokenAccount(opening) => [Some(opening.payer), Some(opening.account)],
             Self::Transfer { transfer, .. } => [Some(transfer.from), Some(transfer.to)],
-            Self::Withdraw { account, to, .. } => [Some(*account), Some(*to)],
+            Self::Close { account, to } | Self::Withdraw { account, to, .. } => {
+                [Some(*account), Some(*to)]
+            }
         }
     }
 }
@@ -185,6 +190,7 @@ impl DecodedInstruction {
         message: &Message,
         compiled: &Compiled,
         wallet: &Address,
+        is_main_address: MainAddressCheck<'_>,
     ) -> Result<Self, MessageError> {
         let resolve = |index: &u8| {
             let address = message.accounts.get(usize::from(*index)).copied();
@@ -204,7 +210,7 @@ impl DecodedInstruction {
             .filter(|(_, rest)| rest.iter().all(|index| message.is_unprivileged(*index)))
             .unwrap_or((&compiled.accounts, &[]));
         let accounts = accounts.iter().map(resolve).collect::<Result<_, _>>()?;
-        let context = Context { instruction, program, accounts, data, wallet };
+        let context = Context { instruction, program, accounts, data, wallet, is_main_address };
         Ok(Self {
             action: interpret(&context).map_err(|error| context.with_name(error))?,
             references: references.iter().map(resolve).collect::<Result<_, _>>()?,
@@ -224,13 +230,13 @@ fn references_start(program: Program, data: &[u8]) -> Option<usize> {
 }
 
 /// One instruction with its indices resolved, without its references.
-#[derive(Debug)]
 struct Context<'a> {
     instruction: usize,
     program: Program,
     accounts: Vec<Address>,
     data: &'a [u8],
     wallet: &'a Address,
+    is_main_address: MainAddressCheck<'a>,
 }
 
 impl<'a> Context<'a> {

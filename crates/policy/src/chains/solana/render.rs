@@ -114,8 +114,8 @@ pub(super) fn unwrap(account: &Address, amount: Option<u64>, wallet: &Address) -
     format!("unwrap {amount} from token account {account} to {wallet}")
 }
 
-pub(super) fn close(account: &Address, wallet: &Address) -> String {
-    format!("close token account {account}: its rent and any wrapped SOL go to {wallet}")
+pub(super) fn close(account: &Address, to: &Address) -> String {
+    format!("close token account {account}: its rent and any wrapped SOL go to {to}")
 }
 
 pub(super) fn split_rent(account: &Address, amount: u64, wallet: &Address) -> String {
@@ -132,7 +132,7 @@ pub(super) fn split(source: &Address, destination: &Address, amount: u64) -> Str
 
 pub(super) fn merge(source: &Address, destination: &Address) -> String {
     format!(
-        "merge stake account {source} into {destination}, which has the same authorities and keeps its validator"
+        "merge stake account {source} into {destination}, which has the same authorities; an inactive stake may thereby be delegated to that account's validator, which no rule has checked"
     )
 }
 

@@ -4,7 +4,7 @@ use quorate_policy::chain::{Address, Family};
 use quorate_policy::evaluate::Code;
 use quorate_policy::intent::Intent;
 use quorate_policy::message::from_text;
-use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
+use quorate_policy::solana::build::{self, Account, Instruction, TokenTransfer};
 use quorate_policy::solana::{OPEN, TokenProgram, Version, associated_token_account};
 use quorate_policy::statement::{LateBlockhash, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys};
@@ -66,6 +66,45 @@ fn solana_sweeps_coins_and_associated_token_accounts() {
     for instruction in [tokens(place(70), account(main)), tokens(account(child), place(70))] {
         assert_eq!(denied(&decide(instruction)), [Code::NoRule]);
     }
+}
+
+const TOKEN: &str = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA";
+
+fn instruction(program: &str, writable: &[Address], readonly: &[Address], code: u8) -> Instruction {
+    let accounts = writable.iter().chain(readonly);
+    let accounts = accounts.map(|it| Account { address: *it, writable: writable.contains(it) });
+    let program = Address::parse(program).unwrap();
+    Instruction { program, accounts: accounts.collect(), data: vec![code] }
+}
+
+#[test]
+fn a_solana_child_closes_token_accounts_only_towards_itself_or_the_main_address() {
+    let own = "[[rule]]\nid = 'own'\neffect = 'allow'\nmatch = { kind = 'own_account' }\n";
+    let policy = installed(&(solana_policy() + own));
+    let child = solana_address(&[1, 7]);
+    let close =
+        |to| from_child_7(child, instruction(TOKEN, &[place(70), to], &[child], 9), [4; 32]);
+    let decide = |intent| Case::new(&policy).decide_with(&KeyPerPath, &submit(intent), &[]);
+    for to in [child, solana_address(&[])] {
+        // Assembling decodes without the policy, as clients do.
+        let signed = approved(decide(close(to))).assemble(&KeyPerPath, &[vec![7; 64]]);
+        assert!(signed.unwrap().ends_with(&close(to).raw_tx));
+    }
+    for to in [place(9), solana_address(&[1]), solana_address(&[1, 8])] {
+        assert_eq!(denied(&decide(close(to))), [Code::Undecodable]);
+    }
+}
+
+#[test]
+fn the_rent_of_an_unused_solana_token_account_is_not_a_sweep() {
+    let policy = installed(&solana_policy());
+    let (main, child, mint) = (solana_address(&[]), solana_address(&[1, 7]), place(60));
+    let account = associated_token_account(&main, &mint, TokenProgram::Token).unwrap();
+    let readonly = [main, mint, Address::from_bytes([0; 32]), Address::parse(TOKEN).unwrap()];
+    let program = "ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL";
+    let open = from_child_7(child, instruction(program, &[child, account], &readonly, 1), [4; 32]);
+    let verdict = Case::new(&policy).decide_with(&KeyPerPath, &submit(open), &[]);
+    assert_eq!(denied(&verdict), [Code::NoRule]);
 }
 
 #[test]

@@ -118,12 +118,14 @@ fn headlines_name_the_operation() {
     let wrap = [Instruction::transfer(me(), own, 3 * SOL), instruction(TOKEN, &[own], &[17])];
     let close = |account| ask(&[instruction(TOKEN, &[account, me(), me()], &[9])]);
     let merge = instruction(STAKE, &[place(40), place(41), me()], &[7, 0, 0, 0]);
+    let unchecked = "whose validator no rule has checked";
     for (request, expected) in [
         (ask(&wrap), "3 SOL wrapped".to_owned()),
         (close(own), format!("all SOL in token account {own} unwrapped")),
         (close(place(7)), format!("token account {} closed", place(7))),
         (split(STAKE_RENT), format!("5 SOL of the stake in {} split off", place(40))),
-        (ask(&[merge]), format!("all the stake in {} merged into {}", place(41), place(40))),
+        (ask(&[merge.clone(), merge.clone()]), format!("2 merged into a stake {unchecked}")),
+        (ask(&[merge]), format!("in {} merged into {}, {unchecked}", place(41), place(40))),
         (pay_wrapped(place(1), 1), "which is wrapped SOL".to_owned()),
     ] {
         let (intent, keys) = (request.intent(), root(wallet_key()));

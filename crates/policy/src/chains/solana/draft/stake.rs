@@ -5,7 +5,9 @@
 //! names the wallet as stake authority. Lamports that the wallet puts into the destination may
 //! therefore end up with a third party, so only its rent passes without a payment rule.
 //!
-//! A merge succeeds only if both accounts have the same authorities and lockups in force.
+//! A merge succeeds only if both accounts have the same authorities and lockups in force. If the
+//! destination is activating, an inactive source is delegated to its validator. The message does not
+//! name that validator, so no rule can check it, and the summary says so.
 
 use super::{Draft, repeated};
 use crate::chain::{Address, Kind};

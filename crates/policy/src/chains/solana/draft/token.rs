@@ -37,15 +37,22 @@ impl Draft<'_> {
         self.move_within_wallet((account, account), 0, headline, instruction)
     }
 
-    pub(super) fn close(&mut self, account: Address, instruction: usize) -> Result<(), Refusal> {
-        self.effects.lines.push(render::close(&account, &self.wallet));
-        let headline = if self.wraps(account) || self.is_own_wrapped_account(account) {
+    pub(super) fn close(
+        &mut self,
+        account: Address,
+        to: Address,
+        instruction: usize,
+    ) -> Result<(), Refusal> {
+        self.effects.lines.push(render::close(&account, &to));
+        let headline = if to != self.wallet {
+            render::headline::close_to_main_address(&account)
+        } else if self.wraps(account) || self.is_own_wrapped_account(account) {
             render::headline::unwrap(&account, None)
         } else {
             render::headline::close(&account)
         };
         self.closed.insert(account);
-        self.move_within_wallet((account, self.wallet), 0, headline, instruction)
+        self.move_within_wallet((account, to), 0, headline, instruction)
     }
 
     /// Counts the rent that the wallet deposits in new token accounts, whose owners can close them
@@ -72,6 +79,7 @@ impl Draft<'_> {
             } else {
                 (Kind::Transfer, opening.owner)
             };
+            self.effects.rent_transfers.insert(instruction);
             self.native(kind, (self.wallet, to), opening.rent, instruction)?;
         }
         self.effects.transfers.sort_by_key(|it| it.instruction);

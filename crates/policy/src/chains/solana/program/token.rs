@@ -83,10 +83,10 @@ fn close(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
     context.read(rest, |_| Ok(()))?;
     let [account, to, authority] = context.accounts("token account, destination, authority")?;
     context.check_authority(authority)?;
-    if to != *context.wallet {
+    if to != *context.wallet && !(context.is_main_address)(&to) {
         return Err(balance_to_third_party(context, CLOSE_ACCOUNT, account, to));
     }
-    Ok(Action::Close(account))
+    Ok(Action::Close { account, to })
 }
 
 /// Decodes `UnwrapLamports`, which takes an amount or the whole balance out of wrapped SOL.
