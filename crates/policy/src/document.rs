@@ -458,7 +458,12 @@ fn parse_toml<T>(
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(()),
-        other => v.fault(format!("unsupported schema {other}; this build supports schema 1"), p),
+        // The same syntax. Older builds refuse it, so its changes need not be classified as they did.
+        2 => {
+            p.note_decoding_syntax();
+            Some(())
+        }
+        other => v.fault(format!("unsupported schema {other}; use schema 1 or 2"), p),
     });
     let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
     let version = table.required("version", problems, |v, p| match v.number(p)? {
@@ -517,6 +522,9 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         rule_lists: read_all(&mut table, "rule", problems, address_list::read_rule_list),
         defence: Defence::read(&mut table, problems),
     };
+    if table.take("smart_account").is_some() {
+        problems.note_decoding_syntax();
+    }
     let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
     let smart_accounts = smart_account::index(smart_accounts, problems);
     if parts.rules.len() > MAX_RULES {

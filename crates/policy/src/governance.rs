@@ -9,7 +9,7 @@
 //! needs the `loosen` clause and its delay. A tightening of the active version replaces, and so
 //! vetoes, a pending loosening.
 
-mod classify;
+pub(crate) mod classify;
 mod error;
 mod freeze;
 mod install;

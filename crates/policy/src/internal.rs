@@ -27,6 +27,7 @@ pub use crate::chains::{
 };
 pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
 pub use crate::evaluate::replay::explain_as;
+pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
 pub use crate::time::instant::{InstantError, parse_instant};
 pub use crate::transaction::hash::{EcdsaHash, ecdsa_hash};

@@ -43,6 +43,33 @@ async fn behind() -> (Cluster, v1::InstallPolicy) {
 }
 
 #[tokio::test]
+async fn a_node_refuses_a_new_tightening_that_lifts_a_limit_from_wrapped_sol() {
+    let cluster = Cluster::ready().await;
+    let sol = "[[rule]]\nid = 'sol'\neffect = 'allow'\nmatch.kind = 'transfer'\n\
+               limits = [{ scope = 'tx', asset = 'native', max = '5' }]\n";
+    let tokens = "[[rule]]\nid = 'tokens'\neffect = 'allow'\nmatch.kind = 'spl_transfer'\n";
+    let next = |version, before: &str, rules: &[&str]| {
+        let text = cluster.document_version(version, Some(before), rules);
+        text.replace("[\"transfer\"]", "[\"transfer\", \"spl_transfer\"]")
+    };
+    let two = next(2, &cluster.document(&[WALLET_RULES]), &[sol, tokens]);
+    cluster.install(&two, &["erin", "frank"]).await;
+    cluster.advance(3 * DAY);
+    assert_eq!(version(&cluster, 0), 2);
+
+    let three = next(3, &two, &[tokens]);
+    let submit = |text: &str| Call::InstallPolicy(cluster.signed_policy(text, &["erin"]));
+    let refusal = format!("{:?}", cluster.call(0, submit(&three)).await.unwrap_err());
+    assert!(refusal.contains("set schema = 2"), "{refusal}");
+    let three = three.replace("schema = 1", "schema = 2");
+    cluster.call(0, submit(&three)).await.unwrap_err();
+    cluster.install(&three, &["erin", "frank"]).await;
+    assert_eq!(version(&cluster, 0), 2);
+    cluster.advance(3 * DAY);
+    assert_eq!(version(&cluster, 0), 3);
+}
+
+#[tokio::test]
 async fn a94_a_node_that_was_offline_accepts_a_policy_that_enough_nodes_attest() {
     let (mut cluster, signed) = behind().await;
     let expired = cluster.call(2, Call::InstallPolicy(signed)).await;

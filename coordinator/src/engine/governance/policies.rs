@@ -17,7 +17,9 @@ use quorate_policy::{
         Change, FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument,
         check_keepers, classify,
     },
-    internal::{OptionalFamilies, address_book::RecordKind, policy_needs_decoding},
+    internal::{
+        OptionalFamilies, address_book::RecordKind, check_tightening, policy_needs_decoding,
+    },
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
@@ -481,6 +483,10 @@ impl Governance {
         let installed = installed.ok_or_else(no_policy)?;
         check_keepers(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
+        if let Some(before) = before.as_ref().filter(|_| installed.change() == Change::Tighten) {
+            check_tightening(before.document(), installed.document())
+                .map_err(|error| Failure::new(FailureCode::Denied, error.to_string()))?;
+        }
         self.check_builds(before.as_ref(), installed.document(), now_ms)?;
         let row = policy_row(&signed, installed.document().version(), now_ms);
         let mut info = info(&row, installed.effective_ms(), false);

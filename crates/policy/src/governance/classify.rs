@@ -28,7 +28,8 @@
 //! # Stability
 //! Nodes classify their stored history again at each start. For two documents that a release reads,
 //! [`Classification::change`] must therefore never change, not even towards a more precise result.
-//! The reasons may.
+//! The reasons may. Such a result ignores nested calls and wrapped coins, so [`check_tightening`]
+//! refuses a new version for which that makes a difference.
 
 mod address_lists;
 mod allow_list;
@@ -36,6 +37,8 @@ mod defence;
 mod definitions;
 mod matches;
 mod rules;
+mod tightening;
+mod wrapped;
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,8 +46,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::address_lists::compare_address_lists;
 use self::allow_list::compare_addresses;
 use self::defence::compare_defence;
+use self::matches::Nesting;
 pub(crate) use self::matches::rule_contains;
 use self::rules::compare_rules;
+pub use self::tightening::{UnsafeTightening, check_tightening};
 use crate::document::{Clause, Document, Gate, Requirement};
 use crate::id::{GroupId, MachineId};
 
@@ -91,7 +96,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_address_lists(old, new, &mut loosened);
     compare_smart_accounts(old, new, &mut loosened);
     compare_assets(old, new, &mut loosened);
-    compare_rules(old, new, &mut loosened);
+    compare_rules(old, new, Nesting::between(old, new), &mut loosened);
     compare_defence(old, new, &mut loosened);
     let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };
     Classification { change, loosened }

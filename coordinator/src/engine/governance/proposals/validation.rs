@@ -8,7 +8,10 @@ use quorate_policy::{
     governance::{
         Change, GovernanceError, Installed, SignedDocument, check_keepers, classify, install,
     },
-    internal::address_book::{AddressRecord, RecordKind},
+    internal::{
+        address_book::{AddressRecord, RecordKind},
+        check_tightening,
+    },
     records::{Book, Moment, RecordId},
     statement::{SignedStatement, Statement},
     time::format_utc,
@@ -63,6 +66,9 @@ fn validate_policy(
     }
     let document = Document::parse(&unsigned.document).map_err(|error| invalid_policy(&error))?;
     check_keepers(&document, cluster).map_err(|error| invalid_policy(&error))?;
+    if let Some(current) = current {
+        check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
+    }
     governance.check_builds(current, &document, now_ms)?;
     let loosens_from =
         |before: &Installed| classify(before.document(), &document).change == Change::Loosen;

@@ -8,6 +8,7 @@ use quorate_policy::{
         compare::{NewKey, cautions},
     },
     id::{CredentialId, PrincipalId},
+    internal::check_tightening,
     records::RecordId,
 };
 use quorate_proto::v1::{ClusterInfo, Suspended};
@@ -21,6 +22,7 @@ const KEEPERS: &str = "more than one quota holder (keeper) changes: if the coord
 pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document) -> Vec<String> {
     let cautions = cautions(old, new, check::cluster(context, new).as_ref());
     let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
+    all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
     if !cautions.reinstated.is_empty() {
         let suspended = cluster_info(context).await.unwrap_or_default().suspended;
         all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));

@@ -4,12 +4,42 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::definitions::overlap;
-use crate::chain::{Address, Kind};
+use super::wrapped::wrapped_payers;
+use crate::chain::{Address, Asset, Chain, Kind};
 use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::document::address_list::ListId;
+use crate::document::notation::policy_needs_decoding;
 use crate::document::target::RuleTarget;
 use crate::document::{Destinations, Document, Match, Rule};
+use crate::id::WalletId;
+
+/// The most functions of one rule that are looked up. A rule with more may name a built-in one.
+const MAX_LOOKUPS: usize = 4096;
+
+/// The rules that are assumed to match the transfers inside a call or message. Unless it is
+/// `Ignored`, limits on a coin are also known to bound its wrapped form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Nesting {
+    /// None, as in builds before frame version 8.
+    Ignored,
+    /// Those that name a function which this build decodes, or typed data as a whole.
+    BuiltIn,
+    /// All that name a contract, so that the result is the same in every build.
+    Any,
+}
+
+impl Nesting {
+    /// Returns the assumption under which a change is classified. It must never change for two
+    /// documents that older builds can read.
+    pub(super) const fn between(old: &Document, new: &Document) -> Self {
+        if policy_needs_decoding(old) || policy_needs_decoding(new) {
+            Self::Any
+        } else {
+            Self::Ignored
+        }
+    }
+}
 
 /// An absent set matches everything.
 pub(super) fn set_contains<T: Ord>(
@@ -87,6 +117,8 @@ pub(crate) fn rule_contains(document: &Document, wide: &Rule, narrow: &Rule) -> 
 
 /// A match that is compared with many others.
 pub(super) struct Selection<'m> {
+    document: &'m Document,
+    rule: &'m Rule,
     matches: &'m Match,
     target: &'m RuleTarget,
     /// The address list that takes the place of the match's destinations.
@@ -94,6 +126,8 @@ pub(super) struct Selection<'m> {
     names_possible_owner: OnceCell<bool>,
     /// Cached, because it takes a curve operation for each address.
     names_possible_token_account: OnceCell<bool>,
+    names_built_in: OnceCell<bool>,
+    wrapped_payers: OnceCell<BTreeSet<&'m WalletId>>,
 }
 
 impl<'m> Selection<'m> {
@@ -102,13 +136,17 @@ impl<'m> Selection<'m> {
     }
 
     /// Returns the selection of a rule with another match.
-    pub(super) fn narrowed(document: &'m Document, rule: &Rule, matches: &'m Match) -> Self {
+    pub(super) fn narrowed(document: &'m Document, rule: &'m Rule, matches: &'m Match) -> Self {
         Self {
+            document,
+            rule,
             matches,
             target: document.target_of(rule),
             list: document.list_id_of(rule),
             names_possible_owner: OnceCell::new(),
             names_possible_token_account: OnceCell::new(),
+            names_built_in: OnceCell::new(),
+            wrapped_payers: OnceCell::new(),
         }
     }
 
@@ -144,17 +182,51 @@ impl<'m> Selection<'m> {
             })
     }
 
+    /// Returns whether this may name a call or message that has other transfers inside it. It then
+    /// matches those whatever their kind, asset and recipient.
+    fn may_enclose(&self, nesting: Nesting) -> bool {
+        let Match { contracts, types, kinds, assets, .. } = self.matches;
+        match nesting {
+            _ if contracts.is_none() || self.target.signature.is_some() => false,
+            Nesting::Ignored => false,
+            Nesting::BuiltIn if types.is_some() => {
+                kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::TypedData))
+                    && assets.as_ref().is_none_or(|assets| assets.contains(&Asset::Native))
+            }
+            Nesting::BuiltIn => *self.names_built_in.get_or_init(|| self.finds_built_in()),
+            Nesting::Any => true,
+        }
+    }
+
+    fn finds_built_in(&self) -> bool {
+        let wallets = self.document.wallets_matching(self.matches);
+        let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();
+        let (contracts, selectors) = (&self.matches.contracts, &self.matches.selectors);
+        let functions = contracts.iter().flatten().flat_map(|contract| {
+            selectors.iter().flatten().map(move |selector| (contract, *selector))
+        });
+        let lookups = functions.flat_map(|function| chains.iter().map(move |it| (*it, function)));
+        lookups.enumerate().any(|(count, (chain, (contract, selector)))| {
+            let hook = family_of_address(contract).contracts();
+            count >= MAX_LOOKUPS
+                || hook.is_some_and(|it| it.built_in_function(chain, contract, selector).is_some())
+        })
+    }
+
+    /// Returns whether this allow rule can allow wrapped coins that the limits of `coins` bound.
+    pub(super) fn may_allow_wrapped(&self, coins: &Selection<'_>) -> bool {
+        let payers = self.wrapped_payers.get_or_init(|| wrapped_payers(self.document, self.rule));
+        let wallets = coins.matches.wallets.as_ref();
+        payers.iter().any(|id| wallets.is_none_or(|wallets| wallets.contains(*id)))
+            && !set_disjoint(self.matches.initiators.as_ref(), coins.matches.initiators.as_ref())
+            && !self.names_other_destinations(coins)
+    }
+
     /// Returns whether this allow rule can allow a transfer to which the conditions of `other` apply.
-    ///
-    /// A rule that names an enclosing call or message matches the transfers inside it, whatever their
-    /// kind, asset and recipient. Older builds did not decode those, and classified two documents
-    /// that they can read without `sees_nesting`. That result must not change.
-    pub(super) fn may_allow_part_of(&self, other: &Selection<'_>, sees_nesting: bool) -> bool {
+    pub(super) fn may_allow_part_of(&self, other: &Selection<'_>, nesting: Nesting) -> bool {
         let (own, theirs) = (self.matches, other.matches);
         let same_requests = !set_disjoint(own.wallets.as_ref(), theirs.wallets.as_ref())
             && !set_disjoint(own.initiators.as_ref(), theirs.initiators.as_ref());
-        let may_enclose =
-            |it: &Selection<'_>| it.matches.contracts.is_some() && it.target.signature.is_none();
         match (&self.target.code_hashes, &other.target.code_hashes) {
             (Some(own), Some(theirs)) => return same_requests && !own.is_disjoint(theirs),
             (Some(_), None) | (None, Some(_)) => return false,
@@ -164,12 +236,9 @@ impl<'m> Selection<'m> {
         if other.target.signature.is_some() && !(names_calls && overlap(own, theirs)) {
             return false;
         }
-        let both_typed = own.types.is_some() && theirs.types.is_some();
-        if sees_nesting && both_typed {
-            return same_requests && !self.names_other_payloads(other);
-        }
-        if sees_nesting && (may_enclose(self) || may_enclose(other)) {
-            return same_requests;
+        if self.may_enclose(nesting) || other.may_enclose(nesting) {
+            let both_typed = own.types.is_some() && theirs.types.is_some();
+            return same_requests && !(both_typed && self.names_other_payloads(other));
         }
         !self.is_disjoint(other)
     }
@@ -186,22 +255,25 @@ impl<'m> Selection<'m> {
             || set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
     }
 
-    /// Returns whether no transfer can match both, apart from the calls that enclose it.
-    fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
-        let (one, other) = (self.matches, selection.matches);
-        let destinations = || match (&one.to, &other.to) {
+    fn names_other_destinations(&self, selection: &Selection<'_>) -> bool {
+        match (&self.matches.to, &selection.matches.to) {
             // Any address can be added to a list.
             _ if self.list.is_some() || selection.list.is_some() => false,
             (Destinations::Addresses(one), Destinations::Addresses(other)) => {
                 one.is_disjoint(other) && !self.may_own(selection) && !selection.may_own(self)
             }
             _ => false,
-        };
+        }
+    }
+
+    /// Returns whether no transfer can match both, apart from the calls that enclose it.
+    fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
+        let (one, other) = (self.matches, selection.matches);
         set_disjoint(one.wallets.as_ref(), other.wallets.as_ref())
             || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
             || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
             || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
             || self.names_other_payloads(selection)
-            || destinations()
+            || self.names_other_destinations(selection)
     }
 }

@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 
 use super::allow_list::Losses;
 use super::definitions::compare_definitions;
-use super::matches::Selection;
-use crate::document::notation::policy_needs_decoding;
+use super::matches::{Nesting, Selection};
+use super::wrapped::coin_limits;
 use crate::document::{Destinations, Document, Effect, Limit, Match, Rule};
 use crate::ledger::bucket_ms;
 
-pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+pub(super) fn compare_rules(
+    old: &Document,
+    new: &Document,
+    nesting: Nesting,
+    loosened: &mut Vec<String>,
+) {
     compare_definitions(old, new, loosened);
-    let sees_nesting = policy_needs_decoding(old) || policy_needs_decoding(new);
-    let (old_rules, new_rules) = (Rules::of(old, sees_nesting), Rules::of(new, sees_nesting));
+    let (old_rules, new_rules) = (Rules::of(old, nesting), Rules::of(new, nesting));
     let losses = Losses::between(old, new);
 
     for (deny, _) in &old_rules.deny {
@@ -45,6 +49,9 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
             is_unproven = true;
             dropped = new_rules.dropped_conditions(allow, &selection, false);
         }
+        if dropped.is_empty() && new_rules.drops_wrapped_limit(allow, &selection) {
+            dropped.push("a limit that also bounds wrapped coins is raised or removed".to_owned());
+        }
         loosened.extend(dropped.into_iter().map(|what| format!("rule {}: {what}", allow.id)));
     }
     if is_unproven && loosened.is_empty() {
@@ -62,17 +69,30 @@ type Selected<'d> = (&'d Rule, Selection<'d>);
 struct Rules<'d> {
     allow: Vec<Selected<'d>>,
     deny: Vec<Selected<'d>>,
-    /// See [`Selection::may_allow_part_of`].
-    sees_nesting: bool,
+    nesting: Nesting,
 }
 
 impl<'d> Rules<'d> {
-    fn of(document: &'d Document, sees_nesting: bool) -> Self {
+    fn of(document: &'d Document, nesting: Nesting) -> Self {
         let all = document.rules().iter();
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
-        Self { allow, deny, sees_nesting }
+        Self { allow, deny, nesting }
+    }
+
+    /// Returns whether these rules allow wrapped coins without an old rule's limits on the coin. A
+    /// deny rule for the coin does not help, because it does not match the token.
+    fn drops_wrapped_limit(&self, old: &Rule, reach: &Selection<'_>) -> bool {
+        let Some(limits) = coin_limits(old).filter(|_| self.nesting != Nesting::Ignored) else {
+            return false;
+        };
+        let covers = |(_, selection): &&Selected<'_>| selection.contains(reach);
+        let is_kept = |covering: &[&Rule]| missing_conditions(&limits, covering).is_empty();
+        let covering = || self.allow.iter().filter(covers).map(|(rule, _)| *rule);
+        !same_name(&self.allow, old).filter(covers).is_some_and(|(rule, _)| is_kept(&[rule]))
+            && self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach))
+            && !is_kept(&covering().collect::<Vec<_>>())
     }
 
     /// The conditions of an old allow rule that these rules no longer impose on everything in its
@@ -88,7 +108,7 @@ impl<'d> Rules<'d> {
     ) -> Vec<String> {
         let overlapping = || {
             let allow = self.allow.iter();
-            allow.filter(|(_, other)| other.may_allow_part_of(reach, self.sees_nesting))
+            allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
         };
         let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
         let escapes_list = is_list_shorter && overlapping().any(|(rule, _)| !is_listed(rule));

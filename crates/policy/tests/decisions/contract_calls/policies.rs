@@ -3,7 +3,7 @@
 use quorate_policy::document::Document;
 use quorate_policy::document::compare::compare;
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::policy_needs_decoding;
+use quorate_policy::internal::{check_tightening, policy_needs_decoding};
 use quorate_policy::lint::{Lint, lint};
 
 use super::*;
@@ -101,6 +101,53 @@ fn changes_are_classified_by_what_they_allow_and_count() {
         (domain("domain = 'A'") + APPROVAL, domain("domain = 'A'"), loosen),
     ] {
         assert_eq!(classify(&read(&old), &read(&new)).change, expected, "{old}\nto\n{new}");
+    }
+}
+
+/// Asserts that releases call a change a tightening, and that it is refused only if it is `unsafe`.
+fn assert_tightening(old: &str, new: &str, is_unsafe: bool) {
+    let (before, after) = (parse(old), parse(new));
+    assert_eq!(classify(&before, &after).change, Change::Tighten, "{new}");
+    assert_eq!(check_tightening(&before, &after).is_err(), is_unsafe, "{old}\nto\n{new}");
+    let (start, rest) = new.split_once("schema").unwrap();
+    let upgraded = parse(&format!("{start}schema{}", rest.replacen('1', "2", 1)));
+    assert_eq!(check_tightening(&before, &upgraded), Ok(()));
+    assert!(!is_unsafe || classify(&before, &upgraded).change == Change::Loosen, "{new}");
+}
+
+#[test]
+fn a_new_tightening_cannot_lift_conditions_from_nested_calls() {
+    let call = |function, rest| {
+        allow("call", &(by_selector(SAFE, function) + ", kind = 'contract_call'"), rest)
+    };
+    let general = |rest| allow("general", "kind = 'erc20_transfer'", rest);
+    for (removed, kept, is_unsafe) in [
+        (call(EXEC, APPROVAL), general(""), true),
+        (general(APPROVAL), call(EXEC, ""), true),
+        (call(EXEC, ""), general(APPROVAL), false),
+        (call(CANONICAL, APPROVAL), general(""), false),
+        (general(APPROVAL), call(CANONICAL, ""), false),
+    ] {
+        let old = text_with(KINDS, &(removed + &kept));
+        assert_tightening(&old, &text_with(KINDS, &kept), is_unsafe);
+    }
+}
+
+#[test]
+fn a_new_tightening_cannot_lift_a_limit_from_wrapped_sol() {
+    let limit = "limits = [{ scope = 'wallet', window = '24h', asset = 'native', max = '5' }]";
+    let sol = allow("sol", "kind = 'transfer'", limit);
+    let tokens = |more: &str| allow("tokens", &format!("kind = 'spl_transfer'{more}"), "");
+    for (kept, is_unsafe) in [
+        (tokens(""), true),
+        (tokens("") + &deny("kind = 'transfer'"), true),
+        (tokens(", asset = 'spl:So11111111111111111111111111111111111111112'"), true),
+        (tokens(&format!(", asset = 'spl:{}'", place(7))), false),
+        (tokens(", to = 'allowlist'"), false),
+        (tokens("") + &sol.replace("'sol'", "'renamed'"), false),
+    ] {
+        let text = crate::solana::with_tokens;
+        assert_tightening(&text(&format!("{sol}{kept}")), &text(&kept), is_unsafe);
     }
 }
 

@@ -3,8 +3,9 @@
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::document::restriction::Restriction;
-use quorate_policy::governance::{self, SignedDocument};
+use quorate_policy::governance::{self, Change, SignedDocument};
 use quorate_policy::internal::address_book::RecordKind;
+use quorate_policy::internal::check_tightening;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::FailureCode;
@@ -80,6 +81,11 @@ pub(crate) fn with_document(
             let hint = "name nodes of the cluster file, at least as many as must sign";
             Refusal::new(FailureCode::Denied, error.to_string(), hint)
         })?;
+        if let Some(before) = book.in_force(&now).filter(|_| newest.change() == Change::Tighten) {
+            check_tightening(before.document(), newest.document()).map_err(|error| {
+                Refusal::new(FailureCode::Denied, error.to_string(), "edit and sign it again")
+            })?;
+        }
     }
     Ok(after)
 }
