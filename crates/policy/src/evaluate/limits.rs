@@ -14,6 +14,12 @@ use crate::ledger::{ScopeKey, unlocks, window_start};
 use crate::meter::{Counted, Meter, Metered, Weighed};
 use crate::time::{Period, format_utc};
 
+/// The most denials that are reported for one limit.
+const MAX_DENIALS: usize = 16;
+
+/// The amount that a request adds to each scope in which it counts.
+type Demands = BTreeMap<ScopeKey, Amount>;
+
 /// Adds a denial for each limit that would be exceeded. Returns the request's demands on windowed
 /// limits, with the strictest limit for each counter.
 pub(super) fn check(
@@ -27,9 +33,11 @@ pub(super) fn check(
         let known = metered.entry(asked.meter.clone()).or_insert_with(|| asked.clone());
         known.limit = known.limit.min(asked.limit);
     };
+    let demands = demands(request);
     let mut reasons_of = |rule: &Rule, limit: &Limit, destinations: &BTreeSet<Address>| {
-        let reasons = check_limit(limit, destinations, request, facts, &mut note);
-        reasons.into_iter().map(|reason| reason.rule(&rule.id)).collect::<Vec<_>>()
+        let reasons = check_limit(limit, destinations, (request, &demands), facts, &mut note);
+        let reasons = reasons.into_iter().take(MAX_DENIALS);
+        reasons.map(|reason| reason.rule(&rule.id)).collect::<Vec<_>>()
     };
     for found in matched.allow().iter().filter(|found| !found.rule.limits.is_empty()) {
         let destinations = Matched::destinations(found, request);
@@ -51,7 +59,7 @@ pub(super) fn check(
 fn check_limit(
     limit: &Limit,
     destinations: &BTreeSet<Address>,
-    request: &Request<'_>,
+    (request, demands): (&Request<'_>, &Demands),
     facts: &Facts<'_>,
     note: &mut impl FnMut(&Metered),
 ) -> Vec<Reason> {
@@ -59,18 +67,18 @@ fn check_limit(
         return check_transaction(limit, request).into_iter().collect();
     };
     let wallet = request.wallet;
+    let mut check_scope = |scope: ScopeKey| match demands.get(&scope) {
+        Some(&asked) => check_window((&scope, asked), (limit, window), request, facts, note),
+        None => Vec::new(),
+    };
     match limit.scope {
         Scope::Tx => Vec::new(),
         Scope::Asset => {
             let asset = limit.asset.map(|asset| ScopeKey::Asset { chain: wallet.chain, asset });
-            asset
-                .into_iter()
-                .flat_map(|scope| check_window(&scope, (limit, window), request, facts, note))
-                .collect()
+            asset.map(check_scope).unwrap_or_default()
         }
         Scope::Wallet => {
-            let scope = ScopeKey::Wallet { wallet: wallet.id.clone(), asset: limit.asset };
-            check_window(&scope, (limit, window), request, facts, note)
+            check_scope(ScopeKey::Wallet { wallet: wallet.id.clone(), asset: limit.asset })
         }
         Scope::Destination => {
             let scopes = destinations.iter().map(|&to| ScopeKey::Destination {
@@ -78,9 +86,7 @@ fn check_limit(
                 to,
                 asset: limit.asset,
             });
-            scopes
-                .flat_map(|scope| check_window(&scope, (limit, window), request, facts, note))
-                .collect()
+            scopes.flat_map(check_scope).collect()
         }
     }
 }
@@ -97,29 +103,25 @@ fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
     })
 }
 
-/// Returns the amount that the request adds to a scope.
-fn asked(scope: &ScopeKey, request: &Request<'_>) -> Amount {
-    match scope {
-        ScopeKey::Asset { asset, .. } | ScopeKey::Wallet { asset: Some(asset), .. } => {
-            request.total(*asset)
-        }
-        ScopeKey::Destination { to, asset: Some(asset), .. } => request.total_to(*to, *asset),
-        ScopeKey::Destination { asset: None, .. } | ScopeKey::Wallet { asset: None, .. } => {
-            Amount::ZERO
+/// Adds up the debits. The sum of a scope without an asset is unused: its limits have no `max`.
+fn demands(request: &Request<'_>) -> Demands {
+    let mut demands = Demands::new();
+    for debit in &request.debits {
+        for scope in debit.scopes() {
+            let sum = demands.entry(scope).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(debit.amount);
         }
     }
+    demands
 }
 
 fn check_window(
-    scope: &ScopeKey,
+    (scope, asked): (&ScopeKey, Amount),
     (limit, window): (&Limit, Period),
     request: &Request<'_>,
     facts: &Facts<'_>,
     note: &mut impl FnMut(&Metered),
 ) -> Vec<Reason> {
-    if !request.debits.iter().any(|debit| debit.is_in(scope)) {
-        return Vec::new();
-    }
     let metered = |counted, asked, limit| Metered {
         meter: Meter::new(scope, window, counted),
         name: format!("{window} limit of {}", name(scope)),
@@ -131,7 +133,7 @@ fn check_window(
     let mut reasons = Vec::new();
     if let Some((max, asset)) = limit.max.zip(limit.asset) {
         let format = |amount| request.format(asset, amount);
-        let metered = metered(Counted::Amounts, asked(scope, request), max);
+        let metered = metered(Counted::Amounts, asked, max);
         note(&metered);
         match facts.ledger.weigh_in_units(&metered, uses, &format) {
             Some(weighed) => reasons.extend(exceeds(weighed)),

@@ -203,15 +203,6 @@ impl<'d> Request<'d> {
         self.totals.get(&asset).copied().unwrap_or(Amount::ZERO)
     }
 
-    /// Returns the total of an asset that goes to one destination.
-    pub(super) fn total_to(&self, to: Address, asset: Asset) -> Amount {
-        let matching = self
-            .debits
-            .iter()
-            .filter(|debit| debit.destination == Some(to) && debit.asset == asset);
-        matching.fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount))
-    }
-
     /// Denies a request that shares a conflict key with another that may still be signed, unless
     /// both are versions of one transaction.
     pub(super) fn check_conflicts(&self, facts: &Facts<'_>, denials: &mut Vec<Reason>) {

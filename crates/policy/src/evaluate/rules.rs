@@ -7,7 +7,7 @@ use super::calls::{self, Authority, CallMatcher};
 use super::reach::{Reach, Recipient, field_addresses, has_token_accounts, is_null, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use super::{lists, messages};
+use super::{lists, messages, remedies};
 use crate::chain::{Address, Chain, Kind};
 use crate::chains::calls::Decoding;
 use crate::document::target::NO_TARGET;
@@ -69,7 +69,8 @@ impl<'d> Matched<'d> {
         let mut fields: BTreeSet<Address> = field_addresses(request).into_keys().collect();
         // In a field the zero address means "none": every Safe transaction has it twice.
         fields.retain(|address| !is_null(address));
-        let context = MatchContext { document, request, reach: Reach::default(), now_ms, now };
+        let (reach, listed) = (Reach::default(), OnceCell::new());
+        let context = MatchContext { document, request, reach, listed, now_ms, now };
         let transfers = request.transaction.transfers.iter();
         let reached: Vec<_> = transfers.map(|_| OnceCell::new()).collect();
         let own = document.rules().iter().map(|rule| (rule, document.target_of(rule)));
@@ -163,13 +164,9 @@ impl<'d> Matched<'d> {
         let kinds: BTreeSet<Kind> =
             kinds.chain(has_defined.then_some(Kind::ContractCall)).collect();
         denials.extend(kinds.difference(&wallet.kinds).map(|kind| {
-            let message = format!("wallet {} may not make a {kind}", wallet.id);
-            let reason = Reason::new(Code::KindNotAllowed, message);
-            match kind {
-                Kind::Message | Kind::TypedData => reason
-                    .remedy(format!("\"{kind}\" must be added to the wallet's kinds to allow it")),
-                _ => reason,
-            }
+            let message = format!("wallet {} does not have the kind \"{kind}\"", wallet.id);
+            Reason::new(Code::KindNotAllowed, message)
+                .remedy(format!("\"{kind}\" must be added to the wallet's kinds to allow it"))
         }));
     }
 
@@ -227,7 +224,8 @@ impl<'d> Matched<'d> {
             let remedy = format!("usable from {}", format_utc(until_ms));
             return Reason::new(Code::AddressCoolingOff, message).rule(&rule.id).remedy(remedy);
         }
-        let special = messages::no_rule(transfer, request);
+        let special = messages::no_rule(transfer, request)
+            .or_else(|| remedies::no_validator_rule(request, index, transfer));
         if let Some(reason) = special.or_else(|| calls::no_creation_rule(request, index)) {
             return reason;
         }
@@ -267,7 +265,8 @@ impl<'d> Matched<'d> {
         let is_unknown = call.is_none_or(|(_, frame)| frame.decoding == Decoding::Unknown);
         let unknown =
             calls::unknown_call_remedy(transfer).filter(|_| is_unknown && near().next().is_none());
-        let remedies = [change, listed, in_list, argument, unknown];
+        let built_in = remedies::built_in_remedy(request, index, transfer);
+        let remedies = [change, listed, in_list, argument, unknown, built_in];
         let remedies: Vec<String> = remedies.into_iter().flatten().collect();
         if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }
     }
@@ -313,11 +312,35 @@ struct MatchContext<'a> {
     document: &'a Document,
     request: &'a Request<'a>,
     reach: Reach,
+    /// The allow-list entries of each contract and recipient of the request.
+    listed: OnceCell<BTreeMap<Address, Vec<AddressEntry>>>,
     now_ms: u64,
     now: &'a Moment,
 }
 
 impl MatchContext<'_> {
+    /// Returns the allow-list entries that may cover a transfer. The list is searched once for the
+    /// whole request, and not for each rule and transfer.
+    fn entries_for(&self, transfer: &Transfer) -> &[AddressEntry] {
+        let all = self.document.addresses();
+        if has_token_accounts(transfer.asset) {
+            return all;
+        }
+        let listed = self.listed.get_or_init(|| {
+            let recipients = self.request.transaction.transfers.iter().map(|it| it.to);
+            let contracts = self.request.remarks.calls.frames().iter().map(|it| it.contract);
+            let mut listed: BTreeMap<Address, Vec<AddressEntry>> =
+                recipients.chain(contracts).map(|to| (to, Vec::new())).collect();
+            for entry in all {
+                if let Some(entries) = listed.get_mut(&entry.to) {
+                    entries.push(entry.clone());
+                }
+            }
+            listed
+        });
+        listed.get(&transfer.to).map_or(all, Vec::as_slice)
+    }
+
     /// Matches a transfer against a rule's kinds, assets, amount and destinations. Also returns
     /// whether the rule's address list ever had a party that the transfer reaches. `reached` caches
     /// those parties.
@@ -328,7 +351,7 @@ impl MatchContext<'_> {
         is_internal: bool,
         reached: Option<&OnceCell<Vec<Recipient>>>,
     ) -> (Fit, bool) {
-        let Self { document, request, ref reach, now_ms, now } = *self;
+        let Self { document, request, ref reach, now_ms, now, .. } = *self;
         let (matches, chain) = (&rule.matches, request.wallet.chain);
         let rest = in_set(matches.kinds.as_ref(), &transfer.kind)
             && in_set(matches.assets.as_ref(), &transfer.asset)
@@ -342,7 +365,7 @@ impl MatchContext<'_> {
             Destinations::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
             Destinations::Addresses(_) => Fit::OtherDestination,
             Destinations::Allowlist => {
-                match reach.usable_after_ms(document.addresses(), chain, transfer, now_ms) {
+                match reach.usable_after_ms(self.entries_for(transfer), chain, transfer, now_ms) {
                     None => Fit::OtherDestination,
                     Some(from_ms) if now_ms < from_ms => Fit::Cooling(from_ms),
                     Some(_) => Fit::Yes,

@@ -43,6 +43,21 @@ fn only_a_rule_that_names_the_function_allows_it_but_all_conditions_apply() {
 }
 
 #[test]
+fn a_destination_limit_adds_up_each_recipient_of_the_largest_batch() {
+    let limit = "limits = [{ scope = 'destination', window = '1h', asset = 'native', max = '2' }]";
+    let transfers = "{ to = 'to', asset = 'native', amount = 'amount' }";
+    let rules = define("pay(address[] to,uint256 amount)", "", transfers) + limit + "\n";
+    let pay = |count: u32, distinct: u32, amount: u64| {
+        let to = (0..count).map(|index| format!("0x{:040x}", 0x1000 + index % distinct));
+        let arguments = format!("[{}], {amount}", to.collect::<Vec<_>>().join(", "));
+        decide(&rules, &call(CONTRACT, 0, encode("pay(address[],uint256)", &arguments)))
+    };
+    approved(pay(4096, 4096, 2));
+    assert_denied(&pay(3, 2, 2), "this asks 0.000000000000000004 ETH");
+    assert_eq!(sentences(&pay(20, 20, 3)).len(), 16);
+}
+
+#[test]
 fn attached_coins_are_always_counted() {
     let rules = |more| {
         let transfers = "{ to = 'to', token = 'token', amount = 'amounts', exempt_self = true }";
