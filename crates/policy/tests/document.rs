@@ -17,16 +17,16 @@ fn the_annotated_example_parses() {
     assert_eq!(document.machines().len(), 3);
     assert_eq!(document.wallets().len(), 3);
     assert_eq!(document.addresses().len(), 2);
-    assert_eq!(document.rules().len(), 6);
-    assert_eq!(document.rules()[5].effect, Effect::Deny);
+    assert_eq!(document.rules().len(), 9);
+    assert_eq!(document.rules()[8].effect, Effect::Deny);
     let found = quorate_policy::lint::lint(&document, None);
     let [call] = found.as_slice() else {
         panic!("{found:?}");
     };
-    assert!(call.to_string().starts_with("rule stake: its contract calls are not decoded"));
+    assert!(call.to_string().starts_with("rule claim: its contract calls are not decoded"));
 }
 
-/// The example in docs/reference/policy.md parses and has only the expected lint.
+/// The example in docs/reference/policy.md parses and has no lint.
 #[test]
 fn the_example_of_the_manual_parses() {
     let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/policy.md");
@@ -37,10 +37,7 @@ fn the_example_of_the_manual_parses() {
         Document::parse(example.as_bytes()).unwrap_or_else(|problems| panic!("{problems}"));
     let found: Vec<String> =
         quorate_policy::lint::lint(&document, None).iter().map(ToString::to_string).collect();
-    let [call] = found.as_slice() else {
-        panic!("{found:?}");
-    };
-    assert!(call.starts_with("rule eth-stake: its contract calls are not decoded"));
+    assert_eq!(found, [""; 0]);
 }
 
 /// Returns the text of a problem as in a build without optional chain families.

@@ -101,24 +101,17 @@ fn every_change_is_reported() {
 
 #[test]
 fn every_section_and_key_has_an_english_name() {
-    let list = "[[rule]]\nid = 'a'\neffect = 'allow'\nmatch = { domain = 'A', type = 'B' }\n\
-                [[rule]]\nid = 'b'\neffect = 'allow'\nmatch.code_hash = \
-                '0x1111111111111111111111111111111111111111111111111111111111111111'\n\
-                [[rule]]\nid = 'c'\neffect = 'allow'\nmatch.function = 'pay(address to)'\n\
-                match.contract = '0x1111111111111111111111111111111111111111'\n\
-                transfers = [{ to = 'to', asset = 'native', amount = '@value' }]\n\
-                [[smart_account]]\nchain = \"ethereum:1\"\n\
-                address = \"0x1111111111111111111111111111111111111111\"\n\
-                entry_point = \"0x2222222222222222222222222222222222222222\"\n\
-                [[address_list]]\nid = \"a\"\nchains = \"ethereum:1\"\nassets = \"native\"\n\
-                add = { group = \"treasury\", min = 1 }\ndelay = \"1h\"\nremove = \"treasury\"\n";
-    let full =
-        FULL.replacen("\"cold-sol\"\nkey_id", "\"cold-sol\"\nchildren = \"m/1/*\"\nkey_id", 1);
-    let all = describe(&parse(&(full.replacen("delay = \"0s\"", "delay = \"1s\"", 1) + list)));
+    let tron = "[[wallet]]\nid = 'tron'\nchain = 'tron:nile'\nkinds = ['transfer']\n\
+                max_fee = '2000000'\nfee_allowance = '1000000'\nkey_id = \
+                '4444444444444444444444444444444444444444444444444444444444444444'\n";
+    let has_tron = cfg!(feature = "tron");
+    let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1);
+    let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
     let keys: BTreeSet<_> = all.iter().flat_map(|one| &one.fields).map(|field| field.key).collect();
-    assert_eq!(keys, KEYS.iter().map(|(key, _)| *key).collect());
+    let expected = KEYS.iter().map(|(key, _)| *key);
+    assert_eq!(keys, expected.filter(|key| has_tron || *key != "fee_allowance").collect());
 }
 
 #[test]

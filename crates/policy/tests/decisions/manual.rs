@@ -172,7 +172,7 @@ fn ethereum() {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     let keys = Child(RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() });
-    let evaluate = |contract: [u8; 20], value: U256, data: Vec<u8>| {
+    let evaluate_as = |initiator: &str, contract: [u8; 20], value: U256, data: Vec<u8>| {
         let transaction = TxEip1559 {
             chain_id: 1,
             nonce: 4,
@@ -184,8 +184,9 @@ fn ethereum() {
             input: data.into(),
             ..TxEip1559::default()
         };
-        evaluate_example(&text, ("eth", "svc:payout"), &keys, transaction.encoded_for_signing())
+        evaluate_example(&text, ("eth", initiator), &keys, transaction.encoded_for_signing())
     };
+    let evaluate = |contract, value, data| evaluate_as("svc:payout", contract, value, data);
     let Asset::Erc20(usdc) =
         Asset::parse("erc20:0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48").unwrap()
     else {
@@ -197,8 +198,7 @@ fn ethereum() {
     assert_row("ERC-20 tokens", &evaluate(usdc, U256::ZERO, call));
 
     let deposit = "deposit(bytes,bytes,bytes,bytes32)";
-    let own = hex::decode("7e5f4552091a69125d5dfcb7b8c2659029395bdf").unwrap();
-    let credentials = [&[1], &[0; 11][..], &own].concat();
+    let credentials = [&[1], &[0; 11][..], &[0x22; 20]].concat();
     let [key, credentials, signature] =
         [vec![7; 48], credentials, vec![7; 96]].map(DynSolValue::Bytes);
     let root = DynSolValue::FixedBytes([0; 32].into(), 32);
@@ -209,8 +209,8 @@ fn ethereum() {
         panic!("a contract");
     };
     let ether = U256::from(1_000_000_000_000_000_000_u64);
-    let staked = evaluate(contract, ether * U256::from(32), call);
-    assert_row("a contract call", &staked);
+    let staked = evaluate_as("svc:staking", contract, ether * U256::from(32), call);
+    assert_row("a validator deposit", &staked);
 }
 
 /// A key that is the same at every derivation path.
