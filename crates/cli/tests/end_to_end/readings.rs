@@ -212,8 +212,9 @@ async fn inconclusive_faults_do_not_block_approval(world: &mut TestCluster) {
     for (lamports, verdict) in [
         (faulty::OTHER_POLICY, Behind),
         (faulty::BAD_SIGNATURE, Silent),
-        (faulty::NO_ANSWER, Silent),
         (faulty::OTHER_VERSION, Silent),
+        // Last, because the stream then waits for that answer.
+        (faulty::NO_ANSWER, Silent),
     ] {
         let request = waiting(world, lamports).await;
         let review = reviewed(world, &request, verdict).await;
