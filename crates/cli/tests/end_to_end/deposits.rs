@@ -1,6 +1,6 @@
 //! Deposit addresses through a real cluster, the Rust client and the command line.
 
-use std::{collections::BTreeSet, fs};
+use std::fs;
 
 use alloy_primitives::keccak256;
 use bitcoin::secp256k1::{
@@ -13,7 +13,8 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum},
 };
-use quorate_client::{DepositAddresses, Error, Fix, Order, PublicKey};
+use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
+use quorate_client::{Client, DepositAddresses, Error, Fix, Order, PublicKey, Released};
 use quorate_core::{
     group::{self, Point},
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId},
@@ -22,6 +23,10 @@ use quorate_core::{
 use quorate_policy::{
     chain::Address,
     document::{Document, PolicyHash},
+    solana::{
+        Version,
+        build::{self, Instruction},
+    },
     statement::{PolicyConsent, Statement},
 };
 use serde_json::{Value, json};
@@ -29,19 +34,27 @@ use tokio::task::JoinSet;
 
 use crate::{
     verbs::{ok, quorate},
-    world::{WAIT_TIMEOUT, start_cluster},
+    world::{PAYEE, WAIT_TIMEOUT, start_cluster},
 };
 
 const TOKEN: [u8; 20] = [0x70; 20];
 const ETHER: u64 = 1_000_000_000_000_000_000;
+const SOL: u64 = 1_000_000_000;
 const SWEEPS: u32 = 200;
+/// The number of sweeps in flight.
+const WORKERS: u32 = 8;
 /// The distance between the swept children, which spreads them over the range.
 const STRIDE: u32 = 500;
 
-/// Installs a policy whose wallet has 100,000 deposit addresses and may pay 1,000 tokens a day.
-async fn install_policy(cluster: &LocalCluster, key_id: [u8; 32]) {
+/// Installs two wallets with 100,000 deposit addresses each. `deposits` may pay 1,000 tokens a day,
+/// and `sol` one SOL.
+async fn install_policy(cluster: &LocalCluster) {
+    let key_id = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key").id;
+    let solana_key = cluster.create_key("sol").await.expect("a key").id;
+    let solana = SampleWallet::solana("sol", solana_key, ("payee", PAYEE), (SOL, SOL / 2), "1s");
     let asset = |name: String, daily| SampleAsset { name, daily, large: daily / 2 };
     let mut sample = cluster.made().sample.clone();
+    sample.wallets.push(SampleWallet { path: "m/0".to_owned(), ..solana });
     sample.wallets.push(SampleWallet {
         id: "deposits".to_owned(),
         key_id,
@@ -90,41 +103,65 @@ fn sender(raw: &[u8], signature: &[u8]) -> [u8; 20] {
     keccak256(&key.serialize_uncompressed()[1..])[12..].try_into().expect("20 bytes")
 }
 
+async fn pay(client: &Client, initiator: &SigningKey, order: Order) -> Result<Released, Error> {
+    let status = client.submit(&client.prepare(&order, initiator).await?).await?;
+    if status.state.has_ended() {
+        client.accept(status).await
+    } else {
+        client.wait(status.id, WAIT_TIMEOUT).await
+    }
+}
+
+/// Sweeps on Solana, because an Ed25519 signature costs less than half as much as an ECDSA one.
+async fn sweep_equal_amounts(client: &Client, initiator: &SigningKey) {
+    let deposits = client.deposit_addresses("sol").await.expect("the range");
+    let main = client.wallet("sol").await.expect("the wallet").address;
+    let main = Address::read(&main).expect("an address");
+    let workers = (0..WORKERS).map(|worker| {
+        let (client, initiator, deposits) = (client.clone(), initiator.clone(), deposits.clone());
+        async move {
+            for index in (0..SWEEPS).filter(|n| n % WORKERS == worker).map(|n| n * STRIDE) {
+                let child = deposits.address(index).expect("a child");
+                let child = Address::read(&child).expect("an address");
+                let transfer = [Instruction::transfer(child, main, SOL)];
+                let raw = build::message(child, &transfer, [4; 32], Version::V0).expect("valid");
+                let selector = format!("sol/{index}");
+                let order = Order::new(&selector, raw.clone(), &selector, sample::INITIATOR);
+                let released = pay(&client, &initiator, order).await.expect("a sweep");
+                let key = VerifyingKey::from_bytes(child.solana().expect("32 bytes"));
+                let signature = Signature::from_slice(released.signature()).expect("64 bytes");
+                key.expect("a key").verify_strict(&raw, &signature).expect("signed by the child");
+            }
+        }
+    });
+    workers.collect::<JoinSet<_>>().join_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn two_hundred_deposit_addresses_are_swept_with_equal_bytes() {
+async fn two_hundred_deposit_addresses_are_swept_with_equal_amounts() {
     let (cluster, _dir) = start_cluster().await;
-    let key = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
-    install_policy(&cluster, key.id).await;
+    install_policy(&cluster).await;
     let client = cluster.client("client").await.expect("a client");
     let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
+    sweep_equal_amounts(&client, &initiator).await;
+
+    // On Ethereum, equal amounts from different children are also equal bytes.
     let deposits = client.deposit_addresses("deposits").await.expect("the range");
     let main = account(&client.wallet("deposits").await.expect("the wallet").address);
     let sweep = ethereum(31_337, 0, TOKEN_GAS, TOKEN, 0, erc20_transfer(main, 730));
-    let pay = |selector: String, key: String| {
-        let (client, initiator) = (client.clone(), initiator.clone());
-        let order = Order::new(selector, sweep.clone(), key, sample::INITIATOR);
-        async move {
-            let prepared = client.prepare(&order, &initiator).await?;
-            client.submit(&prepared).await?;
-            client.wait(prepared.id(), WAIT_TIMEOUT).await
-        }
+    let sweep_from = |index: u32, key: &str| {
+        let order = Order::new(format!("deposits/{index}"), sweep.clone(), key, sample::INITIATOR);
+        pay(&client, &initiator, order)
     };
-
-    let mut senders = BTreeSet::new();
-    for batch in (0..SWEEPS).map(|n| n * STRIDE).collect::<Vec<_>>().chunks(8) {
-        let payments =
-            batch.iter().map(|index| pay(format!("deposits/{index}"), format!("s{index}")));
-        for released in payments.collect::<JoinSet<_>>().join_all().await {
-            let released = released.expect("a sweep");
-            assert_eq!(released.status().wallet, "deposits");
-            senders.insert(sender(&sweep, released.signature()));
-        }
+    for (index, key) in [(0, "first"), (99_999, "last")] {
+        let released = sweep_from(index, key).await.expect("a sweep");
+        assert_eq!(released.status().wallet, "deposits");
+        let child = account(&deposits.address(index).expect("a child"));
+        assert_eq!(sender(&sweep, released.signature()), child);
     }
-    let expected = (0..SWEEPS).map(|n| account(&deposits.address(n * STRIDE).expect("a child")));
-    assert_eq!(senders, expected.collect());
-    let twice = pay("deposits/500".to_owned(), "twice".to_owned()).await.expect_err("a duplicate");
+    let twice = sweep_from(99_999, "twice").await.expect_err("a duplicate");
     assert!(twice.to_string().contains("already submitted"), "{twice}");
-    let outside = pay("deposits/100000".to_owned(), "outside".to_owned()).await;
+    let outside = sweep_from(100_000, "outside").await;
     assert!(matches!(outside, Err(Error::Fix(Fix::Malformed { .. }))), "{outside:?}");
 
     check_command_line(&cluster, &deposits, &sweep);
