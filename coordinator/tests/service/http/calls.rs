@@ -54,7 +54,6 @@ async fn a_backend_and_its_approvers_need_only_http() {
     approve_and_cancel(&served, &policy).await;
     list(&served).await;
     operate(&served).await;
-    list_deposit_addresses(&served).await;
     retire(&served).await;
     order(&served).await;
 }
@@ -152,7 +151,6 @@ async fn operate(served: &Served) {
     let active = served.get(MACHINE, "/v1/policies/active").await.ok();
     let version = format!("version = 2\nprev_hash = {}", active["hash"]);
     let document = text(&active["document"]).replace("version = 1", &version);
-    let document = document.replace("max_fee = ", "children = \"m/1/5-7\"\nmax_fee = ");
     // With this quorum, one signature leaves a key operation waiting.
     let loosen = "loosen = { quorum = [";
     let document =
@@ -171,7 +169,7 @@ async fn operate(served: &Served) {
     assert_eq!(served.get(MACHINE, "/v1/policies/2").await.ok()["document"], document);
 }
 
-/// Lists the range that [`operate`] has added.
+/// Checks the deposit addresses of a wallet with the range `m/1/5-7`.
 async fn list_deposit_addresses(served: &Served) {
     let wallet = served.get(MACHINE, "/v1/wallets/hot").await.ok();
     let children = json!({ "parent_path": [1], "first": 5, "last": 7 });
@@ -280,7 +278,11 @@ async fn calls_are_counted_for_each_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_openapi_document_matches_the_docs_and_the_access_rules() {
     let served = serve("tls = \"none\"");
-    served.cluster.install_policy(&served.running).await;
+    // No node is connected here. The scripted ones are too old for a policy with deposit addresses.
+    let policy = served.cluster.policy().replace("max_fee =", "children = \"m/1/5-7\"\nmax_fee =");
+    served.cluster.install(&served.running, policy, 1).await;
+    list_deposit_addresses(&served).await;
+
     let answer = served.send(&anonymous("GET", "/v1/openapi.json", "", b"")).await;
     let document = answer.ok();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/openapi.json");
