@@ -1,12 +1,10 @@
 // The key in a receipt: the nodes' confirmations of it, and the derivation of the wallet's child key.
 
-import { ed25519 } from "@noble/curves/ed25519.js";
 import { schnorr } from "@noble/curves/secp256k1.js";
-import { bytesToNumberLE, concatBytes, numberToBytesBE } from "@noble/curves/utils.js";
 import { utf8ToBytes } from "@noble/hashes/utils.js";
-import { HDKey } from "@scure/bip32";
 import type { WalletKey } from "../src/chains/chain.js";
-import { fields, u64 } from "../src/codec.js";
+import { u64 } from "../src/codec.js";
+import { deriveChild } from "../src/derive.js";
 import { ensure } from "../src/errors.js";
 import { verifyEd25519Strict } from "./ed25519.js";
 import { fromHex, hasFields } from "./encoding.js";
@@ -60,21 +58,5 @@ export async function verifyKey(roster: Roster, key: KeyRecord): Promise<Extende
 /** Derives the child key at a path such as `m/3/1`. */
 export function deriveKey(root: ExtendedKey, path: string): ExtendedKey {
   const indices = path.split("/").slice(1).map(Number);
-  return indices.reduce(root.scheme === "ed25519" ? ed25519Child : bip32Child, root);
-}
-
-function bip32Child(parent: ExtendedKey, index: number): ExtendedKey {
-  const { publicKey, chainCode } = new HDKey(parent).deriveChild(index);
-  ensure(publicKey && chainCode, "the child key cannot be derived");
-  return { ...parent, publicKey, chainCode };
-}
-
-/** Quorate's own derivation: see "Derived keys" in the specification. */
-function ed25519Child(parent: ExtendedKey, index: number): ExtendedKey {
-  const { Point } = ed25519;
-  const input = fields(parent.chainCode, parent.publicKey, numberToBytesBE(index, 4));
-  const halves = [0, 1].map((half) => taggedHash("TS1/v1/hd/ed25519", fields(Uint8Array.of(half)), input));
-  const tweak = Point.BASE.multiplyUnsafe(Point.Fn.create(bytesToNumberLE(concatBytes(...halves))));
-  const publicKey = Point.fromBytes(parent.publicKey).add(tweak).toBytes();
-  return { ...parent, publicKey, chainCode: taggedHash("TS1/v1/hd/ed25519/cc", input) };
+  return { ...root, ...deriveChild(root.scheme, root, indices) };
 }

@@ -29,6 +29,7 @@ mod mentions;
 mod messages;
 pub(crate) mod reach;
 mod reason;
+mod remedies;
 pub(crate) mod replay;
 pub(crate) mod request;
 mod rules;

@@ -7,7 +7,7 @@ use super::Sender;
 use crate::chain::{Address, Asset, Kind};
 use crate::chains::family::WalletRef;
 use crate::chains::{token_accounts, token_address};
-use crate::transaction::{Refusal, Remarks, Transaction, Transfer, Violation};
+use crate::transaction::{Refusal, Remarks, Transaction, Transfer, Violation, path_text};
 
 /// The deposit addresses that a transaction involves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -103,9 +103,12 @@ fn holds(owner: Address, asset: Asset, account: Address) -> bool {
 fn check_inputs(sender: &Sender<'_>, transaction: &Transaction) -> Option<Violation> {
     let index = sender.child?;
     let path = sender.children?.path_of(index)?;
-    let input = transaction.tasks.iter().position(|task| task.path != path)?;
+    let other = transaction.tasks.iter().find(|task| task.path != path)?;
     Some(Violation {
-        message: format!("input {input} does not belong to deposit address {index}"),
+        message: format!(
+            "an input at {} does not belong to deposit address {index}",
+            path_text(&other.path)
+        ),
         remedy: "omit the child to spend from several addresses of the wallet".to_owned(),
     })
 }

@@ -40,7 +40,6 @@ impl Document {
 }
 
 pub(super) fn read(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<SmartAccount> {
-    problems.note_decoding_syntax();
     let mut table = value.table(problems)?;
     let chain = table.required("chain", problems, |v, p| {
         let chain = v.parsed(p, parse_in_policy)?;

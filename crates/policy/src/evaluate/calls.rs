@@ -83,7 +83,10 @@ impl<'d, 'r> CallMatcher<'d, 'r> {
         };
         if rule.matches.types.is_some() {
             let as_message = |_| Authority::DecidesAs(Kind::TypedData);
-            let authority = general(self.message.map_or(Authority::Decides, as_message));
+            let authority = general(match &self.request.remarks.typed {
+                Some(typed) if typed.is_call => Authority::Conditions,
+                _ => self.message.map_or(Authority::Decides, as_message),
+            });
             let decoded = authority.filter(|_| self.names_message);
             return Views {
                 decoded,

@@ -153,6 +153,8 @@ impl<'d> HeadlineRenderer<'d> {
         count("not on the allow-list", &|index, it| {
             !stays(it)
                 && self.own_address(index, it).is_none()
+                // In a batch this is the gas of a user operation, which has no recipient.
+                && it.kind != Kind::TypedData
                 && !self.may_be_in_list(it)
                 && !self.entry(it).is_some_and(|entry| self.is_usable(entry))
         });

@@ -24,12 +24,13 @@ impl Wording {
     }
 
     /// Leaves the transfer out of the totals of a batch.
+    #[cfg(feature = "ethereum")]
     pub(crate) fn without_amount(self) -> Self {
         Self { has_amount: false, ..self }
     }
 
     /// Fills in the template. The recipient goes last, because its label may contain braces.
-    pub(super) fn render(&self, amount: &str, recipient: &str) -> String {
+    pub(crate) fn render(&self, amount: &str, recipient: &str) -> String {
         self.template.replace("{amount}", amount).replace("{to}", recipient)
     }
 }

@@ -13,9 +13,13 @@ fn words(numbers: &[usize]) -> Vec<u8> {
     numbers.iter().copied().flat_map(word).collect()
 }
 
-fn decode(types: &str, data: &[u8]) -> Result<Vec<DynSolValue>, AbiError> {
+fn parse_types(types: &str) -> Vec<DynSolType> {
     let DynSolType::Tuple(types) = format!("({types},)").parse().unwrap() else { panic!() };
-    decode_abi(&types, data)
+    types
+}
+
+fn decode(types: &str, data: &[u8]) -> Result<Vec<DynSolValue>, AbiError> {
+    decode_abi(&parse_types(types), data)
 }
 
 #[test]

@@ -265,6 +265,23 @@ fn exec_transaction_does_not_bypass_rules_for_confirmations() {
 }
 
 #[test]
+fn a_wallet_that_is_a_smart_account_executes_one_safe_transaction_per_request() {
+    let wallet = decoded(&to_allow_list(), &transaction(DESK, 5, "0x")).transfers[0].from;
+    let rules = format!(
+        "[[smart_account]]\nchain = 'ethereum:1'\naddress = '{wallet}'\nentry_point = '{ENTRY_POINT}'\n{}",
+        to_allow_list()
+    );
+    let execution = format!("({SAFE},0,{})", exec_transaction(DESK, 5, "0x", 0, 0));
+    let [one, two] = [1, 2].map(|count| {
+        let calls = format!("[{}]", vec![execution.as_str(); count].join(","));
+        let batch = encode("executeBatch((address,uint256,bytes)[])", &calls);
+        decide(&rules, &transaction(&wallet.to_string(), 0, &batch))
+    });
+    assert!(is_approved(&one), "{:?}", sentences(&one));
+    assert_eq!(denied(&two), [Code::KindNotAllowed]);
+}
+
+#[test]
 fn large_json_without_calldata_is_refused_before_it_is_parsed() {
     let unclosed = format!("{{\"message\":[{}", "{\"\":0},".repeat(20_000));
     let error = refusal("", &ask(unclosed.into_bytes(), "large")).to_string();

@@ -5927,8 +5927,31 @@ var HDKey = class _HDKey {
   }
 };
 
-// receipt-page/key.ts
+// src/derive.ts
 var { taggedHash: taggedHash3 } = schnorr.utils;
+var MAX_DEPTH2 = 16;
+function deriveChild(scheme, parent, path) {
+  const isIndex = (index) => Number.isInteger(index) && index >= 0 && index < 2 ** 31;
+  ensure(path.length <= MAX_DEPTH2 && path.every(isIndex), "a path has at most 16 steps below 2^31");
+  const { publicKey, chainCode } = parent;
+  return path.reduce(scheme === "ed25519" ? ed25519Child : bip32Child, { publicKey, chainCode });
+}
+function bip32Child(parent, index) {
+  const { publicKey, chainCode } = new HDKey(parent).deriveChild(index);
+  ensure(publicKey && chainCode, "the child key cannot be derived");
+  return { publicKey, chainCode };
+}
+function ed25519Child(parent, index) {
+  const { Point: Point3 } = ed25519;
+  const input = fields(parent.chainCode, parent.publicKey, numberToBytesBE(index, 4));
+  const halves = [0, 1].map((half) => taggedHash3("TS1/v1/hd/ed25519", fields(Uint8Array.of(half)), input));
+  const tweak = Point3.BASE.multiplyUnsafe(Point3.Fn.create(bytesToNumberLE(concatBytes2(...halves))));
+  const publicKey = Point3.fromBytes(parent.publicKey).add(tweak).toBytes();
+  return { publicKey, chainCode: taggedHash3("TS1/v1/hd/ed25519/cc", input) };
+}
+
+// receipt-page/key.ts
+var { taggedHash: taggedHash4 } = schnorr.utils;
 async function verifyKey(roster, key) {
   ensure(
     hasFields(key, ["chain_code", "confirmations", "id", "name", "public_key", "scheme"]) && typeof key.name === "string" && ["bip340", "ecdsa", "ed25519"].includes(key.scheme) && key.confirmations.every((confirmation) => hasFields(confirmation, ["node", "signature"])),
@@ -5945,7 +5968,7 @@ async function verifyKey(roster, key) {
     publicKey,
     chainCode
   ];
-  const hash = taggedHash3("quorate/link/key/v1", ...signed.flatMap((field2) => [u64(field2.length), field2]));
+  const hash = taggedHash4("quorate/link/key/v1", ...signed.flatMap((field2) => [u64(field2.length), field2]));
   checkQuorum(
     roster,
     confirmations.map(({ node }) => node)
@@ -5957,20 +5980,7 @@ async function verifyKey(roster, key) {
 }
 function deriveKey(root, path) {
   const indices = path.split("/").slice(1).map(Number);
-  return indices.reduce(root.scheme === "ed25519" ? ed25519Child : bip32Child, root);
-}
-function bip32Child(parent, index) {
-  const { publicKey, chainCode } = new HDKey(parent).deriveChild(index);
-  ensure(publicKey && chainCode, "the child key cannot be derived");
-  return { ...parent, publicKey, chainCode };
-}
-function ed25519Child(parent, index) {
-  const { Point: Point3 } = ed25519;
-  const input = fields(parent.chainCode, parent.publicKey, numberToBytesBE(index, 4));
-  const halves = [0, 1].map((half) => taggedHash3("TS1/v1/hd/ed25519", fields(Uint8Array.of(half)), input));
-  const tweak = Point3.BASE.multiplyUnsafe(Point3.Fn.create(bytesToNumberLE(concatBytes2(...halves))));
-  const publicKey = Point3.fromBytes(parent.publicKey).add(tweak).toBytes();
-  return { ...parent, publicKey, chainCode: taggedHash3("TS1/v1/hd/ed25519/cc", input) };
+  return { ...root, ...deriveChild(root.scheme, root, indices) };
 }
 
 // node_modules/micro-packed/index.js

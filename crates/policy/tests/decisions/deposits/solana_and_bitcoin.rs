@@ -162,7 +162,7 @@ fn a_bitcoin_child_must_own_every_input_and_change_stays_the_wallets() {
     };
     assert!(is_approved(&decide(&payment, "btc", payment.maps(0).write())));
     let refusal = sentences(&decide(&payment, "btc/9", payment.maps(0).write()));
-    assert!(refusal[0].contains("input 0 does not belong to deposit address 9"), "{refusal:?}");
+    assert!(refusal[0].contains("does not belong to deposit address 9"), "{refusal:?}");
 
     payment.inputs[0].path = vec![3, 0, 9];
     let sweep = approved(decide(&payment, "btc/9", payment.maps(0).write()));

@@ -142,6 +142,14 @@ pub(in crate::chains::evm) fn read_confirmation(
     transaction.read(reader)
 }
 
+/// Denies a request that has more than one payload for typed-data rules to match.
+pub(in crate::chains::evm) fn nested_execution() -> Violation {
+    Violation {
+        message: "the wallet calls execTransaction more than once or inside typed data, so rules for SafeTx cannot be checked".to_owned(),
+        remedy: "send each execTransaction as its own transaction".to_owned(),
+    }
+}
+
 /// Reads a call of `execTransaction`, apart from its attached value.
 pub(super) fn read_execution(
     reader: &mut CallReader<'_>,
@@ -165,8 +173,10 @@ pub(super) fn read_execution(
     let (transaction, signatures) = SafeTransaction::from_arguments(call.to, &arguments)
         .ok_or(AccountError::Arguments { function, problem: "they have other types" })?;
     // A Safe takes the sender for a confirming owner, so the call must not bypass rules for `SafeTx`.
-    if call.from == reader.wallet {
-        reader.remarks.typed.get_or_insert_with(|| transaction.as_confirmation());
+    if call.from == reader.wallet
+        && reader.remarks.typed.replace(transaction.as_confirmation()).is_some()
+    {
+        reader.remarks.violation = Some(nested_execution());
     }
     // Any contract can have a function with this selector.
     if let Some((_, wallet)) = reader.context.policy

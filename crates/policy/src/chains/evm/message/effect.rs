@@ -83,7 +83,10 @@ pub(super) fn of(
         reader.finish([trailer, data.heading()].concat())
     };
     let is_permit = matches!(data.type_text.as_str(), PERMIT | DAI_PERMIT);
-    effects.remarks.typed = Some(data.for_rules(!data.domain.is_standard() && !is_permit));
+    let typed = data.for_rules(!data.domain.is_standard() && !is_permit);
+    if effects.remarks.typed.replace(typed).is_some() {
+        effects.remarks.violation = Some(safe::nested_execution());
+    }
     Ok((effects, fee))
 }
 
