@@ -20,7 +20,19 @@ from typing import Any
 import rlp
 from eth_keys.datatypes import PrivateKey
 from eth_utils.crypto import keccak
-from evm_world import CHAIN_ID, ETHER, ITEMS, MULTI_SEND, WETH, ZERO, Call, Flows, World, address_in, calldata
+from evm_world import (
+    CHAIN_ID,
+    ETHER,
+    ITEMS,
+    MULTI_SEND,
+    WETH,
+    ZERO,
+    Call,
+    Flows,
+    World,
+    address_in,
+    calldata,
+)
 from policy_eval import Evaluator
 
 DENIED = address_in("dd" * 20)

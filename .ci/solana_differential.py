@@ -120,7 +120,7 @@ class Operations:
         return [self._pay(self._party(), self._amount())]
 
     def pay_with_reference(self) -> Instructions:
-        return [self._referenced(*self.pay())]
+        return [self._referenced(self.pay()[0])]
 
     def pay_with_memo(self) -> Instructions:
         return [*self.pay(), Instruction(self.rng.choice(MEMOS), b"invoice 7", [])]
@@ -167,8 +167,8 @@ class Operations:
 
     def withdraw_from_nonce_account(self) -> Instructions:
         to = self.rng.choice([self.me, self._party()])
-        accounts = {"nonce_pubkey": self.world.nonce, "authorized_pubkey": self.me, "to_pubkey": to}
-        return [system.withdraw_nonce_account({**accounts, "lamports": self._amount()})]
+        nonce, amount = self.world.nonce, self._amount()
+        return [system.withdraw_nonce_account({"nonce_pubkey": nonce, "authorized_pubkey": self.me, "to_pubkey": to, "lamports": amount})]
 
     def stake(self) -> Instructions:
         account = self.world.new_key().pubkey()
@@ -208,7 +208,7 @@ class Operations:
         return [*created, self._pay(account, self._amount())]
 
     def miss_writable_reference(self) -> Instructions:
-        return [self._referenced(*self.pay(), writable=True)]
+        return [self._referenced(self.pay()[0], writable=True)]
 
     def miss_hand_over_token_account(self) -> Instructions:
         return [call(TOKEN, bytes([6, 2, 1]) + bytes(self._party()), [self.wrapped], signer=self.me)]

@@ -91,7 +91,7 @@ class World:
         self.parties, self.idle = self._addresses(3), self._addresses(2)
         for address in (me, self.sponsor, *self.parties):
             self.svm.airdrop(address, 1_000 * SOL)
-        self.svm.add_program(MEMOS[2], self.svm.get_account(MEMOS[1]).data)
+        self.svm.add_program(MEMOS[2], self._data(MEMOS[1]))
 
         for mint, program in ((self.mint, TOKEN), (self.mint_2022, TOKEN_2022), (WRAPPED, TOKEN)):
             self.svm.set_account(mint, Account(SOL, bytes(Mint(None, 1_000 * SOL, 9, True)), program))
@@ -101,7 +101,7 @@ class World:
         self._set_tokens(self.empty_token_account, me, self.mint, TOKEN, 0)
 
         self._send(system.create_nonce_account(me, self.nonce, me, 10 * SOL))
-        self.nonce_value = Hash(self.svm.get_account(self.nonce).data[40:72])
+        self.nonce_value = Hash(self._data(self.nonce)[40:72])
         initialize_vote = call(VOTE, bytes(4) + bytes(me) * 3 + b"\x05", [self.vote], [RENT, CLOCK], me)
         self._send([self.create(self.vote, SOL, 3_762, VOTE), initialize_vote])
         for account in (self.delegated, *self.idle):
@@ -116,9 +116,15 @@ class World:
         self.keys[key.pubkey()] = key
         return key
 
+    def _data(self, address: Pubkey) -> bytes:
+        account = self.svm.get_account(address)
+        if account is None:
+            raise LookupError(f"LiteSVM has no account {address}")
+        return account.data
+
     def create(self, account: Pubkey, lamports: int, space: int, owner: Pubkey) -> Instruction:
-        accounts = {"from_pubkey": self.wallet.pubkey(), "to_pubkey": account}
-        return system.create_account({**accounts, "lamports": lamports, "space": space, "owner": owner})
+        me = self.wallet.pubkey()
+        return system.create_account({"from_pubkey": me, "to_pubkey": account, "lamports": lamports, "space": space, "owner": owner})
 
     def create_stake(self, account: Pubkey, withdrawer: Pubkey, lamports: int) -> list[Instruction]:
         """Creates a stake account without a lockup, whose stake authority is the wallet."""
