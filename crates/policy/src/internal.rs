@@ -45,7 +45,7 @@ pub mod deposit {
 
 /// Offline evaluation of a request.
 pub mod dry_run {
-    pub use crate::document::restriction::with_restrictions;
+    pub use crate::document::restriction::in_force::with_restrictions;
     pub use crate::evaluate::request::{Outflow, outflow_of};
 }
 

@@ -15,7 +15,7 @@
 //! number, invalidates no approval and replaces no pending version. Like a version, it is signed,
 //! stored and replicated under the hash of its bytes.
 
-mod in_force;
+pub(crate) mod in_force;
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -340,14 +340,4 @@ impl fmt::Display for BlockList {
         let Self { name, source, date, .. } = self;
         write!(f, "block list {name} (source {source:?}, dated {date})")
     }
-}
-
-/// Returns the document with those of `restrictions` that it does not lift. Their signatures are not
-/// checked, so the result is only for dry runs.
-#[must_use]
-pub fn with_restrictions(mut document: Document, restrictions: Vec<Restriction>) -> Document {
-    let active = restrictions.into_iter().filter(|it| !document.lifts().contains(&it.record));
-    let active = InForce::new(active.map(std::sync::Arc::new).collect());
-    document.restrict(active.into());
-    document
 }

@@ -123,3 +123,13 @@ impl Document {
         self.restrictions = restrictions;
     }
 }
+
+/// Returns the document with those of `restrictions` that it does not lift. Their signatures are not
+/// checked, so the result is only for dry runs.
+#[must_use]
+pub fn with_restrictions(mut document: Document, restrictions: Vec<Restriction>) -> Document {
+    let active = restrictions.into_iter().filter(|it| !document.lifts().contains(&it.record));
+    let active = InForce::new(active.map(Arc::new).collect());
+    document.restrict(active.into());
+    document
+}
