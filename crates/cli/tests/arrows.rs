@@ -32,6 +32,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
         ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
         ("quorate", all.iter().copied().chain(["quorate-node-cli"]).collect()),
+        ("all-chains", BTreeSet::from(["quorate-policy"])),
         ("benches", all),
     ])
 }

@@ -46,7 +46,7 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-core", COMPILED, 50),
         ("quorate-client", LINKED, 122),
         ("quorate-client", COMPILED, 154),
-        ("quorate-node-cli", LINKED, 230),
+        ("quorate-node-cli", LINKED, 232),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

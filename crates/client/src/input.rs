@@ -130,6 +130,14 @@ pub enum Refusal {
         /// The wallet's chain.
         wanted: Family,
     },
+    /// The wallet's chain is unknown to this build.
+    #[error("the chain {chain} of wallet {wallet} is not known here")]
+    UnknownChain {
+        /// Its name.
+        chain: String,
+        /// The wallet.
+        wallet: String,
+    },
     /// A transaction that is too large for a request, even without the parts that nodes ignore.
     #[error(
         "the transaction has {bytes} bytes, and a request holds at most {MAX_RAW_TX}; {advice}"
@@ -139,14 +147,6 @@ pub enum Refusal {
         bytes: usize,
         /// How to split it.
         advice: String,
-    },
-    /// The wallet's chain is unknown to this build.
-    #[error("the chain {chain} of wallet {wallet} is not known here")]
-    UnknownChain {
-        /// Its name.
-        chain: String,
-        /// The wallet.
-        wallet: String,
     },
     /// The JSON of a transaction that is incomplete or contradicts itself.
     #[error("the JSON transaction cannot be used: {reason}")]

@@ -38,14 +38,13 @@ impl ChildArgs {
 #[derive(Debug, Args)]
 #[command(
     mut_arg("key", |key| key.required(false).required_unless_present("wallet").default_value("").hide_default_value(true)),
-    mut_arg("count", |count| count
-        .value_parser(clap::value_parser!(u32).range(1..=MAX_COUNT))
-        .help("Derive this many children of the path instead, from index 0; with --wallet, this many deposit addresses [default: 20]")),
+    mut_arg("count", |count| count.value_parser(clap::value_parser!(u32).range(1..=MAX_COUNT))),
 )]
 pub(crate) struct FullKeyAddressArgs {
     #[command(flatten)]
     pub(crate) args: KeyAddressArgs,
-    /// List the deposit addresses of this wallet, with the key, chain and range of the policy
+    /// List the deposit addresses of this wallet, with the key, chain and range of the policy;
+    /// --count says how many (default: 20)
     #[arg(long, value_name = "WALLET", conflicts_with_all = ["key", "path", "chain"])]
     pub(crate) wallet: Option<WalletId>,
     /// With --wallet: the first index [default: the start of the range]
