@@ -90,12 +90,16 @@ async fn a_profile_replaces_the_cluster_and_signer_flags() {
     user.json(&format!("{login} --signing-key c/people/bob.key --profile bob"), 0);
 
     let to = Address::from_bytes(PAYEE);
-    let submit = format!("request submit --wallet hot --to {to} --lamports 9000 --blockhash {to}");
-    let id = |key: &str| {
-        let request = user.json(&format!("{submit} --idempotency-key {key}"), 5);
+    let pay = |lamports: u64| {
+        format!("request submit --wallet hot --to {to} --lamports {lamports} --blockhash {to}")
+    };
+    let id = |key: &str, lamports| {
+        let request = user.json(&format!("{} --idempotency-key {key}", pay(lamports)), 5);
         request["request_id"].as_str().expect("an id").to_owned()
     };
-    let (paid, cancelled) = (id("paid"), id("cancelled"));
+    // With equal amounts, signing the first request would deny the second as a duplicate.
+    let (paid, cancelled) = (id("paid", 9000), id("cancelled", 9001));
+    let submit = pay(9002);
     user.says(&format!("approve {paid}"), 2, "--yes");
     user.says(&format!("approve {paid} --yes --quiet"), 0, "Signing as alice");
     user.run_with(&[("QUORATE_PROFILE", "bob")], &format!("approve --yes -- {paid}"), 0);
