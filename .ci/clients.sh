@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 root=$PWD
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git ls-files -z --cached --others --exclude-standard clients examples vectors/client docs/openapi.json | xargs -0 cp --parents -t "$work"
+git ls-files -z --cached --others --exclude-standard clients examples vectors/client vectors/tron docs/openapi.json | xargs -0 cp --parents -t "$work"
 
 # Compares generated files with the committed ones. With --generate, replaces them and ends this language's job.
 generated() {

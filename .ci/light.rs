@@ -41,6 +41,10 @@ async fn main() -> Outcome {
 
     refuses_chain(&client, get("bitcoin_wallet"), "`bitcoin`").await?;
     refuses_chain(&client, get("ethereum_wallet"), "`ethereum`").await?;
+    let wallets = client.wallets().await?;
+    let tron = wallets.iter().find(|it| it.chain.starts_with("tron:")).ok_or("no Tron wallet")?;
+    assert_eq!(tron.address, "");
+    assert!(tron.decode(b"any payload").is_err());
     takes_ssh_keys_of_governors_only(&fs::read_to_string(get("cluster"))?)?;
     println!("the client without features pays on Solana and refuses the other chains");
     Ok(())

@@ -171,10 +171,8 @@ impl Wallet {
         let child = key.child(&self.path).map_err(|e| wrong(&e.to_string()))?;
         // If the policy names a chain that does not use the key's scheme, both sides have an empty
         // address. An address that this build cannot derive is not passed on.
-        let own = match self.missing_feature() {
-            Some(_) => None,
-            None => Some(child.address(&self.chain).unwrap_or_default()),
-        };
+        let is_supported = Chain::parse(&self.chain).is_ok() && self.missing_feature().is_none();
+        let own = is_supported.then(|| child.address(&self.chain).unwrap_or_default());
         if let Some(own) = &own
             && own != address
         {

@@ -130,7 +130,7 @@ impl ChainFamily for TestChain {
 
     fn assemble(
         &self,
-        wallet: &WalletRef<'_>,
+        _: &WalletRef<'_>,
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
