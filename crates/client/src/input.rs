@@ -145,7 +145,7 @@ pub enum Refusal {
     TooLarge {
         /// Its size.
         bytes: usize,
-        /// How to split it.
+        /// Advice on splitting the transaction.
         advice: String,
     },
     /// The JSON of a transaction that is incomplete or contradicts itself.

@@ -34,7 +34,7 @@ const TRC20_APPROVE: Kind = KindInfo::new("trc20_approve", Kind::Erc20Approve, S
 const TRC20_TRANSFER: Kind =
     KindInfo::new("trc20_transfer", Kind::Erc20Transfer, Some(TRC20)).kind();
 
-/// How long before its expiration the chain accepts a transaction (java-tron,
+/// The maximum time from a transaction's inclusion to its expiration (java-tron,
 /// `MAXIMUM_TIME_UNTIL_EXPIRATION`).
 const MAX_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
 

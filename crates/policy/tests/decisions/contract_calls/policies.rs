@@ -104,7 +104,7 @@ fn changes_are_classified_by_what_they_allow_and_count() {
     }
 }
 
-/// Asserts that releases call a change a tightening, and that it is refused only if it is `unsafe`.
+/// Asserts that releases call a change a tightening, and that `is_unsafe` says if it is refused.
 fn assert_tightening(old: &str, new: &str, is_unsafe: bool) {
     let (before, after) = (parse(old), parse(new));
     assert_eq!(classify(&before, &after).change, Change::Tighten, "{new}");
