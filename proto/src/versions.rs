@@ -36,8 +36,12 @@ pub const ADMINISTRATION: u32 = 7;
 /// definitions and the other keys that decoders read.
 pub const DECODING: u32 = 8;
 
+/// Adds policies with relayers, transfers and their attempts, and passkey signatures that cover
+/// several statements.
+pub const TRANSFERS: u32 = 9;
+
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.8");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.9");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -55,6 +59,7 @@ const ADDED: &[(u32, &str)] = &[
         DECODING,
         "version 2 of transaction summaries, deposit addresses and rules with function signatures",
     ),
+    (TRANSFERS, "transfers, relayers and approving several requests with one passkey prompt"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -72,7 +77,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: DECODING };
+    pub const OURS: Self = Self { lowest: GREETING, highest: TRANSFERS };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.

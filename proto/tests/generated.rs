@@ -30,6 +30,7 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
             "quorate/v1/readiness.proto",
             "quorate/v1/proposals.proto",
             "quorate/v1/addresses.proto",
+            "quorate/v1/transfers.proto",
         ])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;
@@ -86,6 +87,7 @@ fn no_type_is_shadowed_by_a_method_name() -> Result<(), Box<dyn Error>> {
         "readiness.proto",
         "readings.proto",
         "restrictions.proto",
+        "transfers.proto",
     ] {
         let text = fs::read_to_string(here("proto/quorate/v1").join(file))?;
         let lines = || text.lines().filter_map(|line| line.trim().strip_prefix("rpc "));

@@ -31,7 +31,16 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-coordinator", BTreeSet::from(base)),
         ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
         ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
-        ("quorate", all.iter().copied().chain(["quorate-node-cli"]).collect()),
+        (
+            "quorate-relayer",
+            BTreeSet::from([
+                "quorate-client",
+                "quorate-policy",
+                "quorate-proto",
+                "quorate-service",
+            ]),
+        ),
+        ("quorate", all.iter().copied().chain(["quorate-node-cli", "quorate-relayer"]).collect()),
         ("all-chains", BTreeSet::from(["quorate-policy"])),
         ("benches", all),
     ])

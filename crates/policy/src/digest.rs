@@ -39,6 +39,8 @@ impl Tag {
     pub const INTENT_SIGNATURE: Self = Self("intent/signature");
     /// The identity of a limit counter.
     pub const METER: Self = Self("meter");
+    /// The message that an observer signs.
+    pub(crate) const OBSERVATION: Self = Self("transfer/observation");
     /// The exact bytes of a policy document.
     pub const POLICY: Self = Self("policy");
     /// A transaction's recipients and effects, without its fee.
@@ -51,12 +53,16 @@ impl Tag {
     pub const RECORDS: Self = Self("records");
     /// The raw bytes of a transaction, to detect duplicate intents.
     pub const RAW_TRANSACTION: Self = Self("raw-transaction");
+    /// The message that a relayer signs for a report.
+    pub(crate) const RELAYER_REPORT: Self = Self("transfer/report");
     /// The message that an Ed25519 credential signs for a statement.
     pub const STATEMENT: Self = Self("statement");
     /// The governance attestation that a node signs with its identity key.
     pub const TESTIMONY: Self = Self("testimony");
     /// A token account, as the address book indexes it.
     pub(crate) const TOKEN_ACCOUNT: Self = Self("token-account");
+    /// One round of a transfer.
+    pub(crate) const TRANSFER_ROUND: Self = Self("transfer/round");
     /// A verified key, message and signature. The hash never leaves the process.
     pub(crate) const VERIFIED: Self = Self("verified");
     /// The entry under which a governance attestation reports a pending record.

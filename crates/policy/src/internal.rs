@@ -49,6 +49,11 @@ pub mod dry_run {
     pub use crate::evaluate::request::{Outflow, outflow_of};
 }
 
+/// Transfers, their attempts and their rounds.
+pub mod transfers {
+    pub use crate::transfers::*;
+}
+
 /// The versions of a request's transaction summary.
 pub mod summary {
     pub use crate::reading::summary::{

@@ -95,6 +95,7 @@ pub mod time;
 pub mod token;
 pub mod transaction;
 pub mod transaction_hash;
+mod transfers;
 mod verified;
 
 pub use self::chains::{bitcoin, evm as ethereum, solana};

@@ -7619,3 +7619,1241 @@ pub mod address_book_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferDraft {
+    /// `ID`, `ID/7` from a deposit address, or `ID/to/7` to one
+    #[prost(string, tag = "1")]
+    pub wallet: ::prost::alloc::string::String,
+    /// with its unit, such as `25 USDC`
+    #[prost(string, tag = "2")]
+    pub amount: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub recipient: ::prost::alloc::string::String,
+    /// with its unit, such as `0.002 ETH`; empty for the default
+    #[prost(string, tag = "4")]
+    pub fee_cap: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreparedTransfer {
+    #[prost(string, tag = "1")]
+    pub chain: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key_id: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub asset: ::prost::alloc::string::String,
+    /// base units, decimal
+    #[prost(string, tag = "4")]
+    pub amount: ::prost::alloc::string::String,
+    /// canonical spelling; compare it with your own
+    #[prost(string, tag = "5")]
+    pub recipient: ::prost::alloc::string::String,
+    /// base units, decimal; empty for the default
+    #[prost(string, tag = "6")]
+    pub fee_cap: ::prost::alloc::string::String,
+}
+/// By id, or else by initiator and idempotency key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferQuery {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub transfer_id: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub initiator: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub idempotency_key: ::prost::alloc::string::String,
+}
+/// Newest first. Empty fields match everything.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTransfersQuery {
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub wallet: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub transaction_hash: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub page: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransferList {
+    #[prost(message, repeated, tag = "1")]
+    pub transfers: ::prost::alloc::vec::Vec<TransferStatus>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransferStatus {
+    /// digest of the intent
+    #[prost(bytes = "bytes", tag = "1")]
+    pub transfer_id: ::prost::bytes::Bytes,
+    /// waiting | approved | signed | sent | included | final | void | failed | unknown. Only `void`
+    /// means that it can never be paid. Treat other values as `unknown`.
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+    /// the source of `state`: coordinator | nodes | relayer | observers
+    #[prost(string, tag = "3")]
+    pub vouched_by: ::prost::alloc::string::String,
+    /// one sentence about the state
+    #[prost(string, tag = "4")]
+    pub detail: ::prost::alloc::string::String,
+    /// empty if nobody has to act
+    #[prost(string, tag = "5")]
+    pub next_step: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "6")]
+    pub signed_intent: ::prost::bytes::Bytes,
+    #[prost(string, tag = "7")]
+    pub wallet: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub chain: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub initiator: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub idempotency_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub asset: ::prost::alloc::string::String,
+    /// base units, decimal
+    #[prost(string, tag = "12")]
+    pub amount: ::prost::alloc::string::String,
+    /// with its unit
+    #[prost(string, tag = "13")]
+    pub amount_text: ::prost::alloc::string::String,
+    #[prost(string, tag = "14")]
+    pub recipient: ::prost::alloc::string::String,
+    #[prost(string, tag = "15")]
+    pub memo: ::prost::alloc::string::String,
+    /// in force; base units, decimal
+    #[prost(string, tag = "16")]
+    pub fee_cap: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "17")]
+    pub created_ms: u64,
+    #[prost(uint64, tag = "18")]
+    pub updated_ms: u64,
+    /// no attempt is signed from then on; earlier ones can still be paid
+    #[prost(uint64, tag = "19")]
+    pub expires_ms: u64,
+    /// against signing an attempt now
+    #[prost(message, repeated, tag = "20")]
+    pub reasons: ::prost::alloc::vec::Vec<Reason>,
+    #[prost(message, optional, tag = "21")]
+    pub needs: ::core::option::Option<Needs>,
+    /// the policy allows an attempt now
+    #[prost(bool, tag = "22")]
+    pub may_attempt: bool,
+    /// the current round, from 0
+    #[prost(uint32, tag = "23")]
+    pub round: u32,
+    /// the evidence that ended each earlier round
+    #[prost(bytes = "bytes", repeated, tag = "24")]
+    pub round_ends: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// oldest first; without those that never reached a node
+    #[prost(message, repeated, tag = "25")]
+    pub attempts: ::prost::alloc::vec::Vec<TransferAttempt>,
+    /// of the included attempt, or else of the latest signed one
+    #[prost(string, tag = "26")]
+    pub transaction_hash: ::prost::alloc::string::String,
+    #[prost(string, tag = "27")]
+    pub explorer_url: ::prost::alloc::string::String,
+    /// the relayer's latest
+    #[prost(message, optional, tag = "28")]
+    pub report: ::core::option::Option<ChainReport>,
+    #[prost(string, tag = "29")]
+    pub reported_by: ::prost::alloc::string::String,
+    /// the request id of a retry that waits for approvals
+    #[prost(bytes = "bytes", tag = "30")]
+    pub retry_id: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferAttempt {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub request_id: ::prost::bytes::Bytes,
+    #[prost(enumeration = "RequestState", tag = "2")]
+    pub state: i32,
+    #[prost(uint32, tag = "3")]
+    pub round: u32,
+    /// only in TransferWork
+    #[prost(bytes = "bytes", tag = "4")]
+    pub signed_intent: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub signed_tx: ::prost::bytes::Bytes,
+    #[prost(string, tag = "6")]
+    pub transaction_hash: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub created_ms: u64,
+    #[prost(message, optional, tag = "8")]
+    pub failure: ::core::option::Option<Failure>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PollTransfersQuery {
+    /// a relayer or observer of the policy
+    #[prost(string, tag = "1")]
+    pub relayer: ::prost::alloc::string::String,
+    /// at most 64 bytes; one instance of a relayer gets work at a time
+    #[prost(string, tag = "2")]
+    pub instance: ::prost::alloc::string::String,
+    /// zero for all open transfers; else also those that have ended since
+    #[prost(uint64, tag = "3")]
+    pub changed_since_ms: u64,
+    /// the longest wait for a change; at most 30,000
+    #[prost(uint32, tag = "4")]
+    pub wait_ms: u32,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub page: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransferWork {
+    #[prost(message, repeated, tag = "1")]
+    pub transfers: ::prost::alloc::vec::Vec<TransferStatus>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page: ::prost::bytes::Bytes,
+    /// the first page's value is the next `changed_since_ms`
+    #[prost(uint64, tag = "3")]
+    pub as_of_ms: u64,
+    /// another instance is active
+    #[prost(bool, tag = "4")]
+    pub standby: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedRelayerReport {
+    /// an encoded RelayerReport
+    #[prost(bytes = "bytes", tag = "1")]
+    pub report: ::prost::bytes::Bytes,
+    /// 64 bytes, Ed25519 over its tagged hash
+    #[prost(bytes = "bytes", tag = "2")]
+    pub signature: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayerReport {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub relayer: ::prost::alloc::string::String,
+    /// a report never replaces a later one
+    #[prost(uint64, tag = "3")]
+    pub issued_ms: u64,
+    /// at most 256
+    #[prost(message, repeated, tag = "4")]
+    pub transfers: ::prost::alloc::vec::Vec<ChainReport>,
+    /// at most 256
+    #[prost(message, repeated, tag = "5")]
+    pub balances: ::prost::alloc::vec::Vec<Balance>,
+}
+/// A relayer's unverified account of one transfer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChainReport {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub transfer_id: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub round: u32,
+    /// blocked (it cannot be sent now) | sent | included | final | unpaid (at a final block, the round's
+    /// conflict key is used up or expired, and the transfer is not paid)
+    #[prost(string, tag = "3")]
+    pub outcome: ::prost::alloc::string::String,
+    /// of an attempt; for `unpaid`, of whatever used the conflict key
+    #[prost(string, tag = "4")]
+    pub transaction_hash: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub block: u64,
+    /// paid; base units, decimal; in a batch, this transfer's share
+    #[prost(string, tag = "6")]
+    pub fee: ::prost::alloc::string::String,
+    /// For `blocked` and `unpaid`: no_gas | no_funds | fee_above_cap | would_revert | rpc_unavailable |
+    /// rpc_disagree | reverted | no_token_transfer | conflict_key_used | expired | attempts_exhausted
+    #[prost(string, tag = "7")]
+    pub problem: ::prost::alloc::string::String,
+    /// printable ASCII; at most 256 bytes
+    #[prost(string, tag = "8")]
+    pub detail: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportAccepted {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub ignored: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalancesQuery {
+    #[prost(string, tag = "1")]
+    pub wallet: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BalanceList {
+    #[prost(message, repeated, tag = "1")]
+    pub balances: ::prost::alloc::vec::Vec<Balance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Balance {
+    #[prost(string, tag = "1")]
+    pub wallet: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub asset: ::prost::alloc::string::String,
+    /// base units, decimal
+    #[prost(string, tag = "3")]
+    pub amount: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub block: u64,
+    /// this and the next two are set by the coordinator
+    #[prost(string, tag = "5")]
+    pub amount_text: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub reported_by: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub reported_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaiveRoundRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub transfer_id: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub round: u32,
+    /// a recent report with outcome `blocked` for this round
+    #[prost(message, optional, tag = "3")]
+    pub authorization: ::core::option::Option<SignedRelayerReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObservationRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub signed_observation: ::prost::bytes::Bytes,
+}
+/// Generated client implementations.
+pub mod transfers_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Admits clients and operators. Authorisation comes from the signatures.
+    #[derive(Debug, Clone)]
+    pub struct TransfersClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> TransfersClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TransfersClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TransfersClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Converts written amounts into the fields of a transfer. Nodes check the conversion.
+        pub async fn prepare_transfer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransferDraft>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreparedTransfer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/PrepareTransfer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "PrepareTransfer"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Submits a signed transfer or retry. The same idempotency key and payment give the same transfer.
+        pub async fn submit_transfer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SubmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/SubmitTransfer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "SubmitTransfer"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_transfer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransferQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/GetTransfer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "GetTransfer"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams the status at once and at every change, until it is `final` or `void`.
+        pub async fn watch_transfer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransferQuery>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::TransferStatus>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/WatchTransfer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "WatchTransfer"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        pub async fn list_transfers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTransfersQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/ListTransfers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "ListTransfers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the balances that relayers last reported.
+        pub async fn list_balances(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BalancesQuery>,
+        ) -> std::result::Result<tonic::Response<super::BalanceList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/ListBalances",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "ListBalances"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// For relayers and observers: the transfers that need work.
+        pub async fn poll_transfers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PollTransfersQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferWork>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/PollTransfers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "PollTransfers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// For relayers: the state of transfers on their chain, and balances.
+        pub async fn report_chain_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SignedRelayerReport>,
+        ) -> std::result::Result<tonic::Response<super::ReportAccepted>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/ReportChainState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "ReportChainState"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// For relayers: ends a round in which nothing was signed, with the non-signing commitments of all
+        /// of the key's members. Fails with CONFLICT if a share may have been released.
+        pub async fn waive_round(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WaiveRoundRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/WaiveRound",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "WaiveRound"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// For observers: stores a signed observation. Enough of them end the round.
+        pub async fn submit_observation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ObservationRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Transfers/SubmitObservation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Transfers", "SubmitObservation"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod transfers_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TransfersServer.
+    #[async_trait]
+    pub trait Transfers: std::marker::Send + std::marker::Sync + 'static {
+        /// Converts written amounts into the fields of a transfer. Nodes check the conversion.
+        async fn prepare_transfer(
+            &self,
+            request: tonic::Request<super::TransferDraft>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreparedTransfer>,
+            tonic::Status,
+        >;
+        /// Submits a signed transfer or retry. The same idempotency key and payment give the same transfer.
+        async fn submit_transfer(
+            &self,
+            request: tonic::Request<super::SubmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status>;
+        async fn get_transfer(
+            &self,
+            request: tonic::Request<super::TransferQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status>;
+        /// Server streaming response type for the WatchTransfer method.
+        type WatchTransferStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::TransferStatus, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the status at once and at every change, until it is `final` or `void`.
+        async fn watch_transfer(
+            &self,
+            request: tonic::Request<super::TransferQuery>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchTransferStream>,
+            tonic::Status,
+        >;
+        async fn list_transfers(
+            &self,
+            request: tonic::Request<super::ListTransfersQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferList>, tonic::Status>;
+        /// Returns the balances that relayers last reported.
+        async fn list_balances(
+            &self,
+            request: tonic::Request<super::BalancesQuery>,
+        ) -> std::result::Result<tonic::Response<super::BalanceList>, tonic::Status>;
+        /// For relayers and observers: the transfers that need work.
+        async fn poll_transfers(
+            &self,
+            request: tonic::Request<super::PollTransfersQuery>,
+        ) -> std::result::Result<tonic::Response<super::TransferWork>, tonic::Status>;
+        /// For relayers: the state of transfers on their chain, and balances.
+        async fn report_chain_state(
+            &self,
+            request: tonic::Request<super::SignedRelayerReport>,
+        ) -> std::result::Result<tonic::Response<super::ReportAccepted>, tonic::Status>;
+        /// For relayers: ends a round in which nothing was signed, with the non-signing commitments of all
+        /// of the key's members. Fails with CONFLICT if a share may have been released.
+        async fn waive_round(
+            &self,
+            request: tonic::Request<super::WaiveRoundRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status>;
+        /// For observers: stores a signed observation. Enough of them end the round.
+        async fn submit_observation(
+            &self,
+            request: tonic::Request<super::ObservationRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferStatus>, tonic::Status>;
+    }
+    /// Admits clients and operators. Authorisation comes from the signatures.
+    #[derive(Debug)]
+    pub struct TransfersServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TransfersServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TransfersServer<T>
+    where
+        T: Transfers,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.Transfers/PrepareTransfer" => {
+                    #[allow(non_camel_case_types)]
+                    struct PrepareTransferSvc<T: Transfers>(pub Arc<T>);
+                    impl<T: Transfers> tonic::server::UnaryService<super::TransferDraft>
+                    for PrepareTransferSvc<T> {
+                        type Response = super::PreparedTransfer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransferDraft>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::prepare_transfer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PrepareTransferSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/SubmitTransfer" => {
+                    #[allow(non_camel_case_types)]
+                    struct SubmitTransferSvc<T: Transfers>(pub Arc<T>);
+                    impl<T: Transfers> tonic::server::UnaryService<super::SubmitRequest>
+                    for SubmitTransferSvc<T> {
+                        type Response = super::TransferStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::submit_transfer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SubmitTransferSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/GetTransfer" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetTransferSvc<T: Transfers>(pub Arc<T>);
+                    impl<T: Transfers> tonic::server::UnaryService<super::TransferQuery>
+                    for GetTransferSvc<T> {
+                        type Response = super::TransferStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransferQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::get_transfer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetTransferSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/WatchTransfer" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchTransferSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::ServerStreamingService<super::TransferQuery>
+                    for WatchTransferSvc<T> {
+                        type Response = super::TransferStatus;
+                        type ResponseStream = T::WatchTransferStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransferQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::watch_transfer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchTransferSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/ListTransfers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTransfersSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::UnaryService<super::ListTransfersQuery>
+                    for ListTransfersSvc<T> {
+                        type Response = super::TransferList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTransfersQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::list_transfers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTransfersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/ListBalances" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBalancesSvc<T: Transfers>(pub Arc<T>);
+                    impl<T: Transfers> tonic::server::UnaryService<super::BalancesQuery>
+                    for ListBalancesSvc<T> {
+                        type Response = super::BalanceList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BalancesQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::list_balances(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBalancesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/PollTransfers" => {
+                    #[allow(non_camel_case_types)]
+                    struct PollTransfersSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::UnaryService<super::PollTransfersQuery>
+                    for PollTransfersSvc<T> {
+                        type Response = super::TransferWork;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollTransfersQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::poll_transfers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PollTransfersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/ReportChainState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportChainStateSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::UnaryService<super::SignedRelayerReport>
+                    for ReportChainStateSvc<T> {
+                        type Response = super::ReportAccepted;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SignedRelayerReport>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::report_chain_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportChainStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/WaiveRound" => {
+                    #[allow(non_camel_case_types)]
+                    struct WaiveRoundSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::UnaryService<super::WaiveRoundRequest>
+                    for WaiveRoundSvc<T> {
+                        type Response = super::TransferStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WaiveRoundRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::waive_round(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WaiveRoundSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Transfers/SubmitObservation" => {
+                    #[allow(non_camel_case_types)]
+                    struct SubmitObservationSvc<T: Transfers>(pub Arc<T>);
+                    impl<
+                        T: Transfers,
+                    > tonic::server::UnaryService<super::ObservationRequest>
+                    for SubmitObservationSvc<T> {
+                        type Response = super::TransferStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ObservationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfers>::submit_observation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SubmitObservationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TransfersServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.Transfers";
+    impl<T> tonic::server::NamedService for TransfersServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

@@ -1,0 +1,16 @@
+//! The signature on a relayer's report.
+
+use crate::digest::{self, Tag};
+use crate::ed25519::verify_ed25519;
+
+/// Returns the 32 bytes that a relayer signs for an encoded report.
+#[must_use]
+pub fn report_hash(report: &[u8]) -> [u8; 32] {
+    digest::hash(Tag::RELAYER_REPORT, &[report])
+}
+
+/// Returns whether this Ed25519 key signed an encoded report.
+#[must_use]
+pub fn is_report_signed_by(report: &[u8], signature: &[u8; 64], key: &[u8; 32]) -> bool {
+    verify_ed25519(key, &report_hash(report), signature)
+}
