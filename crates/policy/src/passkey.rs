@@ -11,11 +11,13 @@
 
 mod assertion;
 pub(crate) mod authenticator_data;
+pub(crate) mod batch;
 #[cfg(feature = "passkey")]
 mod client_data;
 mod error;
 #[cfg(feature = "passkey")]
 mod es256;
+pub(crate) mod initiation;
 mod key;
 mod origin;
 #[cfg(feature = "passkey")]

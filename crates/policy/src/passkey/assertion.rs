@@ -94,14 +94,24 @@ impl Assertion {
 
     /// Encodes the assertion as one line for a signed statement.
     pub(crate) fn to_line(&self) -> String {
+        format!("{PREFIX}{}", self.to_words())
+    }
+
+    /// Encodes the three parts, separated by spaces.
+    pub(super) fn to_words(&self) -> String {
         let parts = [self.authenticator_data(), self.client_data_json(), self.signature()];
-        format!("{PREFIX}{}", parts.map(|part| BASE64URL.encode(part)).join(" "))
+        parts.map(|part| BASE64URL.encode(part)).join(" ")
     }
 
     /// Parses the output of [`Self::to_line`]. Padding and non-zero spare bits are rejected, so the
     /// encoding is canonical.
     pub(crate) fn from_line(line: &str) -> Option<Self> {
-        let mut words = line.strip_prefix(PREFIX)?.splitn(3, ' ');
+        Self::from_words(line.strip_prefix(PREFIX)?)
+    }
+
+    /// Parses the output of [`Self::to_words`].
+    pub(super) fn from_words(words: &str) -> Option<Self> {
+        let mut words = words.splitn(3, ' ');
         let mut part = || BASE64URL.decode(words.next()?).ok();
         Self::bounded(&part()?, &part()?, &part()?).ok()
     }

@@ -3,7 +3,7 @@
 use super::{Signature, SignatureError, SignedStatement, StatementError, signed_hash};
 use crate::credential::CredentialKey;
 use crate::ed25519::verify_ed25519;
-use crate::passkey::{Assertion, AssertionError};
+use crate::passkey::{Assertion, AssertionError, batch};
 use crate::sshsig::{self, SshSigError};
 
 /// The properties of the signing key that a verified signature shows. A group may require more than
@@ -46,12 +46,14 @@ impl SignedStatement {
         Self::new(body, Signature::Ssh(assertion.to_line()))
     }
 
-    /// Returns the unverified passkey assertion, if the signature is one.
+    /// Returns the unverified passkey assertion, if the signature is one. One assertion may cover
+    /// several approvals, so verify it with [`Self::authenticate`].
     #[must_use]
     pub fn assertion(&self) -> Option<Assertion> {
         match &self.signature {
             Signature::Ed25519(_) => None,
-            Signature::Ssh(line) => Assertion::from_line(line),
+            Signature::Ssh(line) => Assertion::from_line(line)
+                .or_else(|| batch::parse(line).map(|(_, assertion)| assertion)),
         }
     }
 
@@ -66,7 +68,8 @@ impl SignedStatement {
     pub fn authenticate(&self, key: &CredentialKey) -> Result<Assurance, AuthenticationError> {
         match (key.passkey(), self.assertion()) {
             (Some(passkey), Some(assertion)) => {
-                passkey.verify(&signed_hash(&self.body), &assertion)?;
+                let challenge = batch::challenge_of(self).ok_or(AssertionError::Challenge)?;
+                passkey.verify(&challenge, &assertion)?;
                 let synced = passkey.is_synced() || assertion.is_backup_eligible();
                 Ok(Assurance::Passkey { synced })
             }
