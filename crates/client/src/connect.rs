@@ -26,6 +26,7 @@ use quorate_proto::{
     v1::{
         self, operator_client::OperatorClient, quorate_client::QuorateClient,
         readings_client::ReadingsClient, restrictions_client::RestrictionsClient,
+        transfers_client::TransfersClient,
     },
 };
 use tonic::transport::Channel;
@@ -157,6 +158,30 @@ impl Client {
         OperatorClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
+    pub(crate) fn transfers_api(&self) -> TransfersClient<Channel> {
+        TransfersClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    /// Calls the transfers service, with the timeout.
+    pub(crate) async fn call_transfers<T, F>(
+        &self,
+        call: impl FnOnce(TransfersClient<Channel>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        let answer = call(self.transfers_api());
+        self.with_timeout(async move {
+            answer.await.map_err(|status| match status.code() {
+                tonic::Code::Unimplemented => tonic::Status::unimplemented(
+                    "this coordinator version does not support transfers; upgrade it",
+                ),
+                _ => status,
+            })
+        })
+        .await
+    }
+
     /// Calls the public service, with the timeout.
     pub(crate) async fn call<T, F>(
         &self,
@@ -219,12 +244,21 @@ impl Client {
         &self,
         answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     ) -> Result<T, Error> {
-        match tokio::time::timeout(self.timeout, answer).await {
+        self.with_extended_timeout(Duration::ZERO, answer).await
+    }
+
+    pub(crate) async fn with_extended_timeout<T>(
+        &self,
+        extra: Duration,
+        answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    ) -> Result<T, Error> {
+        let timeout = self.timeout.saturating_add(extra);
+        match tokio::time::timeout(timeout, answer).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(self.status_error(&status)),
             Err(_late) => Err(Error::unreachable(
                 &self.address,
-                format_args!("no answer within {} ms", self.timeout.as_millis()),
+                format_args!("no answer within {} ms", timeout.as_millis()),
             )),
         }
     }

@@ -9,7 +9,7 @@ use std::{future::Future, time::Duration};
 use quorate_policy::{
     evaluate::Code,
     initiator::InitiatorKey,
-    statement::{Common, LateBlockhash, MACHINE_CREDENTIAL, SignedStatement, Statement},
+    statement::{LateBlockhash, SignedStatement, Statement},
 };
 use tokio::time::{Instant, sleep};
 
@@ -17,13 +17,11 @@ use crate::{
     connect::Client,
     error::{Error, Retry},
     order::unsigned,
-    requests::{deadline_after, now_ms},
+    requests::{deadline_after, initiator_common},
     status::{RequestId, State, Status},
-    verify::Released,
+    verify::{Released, check_signable},
 };
 
-/// The validity of a blockhash statement in milliseconds; longer than that of the blockhash itself.
-const LIFETIME_MS: u64 = 300_000;
 /// The pause before retrying to fetch a blockhash.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -61,20 +59,8 @@ impl Client {
         initiator: &str,
         key: &dyn InitiatorKey,
     ) -> Result<Status, Error> {
-        let mut nonce = [0; 16];
-        getrandom::fill(&mut nonce).map_err(|error| Retry::Unavailable {
-            message: format!("failed to get randomness from the operating system: {error}"),
-        })?;
-        let issued_ms = now_ms();
         let statement = Statement::LateBlockhash(LateBlockhash {
-            common: Common {
-                cluster: self.cluster_id().to_owned(),
-                person: initiator.to_owned(),
-                credential: MACHINE_CREDENTIAL.to_owned(),
-                nonce,
-                issued_ms,
-                expires_ms: issued_ms.saturating_add(LIFETIME_MS),
-            },
+            common: initiator_common(self.cluster_id(), initiator)?,
             request: *id.as_bytes(),
             blockhash,
         });
@@ -100,7 +86,8 @@ impl Client {
         Fut: Future<Output = Result<[u8; 32], String>>,
     {
         let deadline = deadline_after(patience)?;
-        let stop = |status: &Status| status.state.has_ended() || status.wants_blockhash();
+        let ended = |status: &Status| status.state.has_ended() || check_signable(status).is_err();
+        let stop = |status: &Status| ended(status) || status.wants_blockhash();
         let status = self.until(id, deadline, patience, &mut told, stop).await?;
         if status.wants_blockhash() {
             let blockhash = loop {
@@ -115,7 +102,6 @@ impl Client {
             };
             self.put_blockhash(id, blockhash, completion.initiator, completion.key).await?;
         }
-        let ended = |status: &Status| status.state.has_ended();
         let status = self.until(id, deadline, patience, &mut told, ended).await?;
         self.accept(status).await
     }

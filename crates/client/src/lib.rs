@@ -28,6 +28,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | [`transfer`] | transfers: send an amount to an address, and a relayer does the rest |
 //! | [`error`] | errors, grouped by what the caller should do next |
 //! | [`status`] | the status of a request, as the coordinator reports it |
 //! | [`order`] | payment requests, signed once and stored for retries |
@@ -54,6 +55,8 @@ pub mod deposit;
 pub mod error;
 pub mod import;
 pub mod input;
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 pub mod late;
 pub mod list;
@@ -64,6 +67,7 @@ pub mod restrictions;
 pub mod review;
 pub mod signer;
 pub mod status;
+pub mod transfer;
 #[cfg(test)]
 mod vectors;
 pub mod verify;
@@ -77,4 +81,5 @@ pub use quorate_policy::initiator;
 pub use review::Review;
 pub use signer::Signer;
 pub use status::{RequestId, State, Status};
+pub use transfer::{Transfer, TransferState, TransferStatus};
 pub use verify::Released;

@@ -157,7 +157,7 @@ pub(crate) fn unsigned<E: std::error::Error>(error: &SignError<E>) -> Error {
     }
 }
 
-fn malformed(error: impl fmt::Display) -> Error {
+pub(crate) fn malformed(error: impl fmt::Display) -> Error {
     Fix::Malformed { message: error.to_string() }.into()
 }
 

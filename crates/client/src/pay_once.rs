@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_policy::{
     conflict::{self, ConflictKey},
     intent::{Intent, SignedIntent},
+    internal::transfers::PayloadKind,
 };
 use quorate_proto::convert::holder_of_key;
 
@@ -108,6 +109,10 @@ impl Client {
         };
         if !is_same_account(earlier, &fresh) {
             return refuse("that request is for another wallet, key or chain");
+        }
+        // A transfer can be paid in a later round, whatever becomes of one attempt.
+        if [&fresh.raw_tx, &earlier.raw_tx].into_iter().any(|raw| PayloadKind::of(raw).is_some()) {
+            return refuse("only the relayer replaces the transactions of a transfer");
         }
         let wallet = self.wallet(&fresh.wallet).await?;
         let uses = |raw_tx: &[u8]| wallet.decode(raw_tx).map(|decoded| decoded.conflicts);

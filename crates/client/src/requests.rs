@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{initiator::InitiatorKey, statement::SignedStatement};
+use quorate_policy::{
+    initiator::InitiatorKey,
+    statement::{Common, MACHINE_CREDENTIAL, SignedStatement},
+};
 use quorate_proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -15,14 +18,16 @@ use crate::{
     list::Query,
     order::{Order, Prepared},
     status::{RequestId, State, Status},
-    verify::{Released, own_intent},
+    verify::{Released, check_signable, own_intent},
 };
 
 /// The number of submission attempts before a temporary error is returned.
 const SUBMIT_ATTEMPTS: u32 = 4;
 /// The first pause between two attempts; doubles up to [`MAX_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The validity of an initiator's statement in milliseconds; longer than that of a blockhash.
+const STATEMENT_LIFETIME_MS: u64 = 300_000;
 
 impl Client {
     /// Builds and signs the intent of a payment request. The transaction may be in any form that
@@ -69,18 +74,7 @@ impl Client {
     /// [`Fix::Conflict`] if a different request has this idempotency key, [`Error::Retry`] if there
     /// was no response.
     pub async fn submit(&self, prepared: &Prepared) -> Result<Status, Error> {
-        let mut pause = FIRST_PAUSE;
-        let mut attempt = 1;
-        loop {
-            match self.submit_once(prepared).await {
-                Err(Error::Retry(_)) if attempt < SUBMIT_ATTEMPTS => {
-                    sleep(pause).await;
-                    pause = next_pause(pause);
-                    attempt = attempt.saturating_add(1);
-                }
-                end => return end,
-            }
-        }
+        with_retries(|| self.submit_once(prepared)).await
     }
 
     async fn submit_once(&self, prepared: &Prepared) -> Result<Status, Error> {
@@ -140,7 +134,8 @@ impl Client {
     ///
     /// # Errors
     /// [`Fix::Denied`] or [`Fix::Ended`] if it ended without a signature. On timeout,
-    /// [`Error::Ask`] with the outstanding requirements, or [`Retry::Deadline`].
+    /// [`Error::Ask`] with the outstanding requirements, or [`Retry::Deadline`]. [`Fix::Conflict`]
+    /// for a transfer, which has no signature of its own.
     pub async fn wait(&self, id: RequestId, patience: Duration) -> Result<Released, Error> {
         self.wait_with(id, patience, |_| ()).await
     }
@@ -156,7 +151,7 @@ impl Client {
         mut on_update: impl FnMut(&Status),
     ) -> Result<Released, Error> {
         let deadline = deadline_after(patience)?;
-        let ended = |status: &Status| status.state.has_ended();
+        let ended = |status: &Status| status.state.has_ended() || check_signable(status).is_err();
         let status = self.until(id, deadline, patience, &mut on_update, ended).await?;
         self.released(id, status).await
     }
@@ -228,6 +223,9 @@ impl Client {
     }
 
     async fn released(&self, id: RequestId, status: Status) -> Result<Released, Error> {
+        if !status.state.has_ended() || status.state == State::Released {
+            check_signable(&status)?;
+        }
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle);
         }
@@ -270,6 +268,40 @@ impl Client {
     }
 }
 
+/// Repeats an idempotent call on temporary errors, and returns the last result.
+pub(crate) async fn with_retries<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut pause = FIRST_PAUSE;
+    for _ in 1..SUBMIT_ATTEMPTS {
+        match call().await {
+            Err(Error::Retry(_)) => {}
+            end => return end,
+        }
+        sleep(pause).await;
+        pause = next_pause(pause);
+    }
+    call().await
+}
+
+/// Returns the common fields of a statement that an initiator signs now.
+pub(crate) fn initiator_common(cluster_id: &str, initiator: &str) -> Result<Common, Error> {
+    let mut nonce = [0; 16];
+    getrandom::fill(&mut nonce).map_err(|error| Retry::Unavailable {
+        message: format!("failed to get randomness from the operating system: {error}"),
+    })?;
+    let issued_ms = now_ms();
+    Ok(Common {
+        cluster: cluster_id.to_owned(),
+        person: initiator.to_owned(),
+        credential: MACHINE_CREDENTIAL.to_owned(),
+        nonce,
+        issued_ms,
+        expires_ms: issued_ms.saturating_add(STATEMENT_LIFETIME_MS),
+    })
+}
+
 /// Decodes a status and checks that it has this request's id and intent.
 fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
     let status = Status::try_from(answer)?;
@@ -279,7 +311,7 @@ fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Er
 
 /// Adds a warning to "not found": a coordinator that lost data does not know requests that were
 /// signed.
-fn unknown_request(error: Error) -> Error {
+pub(crate) fn unknown_request(error: Error) -> Error {
     match error {
         Error::Fix(Fix::Unknown { message }) => {
             let message = format!("{message}; {NOT_PROOF}");
@@ -315,7 +347,7 @@ fn timeout_error(last: Option<Status>, patience: Duration) -> Option<Error> {
     )
 }
 
-fn next_pause(pause: Duration) -> Duration {
+pub(crate) fn next_pause(pause: Duration) -> Duration {
     pause.saturating_mul(2).min(MAX_PAUSE)
 }
 

@@ -96,7 +96,7 @@ impl State {
         }
     }
 
-    fn from_wire(state: v1::RequestState) -> Option<Self> {
+    pub(crate) fn from_wire(state: v1::RequestState) -> Option<Self> {
         use v1::RequestState as Wire;
         Some(match state {
             Wire::Announced => Self::Announced,

@@ -1,10 +1,15 @@
 //! Verifies the coordinator's answer before it reaches the caller.
 
-use quorate_policy::{chain::Chain, intent::SignedIntent, internal::implementation, message};
+use quorate_policy::{
+    chain::Chain,
+    intent::SignedIntent,
+    internal::{implementation, transfers::Payload},
+    message,
+};
 
 use crate::{
     admin::Wallet,
-    error::{Error, Stop},
+    error::{Error, Fix, Stop},
     status::{RequestId, State, Status},
 };
 
@@ -25,10 +30,11 @@ impl Released {
     ///
     /// # Errors
     /// [`Stop::WrongAnswer`] when the answer is about something else, [`Stop::BadSignature`] when
-    /// it does not verify.
+    /// it does not verify. [`Fix::Conflict`] for a transfer, which has no signature of its own.
     pub fn check(id: RequestId, status: Status, wallet: &Wallet) -> Result<Self, Error> {
         let signed = own_intent(id, &status)?;
         let intent = signed.intent();
+        check_signable(&status)?;
         if status.state != State::Released {
             return Err(Error::wrong_answer("a request that is not released"));
         }
@@ -95,6 +101,22 @@ impl Released {
     pub const fn status(&self) -> &Status {
         &self.status
     }
+}
+
+/// Refuses a transfer or a retry, which is never signed itself.
+pub(crate) fn check_signable(status: &Status) -> Result<(), Error> {
+    let (id, signed) = (status.id, SignedIntent::decode(&status.signed_intent));
+    let message = match signed.map(|signed| Payload::decode(&signed.intent().raw_tx)) {
+        Ok(Ok(Some(Payload::Transfer(_)))) => {
+            format!("request {id} is a transfer, which the relayer pays; follow it as a transfer")
+        }
+        Ok(Ok(Some(Payload::Retry(retry)))) => {
+            let transfer = hex::encode(retry.transfer.digest());
+            format!("request {id} is a retry and has no transaction; follow transfer {transfer}")
+        }
+        _ => return Ok(()),
+    };
+    Err(Fix::Conflict { message }.into())
 }
 
 /// Returns the intent in an answer, after checking that it is the requested one.

@@ -1,0 +1,46 @@
+//! Items that other crates of this workspace need. They are not part of the public API and may
+//! change in any release.
+
+use std::time::Duration;
+
+use quorate_proto::v1::transfers_client::TransfersClient;
+use tonic::transport::Channel;
+
+use crate::{
+    connect::Client,
+    error::Error,
+    requests::deadline_after,
+    status::{RequestId, Status},
+};
+
+/// Returns the gRPC client of the transfers service, on the client's failover channel.
+#[must_use]
+pub fn transfers(client: &Client) -> TransfersClient<Channel> {
+    client.transfers_api()
+}
+
+/// Awaits a gRPC call for the client's timeout plus `extra`, the wait of a long poll.
+///
+/// # Errors
+/// The call's error, or [`Error::Retry`] at the timeout.
+pub async fn call<T>(
+    client: &Client,
+    extra: Duration,
+    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Result<T, Error> {
+    client.with_extended_timeout(extra, call).await
+}
+
+/// Waits until a request has ended or its status satisfies `stop`.
+///
+/// # Errors
+/// At the timeout, as [`Client::wait`].
+pub async fn wait_until(
+    client: &Client,
+    id: RequestId,
+    patience: Duration,
+    stop: impl Fn(&Status) -> bool,
+) -> Result<Status, Error> {
+    let stop = |status: &Status| status.state.has_ended() || stop(status);
+    client.until(id, deadline_after(patience)?, patience, &mut |_| (), stop).await
+}

@@ -1,0 +1,345 @@
+//! Transfers: one call sends "25 USDC to X", and a relayer builds, broadcasts and tracks the
+//! transaction.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use quorate_client::{Client, Error, Transfer, TransferState};
+//!
+//! # async fn pay(client: &Client, key: &ed25519_dalek::SigningKey) -> Result<(), Error> {
+//! let recipient = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+//! let transfer = Transfer::new("eth-hot", "25 USDC", recipient, "withdrawal-777", "backend");
+//!
+//! // After any error, make the same call again: one idempotency key is one transfer.
+//! let id = client.send_transfer(&transfer, key).await?.id;
+//! let status = client.wait_for_transfer(id, Duration::from_secs(1800)).await?;
+//! match status.state {
+//!     TransferState::Final => println!("paid in {}", status.transaction_hash),
+//!     TransferState::Void | TransferState::Failed => println!("not paid: {}", status.detail),
+//!     _ => println!("may still be paid: {}", status.detail),
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! A transfer is also a request with the same id, so approvers use [`Client::review`] and
+//! [`Client::decide`].
+
+mod follow;
+mod status;
+mod verify;
+
+use std::time::Duration;
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain, Misspelt},
+    initiator::InitiatorKey,
+    intent::SignedIntent,
+    internal::{
+        Units, WrittenAmount,
+        deposit::WalletSelector,
+        transfers::{MAX_EARLIER_HASHES, RetryIntent, TransferIntent},
+    },
+    statement::{Cancel, SignedStatement, Statement},
+};
+use quorate_proto::v1;
+
+pub use self::{
+    follow::{Balance, TransferPage, TransferQuery},
+    status::{TransferAttempt, TransferState, TransferStatus},
+};
+use crate::{
+    admin::Wallet,
+    connect::Client,
+    error::{Error, Fix},
+    order::{Order, Prepared, malformed, unsigned},
+    requests::{initiator_common, now_ms, with_retries},
+    status::RequestId,
+};
+
+/// The default time in which a transfer must be approved and signed.
+const DEFAULT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+
+/// A transfer before the initiator signs it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Transfer {
+    /// The wallet's id in the policy, or a [selector](crate::deposit) such as `deposits/7`.
+    pub wallet: String,
+    /// The amount with its unit, such as `25 USDC`. Every node checks its conversion to base units.
+    pub amount: String,
+    /// The recipient's address. If it is empty, `deposits/7` pays the wallet's main address and
+    /// `deposits/to/7` pays that deposit address.
+    pub recipient: String,
+    /// The idempotency key. It identifies one payment permanently; never reuse it for another.
+    pub idempotency_key: String,
+    /// The initiator's id in the policy.
+    pub initiator: String,
+    /// The memo or destination tag that goes on the chain; empty for none.
+    pub memo: String,
+    /// The highest fee with its unit, such as `0.002 ETH`; empty for the wallet's default.
+    pub fee_cap: String,
+    /// An optional one-line note for the approvers.
+    pub note: String,
+    /// The time after which nothing more is signed. A transaction that is signed by then can still
+    /// be confirmed later.
+    pub lifetime: Duration,
+}
+
+impl Transfer {
+    /// Creates a transfer with the wallet's default fee cap and a lifetime of one day.
+    pub fn new(
+        wallet: impl Into<String>,
+        amount: impl Into<String>,
+        recipient: impl Into<String>,
+        idempotency_key: impl Into<String>,
+        initiator: impl Into<String>,
+    ) -> Self {
+        Self {
+            wallet: wallet.into(),
+            amount: amount.into(),
+            recipient: recipient.into(),
+            idempotency_key: idempotency_key.into(),
+            initiator: initiator.into(),
+            memo: String::new(),
+            fee_cap: String::new(),
+            note: String::new(),
+            lifetime: DEFAULT_LIFETIME,
+        }
+    }
+
+    /// Builds the payload from the caller's own input. Only the asset and the base units come from
+    /// the coordinator, and nodes check those against the stated amount.
+    fn payload(
+        &self,
+        wallet: &Wallet,
+        recipient: Address,
+        prepared: &v1::PreparedTransfer,
+    ) -> Result<Vec<u8>, Error> {
+        let wrong = |what| Error::wrong_answer(format_args!("the prepared transfer has {what}"));
+        if prepared.recipient != recipient.to_string() {
+            return Err(wrong("another recipient"));
+        }
+        let fee_cap = self.fee_cap_in_base_units(wallet)?;
+        if prepared.fee_cap != fee_cap.map(|cap| cap.to_string()).unwrap_or_default() {
+            return Err(wrong("another fee cap"));
+        }
+        let payload = TransferIntent {
+            asset: Asset::parse(&prepared.asset).map_err(|_| wrong("an invalid asset"))?,
+            amount: Amount::parse(&prepared.amount).map_err(|_| wrong("an invalid amount"))?,
+            stated_amount: self.amount.clone(),
+            recipient,
+            memo: self.memo.clone(),
+            fee_cap,
+            authorization: Vec::new(),
+        }
+        .encode();
+        TransferIntent::decode(&payload).map_err(malformed)?;
+        Ok(payload)
+    }
+
+    fn fee_cap_in_base_units(&self, wallet: &Wallet) -> Result<Option<Amount>, Error> {
+        if self.fee_cap.is_empty() {
+            return Ok(None);
+        }
+        let chain = Chain::parse(&wallet.chain).map_err(malformed)?;
+        let (_, decimals) = Units::new(&[], [chain]).unit(Asset::Native).map_err(malformed)?;
+        // The policy may rename the coin, so the coordinator has checked the symbol.
+        let cap = WrittenAmount::parse(&self.fee_cap)
+            .and_then(|cap| cap.in_unit(cap.symbol().unwrap_or_default(), decimals));
+        cap.map(Some).map_err(|error| malformed(format_args!("fee cap: {error}")))
+    }
+}
+
+impl Client {
+    /// Signs and submits a transfer, and returns its status without waiting.
+    ///
+    /// Repeating the call, in any process and at any time, never pays twice: it returns the first
+    /// transfer or a conflict. A denied transfer is not an error; its state is
+    /// [`Void`](TransferState::Void).
+    ///
+    /// # Errors
+    /// [`Fix::Conflict`] if the idempotency key is in use and this call does not match its request,
+    /// which may be paid. [`Error::Retry`] if the outcome is not known: repeat the call.
+    pub async fn send_transfer(
+        &self,
+        transfer: &Transfer,
+        key: &dyn InitiatorKey,
+    ) -> Result<TransferStatus, Error> {
+        let refusal = match self.prepare_transfer(transfer, key).await {
+            Ok(prepared) => return self.submit_transfer(&prepared).await,
+            Err(refusal @ Error::Fix(_)) => refusal,
+            Err(other) => return Err(other),
+        };
+        // After a policy change a repeated call can be invalid although the first one was paid.
+        match self.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await {
+            Ok(TransferStatus { id, state, idempotency_key, .. }) => Err(Fix::Conflict {
+                message: format!(
+                    "idempotency key {idempotency_key} belongs to request {id}, a transfer in state {state}; follow that transfer. This call is invalid: {refusal}"
+                ),
+            }
+            .into()),
+            Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => Err(refusal),
+            Err(other) => Err(other),
+        }
+    }
+
+    /// Builds and signs a transfer without submitting it.
+    ///
+    /// # Errors
+    /// [`Error::Fix`] for an unknown wallet or an invalid field, [`Error::Stop`] if the coordinator
+    /// changes the recipient or the fee cap.
+    pub async fn prepare_transfer(
+        &self,
+        transfer: &Transfer,
+        key: &dyn InitiatorKey,
+    ) -> Result<Prepared, Error> {
+        // Nodes check only a stated amount that is not empty.
+        if transfer.amount.is_empty() {
+            return Err(malformed("the amount is empty; write it as in \"25 USDC\""));
+        }
+        let wallet = self.wallet(&transfer.wallet).await?;
+        let recipient = self.recipient_of(transfer).await?;
+        let draft = v1::TransferDraft {
+            wallet: transfer.wallet.clone(),
+            amount: transfer.amount.clone(),
+            recipient: recipient.to_string(),
+            fee_cap: transfer.fee_cap.clone(),
+        };
+        let prepared = with_retries(|| {
+            let draft = draft.clone();
+            self.call_transfers(|mut api| async move { api.prepare_transfer(draft).await })
+        })
+        .await?;
+        let payload = transfer.payload(&wallet, recipient, &prepared)?;
+        let mut order =
+            Order::new(&transfer.wallet, payload, &transfer.idempotency_key, &transfer.initiator);
+        order.note.clone_from(&transfer.note);
+        order.lifetime = transfer.lifetime;
+        order.sign_with(self.cluster_id(), &wallet, key, now_ms()).await
+    }
+
+    /// Parses the recipient, or derives the one that the wallet selector implies.
+    async fn recipient_of(&self, transfer: &Transfer) -> Result<Address, Error> {
+        let selector = WalletSelector::parse(&transfer.wallet).map_err(malformed)?;
+        let text = match (transfer.recipient.as_str(), selector.child, selector.to_child) {
+            ("", _, Some(child)) => {
+                self.wallet(&format!("{}/{child}", selector.wallet)).await?.address
+            }
+            ("", Some(_), None) => self.wallet(selector.wallet).await?.address,
+            ("", None, None) => return Err(malformed("the recipient is empty")),
+            (given, ..) => given.to_owned(),
+        };
+        match Address::read(&text) {
+            Ok(address) | Err(Misspelt::Case(address)) => Ok(address),
+            Err(Misspelt::Checksum(_)) => Err(malformed(
+                "the recipient has a wrong checksum; copy the address from its source again",
+            )),
+            Err(_) => Err(malformed(
+                "the recipient is not a valid address; copy it from its source again",
+            )),
+        }
+    }
+
+    /// Submits a signed transfer. If its idempotency key already has a transfer of the same
+    /// payment, returns that one, whose id differs from [`Prepared::id`].
+    ///
+    /// # Errors
+    /// As [`send_transfer`](Self::send_transfer).
+    pub async fn submit_transfer(&self, prepared: &Prepared) -> Result<TransferStatus, Error> {
+        let signed = SignedIntent::decode(prepared.as_bytes()).map_err(malformed)?;
+        TransferIntent::decode(&signed.intent().raw_tx).map_err(malformed)?;
+        let status = self.submit_payload(prepared).await?;
+        if !verify::is_same_transfer(&signed, &status) {
+            return Err(Error::wrong_answer("the status is for another payment"));
+        }
+        self.with_verified_transaction(status).await
+    }
+
+    async fn submit_payload(&self, prepared: &Prepared) -> Result<TransferStatus, Error> {
+        let answer = with_retries(|| {
+            let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
+            self.call_transfers(|mut api| async move { api.submit_transfer(request).await })
+        });
+        TransferStatus::from_wire(answer.await?, self.cluster_id())
+    }
+
+    /// Cancels a transfer for which nothing is signed, or whose transactions observers have
+    /// confirmed as unpaid. It then becomes [`Void`](TransferState::Void) or
+    /// [`Failed`](TransferState::Failed).
+    ///
+    /// # Errors
+    /// [`Fix::NotAuthorised`] for anybody but its initiator, [`Fix::Conflict`] if it may be signed.
+    pub async fn cancel_transfer(
+        &self,
+        id: RequestId,
+        initiator: &str,
+        key: &dyn InitiatorKey,
+    ) -> Result<TransferStatus, Error> {
+        // Fails for the id of any other request.
+        self.transfer(id).await?;
+        let common = initiator_common(self.cluster_id(), initiator)?;
+        let statement = Statement::Cancel(Cancel { common, request: *id.as_bytes() });
+        let signed = SignedStatement::sign_with(&statement, key).await;
+        self.cancel(id, &signed.map_err(|error| unsigned(&error))?).await?;
+        self.transfer(id).await
+    }
+
+    /// Asks the approvers to allow another round for a transfer in state
+    /// [`Unknown`](TransferState::Unknown). They approve the request [`TransferStatus::retry_id`].
+    /// While it waits, repeating the call changes nothing.
+    ///
+    /// If an earlier transaction did pay, the new round pays again, so check the chain first.
+    ///
+    /// # Errors
+    /// [`Fix::Conflict`] for a transfer in another state or after its expiry, [`Fix::Denied`] if
+    /// the policy allows no retry.
+    pub async fn retry_transfer(
+        &self,
+        id: RequestId,
+        initiator: &str,
+        note: &str,
+        key: &dyn InitiatorKey,
+    ) -> Result<TransferStatus, Error> {
+        let (status, now_ms) = (self.transfer(id).await?, now_ms());
+        if status.retry_id.is_some() {
+            return Ok(status);
+        }
+        let payload = retry_of(&status, now_ms)?.encode();
+        RetryIntent::decode(&payload).map_err(malformed)?;
+        // The time allows a new retry after a rejected one.
+        let idempotency_key = format!("retry/{id}/{}/{now_ms}", status.round);
+        let mut order = Order::new(&status.wallet, payload, idempotency_key, initiator);
+        note.clone_into(&mut order.note);
+        order.lifetime = Duration::from_millis(status.expires_ms.saturating_sub(now_ms));
+        let wallet = self.wallet(&status.wallet).await?;
+        let prepared = order.sign_with(self.cluster_id(), &wallet, key, now_ms).await?;
+        let status = self.checked_transfer(id, self.submit_payload(&prepared).await?).await?;
+        self.with_verified_transaction(status).await
+    }
+}
+
+/// Builds the retry that ends a transfer's current round.
+fn retry_of(status: &TransferStatus, now_ms: u64) -> Result<RetryIntent, Error> {
+    let refuse = |why: &str| Fix::Conflict {
+        message: format!("transfer {} cannot be retried: {why}", status.id),
+    };
+    if status.state != TransferState::Unknown {
+        let why = format!("its state is {}, not unknown", status.state);
+        return Err(refuse(&why).into());
+    }
+    if now_ms >= status.expires_ms {
+        let why = "it has expired; check its transactions on the chain before you pay another way";
+        return Err(refuse(why).into());
+    }
+    let hashes = status.attempts.iter().rev().map(|attempt| &attempt.transaction_hash);
+    let hashes = hashes.filter(|hash| !hash.is_empty()).take(MAX_EARLIER_HASHES.into());
+    Ok(RetryIntent {
+        transfer: SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?,
+        round: u8::try_from(status.round).unwrap_or(u8::MAX),
+        earlier_hashes: hashes.cloned().collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests;
