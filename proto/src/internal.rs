@@ -3,3 +3,4 @@
 
 pub mod bounded;
 pub mod summary_version;
+pub mod waivers;

@@ -285,7 +285,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
-        assert_eq!((hello.lowest_version, hello.highest_version), (1, 8));
+        assert_eq!((hello.lowest_version, hello.highest_version), (1, 9));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
         assert_eq!(answer.version, spoken);
@@ -301,7 +301,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut link = fixture.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 9 })).await;
+    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 10 })).await;
     assert!(link.receive().await.is_none());
     fixture.end().await;
 }
@@ -373,7 +373,7 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
     link.send
         .send(Ok(CoordinatorFrame {
-            version: 9,
+            version: 10,
             call_id: 602,
             body: Some(Call::StatusQuery(v1::StatusQuery {})),
         }))

@@ -69,7 +69,7 @@ impl Announcements {
             self.state.lock().requests.forget(&seen.intent);
             return Err(error.into());
         }
-        Ok(ReceiptFrame { signed_receipt: self.receipt(&seen), ..ReceiptFrame::default() })
+        Ok(ReceiptFrame { signed_receipt: self.receipt(&signed, &seen), ..ReceiptFrame::default() })
     }
 
     pub(crate) async fn withdraw(&self, call: &Withdraw) -> Result<(), Refusal> {
@@ -89,11 +89,11 @@ impl Announcements {
 
     /// Signs the first-seen acknowledgement of a request. Its form also states whether this node
     /// can confirm that the idempotency key is unique.
-    pub(crate) fn receipt(&self, seen: &SeenIntent) -> Bytes {
+    pub(crate) fn receipt(&self, signed: &SignedIntent, seen: &SeenIntent) -> Bytes {
         let is_key_unique = {
             let mut state = self.state.lock();
             let now = state.now();
-            now.is_ok_and(|now| state.is_key_unique(seen, now))
+            now.is_ok_and(|now| state.is_key_unique(signed, seen, now))
         };
         sign_acknowledgement(&self.local, seen, is_key_unique)
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorate_audit::{Entry, Kind, LogKey, Trust};
 use quorate_core::id::NodeId;
-use quorate_policy::intent::SignedIntent;
+use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::v1::coordinator_frame::Body;
 use quorate_service::record::{OpenError, Recorder, Start};
 use tonic::codegen::Bytes;
@@ -99,8 +99,8 @@ impl AuditLog {
     pub(crate) fn note_refusal(&self, called: &CallSummary, refusal: &Refusal) {
         let mut entry = self.recorder().refusal(&refusal.0);
         let signed = called.signed_intent.as_deref();
-        let signed = signed.and_then(|bytes| SignedIntent::decode(bytes).ok());
-        entry.request = signed.map(|signed| signed.digest());
+        let signed = signed.and_then(|bytes| WaiverSubject::decode(bytes).ok());
+        entry.request = signed.map(|subject| subject.signed.digest());
         self.recorder().note_folded(entry.with("call", called.name));
     }
 
@@ -108,6 +108,12 @@ impl AuditLog {
     pub(crate) fn note_request(&self, kind: Kind, event: &str, request: [u8; 32]) {
         let entry = self.recorder().entry(kind, event);
         self.recorder().note(entry.request(request));
+    }
+
+    /// Logs a non-signing commitment.
+    pub(crate) fn note_waived(&self, subject: &WaiverSubject) {
+        let entry = self.recorder().entry(Kind::REQUEST, "waived");
+        self.recorder().note(entry.request(subject.signed.digest()).with("round", subject.round));
     }
 
     /// Logs a lifecycle event of a key; `place` is the sharing's epoch and attempt.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_audit::Kind;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::convert::array;
+use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::link;
 use quorate_proto::v1::{
     self, Announce, Booked, GiveBack, Kept, Receipt as ReceiptFrame, RoomQuery, Waive,
@@ -108,32 +109,30 @@ impl Reservations {
         pending.durable().await?;
         self.audit.note_vouched(&approved, audit_context);
         Ok(ReceiptFrame {
-            signed_receipt: self.announcements.receipt(&seen),
+            signed_receipt: self.announcements.receipt(&signed, &seen),
             voucher: voucher.encode().into(),
         })
     }
 
-    /// Signs a non-signing commitment: this node has released no share for a request and never
-    /// will.
+    /// Signs a non-signing commitment: this node has released no share for a request, a transfer or
+    /// a round, and never will.
     pub(crate) async fn waive(&self, call: &Waive) -> Result<v1::Waiver, Refusal> {
-        let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-        let (intent, digest) = (signed.intent(), signed.digest());
+        let subject = WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let sharing =
             call.sharing.as_ref().ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
-        let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
-        if let Some(pending) = self.queue_waiver(&signed, &row)? {
+        if let Some((row, pending)) = self.queue_waiver(&subject, sharing)? {
             match pending.durable().await {
                 // On a conflict, a concurrent call has already written the row.
                 Ok(_) | Err(StoreError::Conflict { .. }) => self.state.lock().limits.record(&row),
                 Err(error) => return Err(error.into()),
             }
-            self.audit.note_request(Kind::REQUEST, "waived", digest);
+            self.audit.note_waived(&subject);
         }
         let local = &self.local;
         let mut waiver = link::Waiver {
-            intent: digest,
+            intent: subject.id(),
             node_id: *local.node.as_bytes(),
-            key_id: intent.key_id,
+            key_id: subject.signed.intent().key_id,
             sharing: (sharing.epoch, sharing.attempt),
             signature: [0; 64],
         };
@@ -165,17 +164,20 @@ impl Reservations {
     /// Stops signing a request and queues the row that says so; `None` if that is durable already.
     fn queue_waiver(
         &self,
-        signed: &SignedIntent,
-        row: &LedgerRow,
-    ) -> Result<Option<Pending>, Refusal> {
+        subject: &WaiverSubject,
+        sharing: &v1::Sharing,
+    ) -> Result<Option<(LedgerRow, Pending)>, Refusal> {
         let mut state = self.state.lock();
         let now = state.now()?;
         let capacity = Capacity {
             live_intents: self.limits.live_intents,
             check_space: &|| self.state.check_space(),
         };
-        let effects = state.begin_waiver(signed, row, now, &capacity)?;
-        Ok((!effects.is_empty()).then(|| self.state.commit(&state, effects)))
+        let row = state.begin_waiver(subject, sharing, now, &capacity)?;
+        Ok(row.map(|row| {
+            let pending = self.state.commit(&state, vec![row.append()]);
+            (row, pending)
+        }))
     }
 
     /// Reports how much is reserved on some limit counters.

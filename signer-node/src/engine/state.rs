@@ -80,9 +80,12 @@ impl State {
         self.requests.knows_all_keys(&self.governance, &self.limits, now)
     }
 
-    /// Returns whether this node can confirm that no other request has this one's idempotency key.
-    pub(crate) fn is_key_unique(&self, seen: &SeenIntent, now: Now) -> bool {
-        self.knows_all_keys(now) && self.requests.is_key_bound_to(seen)
+    /// Returns whether this node can confirm that no other request has this one's idempotency key,
+    /// or that of a transfer in it.
+    pub(crate) fn is_key_unique(&self, signed: &SignedIntent, seen: &SeenIntent, now: Now) -> bool {
+        self.knows_all_keys(now)
+            && self.requests.is_key_bound_to(seen)
+            && self.requests.are_transfer_keys_bound(signed)
     }
 
     /// Returns whether a page of a peer's idempotency keys is still wanted. After the sync it is

@@ -84,3 +84,26 @@ counters! {
         holder_changes,
     }
 }
+
+counters! {
+    /// The counters of one or more runs of the transfer model.
+    TransferCounters {
+        signatures,
+        /// Signed attempts with several transfers.
+        batches,
+        /// Signed attempts after the first round.
+        later_rounds,
+        refusals,
+        confirmations,
+        /// Rounds that every member has waived.
+        waived_rounds,
+        /// Transfers that every member has waived.
+        void_transfers,
+        observations,
+        retries,
+        restarts,
+        lost_stores,
+        holder_changes,
+        reshares,
+    }
+}

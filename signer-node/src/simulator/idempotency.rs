@@ -2,7 +2,7 @@
 //! withholds. See docs/internals/simulator.md.
 
 mod blocked_key;
-mod calls;
+pub(super) mod calls;
 pub(super) mod rule;
 mod setting;
 mod world;

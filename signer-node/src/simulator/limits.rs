@@ -7,7 +7,6 @@
 
 mod cluster;
 mod honest_coordinator;
-mod keys;
 mod policy;
 pub(super) mod rule;
 mod world;

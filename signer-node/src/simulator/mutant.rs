@@ -17,6 +17,7 @@ pub(crate) use super::bug::Bug;
 pub(crate) use super::idempotency::rule::Rule as IdempotencyRule;
 pub(crate) use super::limits::rule::Rule as LimitRule;
 pub(crate) use super::records::rule::Rule as GovernanceRule;
+pub(crate) use super::transfers::rule::Rule as TransferRule;
 pub(crate) use super::treasury::permissive_policy;
 
 /// A broken rule of one of the models.
@@ -26,6 +27,7 @@ pub(crate) enum Mutant {
     Limits(LimitRule),
     Governance(GovernanceRule),
     Idempotency(IdempotencyRule),
+    Transfers(TransferRule),
 }
 
 impl From<Bug> for Mutant {
@@ -49,6 +51,12 @@ impl From<GovernanceRule> for Mutant {
 impl From<IdempotencyRule> for Mutant {
     fn from(rule: IdempotencyRule) -> Self {
         Self::Idempotency(rule)
+    }
+}
+
+impl From<TransferRule> for Mutant {
+    fn from(rule: TransferRule) -> Self {
+        Self::Transfers(rule)
     }
 }
 

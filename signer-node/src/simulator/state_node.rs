@@ -13,6 +13,8 @@ use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, RecordId};
 use quorate_proto::clock::ClockLimits;
+use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::v1;
 use tonic::codegen::Bytes;
 
 use super::row_store::{RowStore, Rows};
@@ -169,7 +171,21 @@ impl StateNode {
     pub(crate) fn announce(&mut self, signed: &SignedIntent, now: Now) -> Result<Bytes, Refusal> {
         let (seen, effects) = self.state.admit(signed, now, &UNLIMITED)?;
         self.commit(effects);
-        Ok(sign_acknowledgement(&self.local, &seen, self.state.is_key_unique(&seen, now)))
+        Ok(sign_acknowledgement(&self.local, &seen, self.state.is_key_unique(signed, &seen, now)))
+    }
+
+    /// Handles the request for a non-signing commitment, up to its signature.
+    pub(crate) fn waive(
+        &mut self,
+        subject: &WaiverSubject,
+        sharing: &v1::Sharing,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        if let Some(row) = self.state.begin_waiver(subject, sharing, now, &UNLIMITED)? {
+            self.commit(vec![row.append()]);
+            self.state.limits.record(&row);
+        }
+        Ok(())
     }
 
     /// Stores a governance decision and puts it into force. Nodes with the same records can share

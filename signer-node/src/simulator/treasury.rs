@@ -62,7 +62,7 @@ effect = "allow"
 match = { wallet = "hot", to = "any", initiator = ["svc:payout"] }
 "#;
 
-fn key(name: &str) -> SigningKey {
+pub(crate) fn key(name: &str) -> SigningKey {
     let mut seed = [b'.'; 32];
     seed[..name.len()].copy_from_slice(name.as_bytes());
     SigningKey::from_bytes(&seed)
@@ -183,7 +183,7 @@ impl Treasury {
         let raw_tx = match package.purpose() {
             Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, stranger),
             Purpose::Bip340 => {
-                bitcoin(package, number, &[(if stranger { 8 } else { 9 }, amount)], coin.fee)
+                bitcoin(package, &[number], &[(if stranger { 8 } else { 9 }, amount)], coin.fee)
             }
             Purpose::Ed25519 => solana(package, number, amount, stranger),
         };
@@ -282,7 +282,7 @@ pub(crate) fn sign_intent(intent: Intent) -> SignedIntent {
     SignedIntent::sign(intent, &key(INITIATOR)).unwrap()
 }
 
-fn common(name: &str, now_ms: u64) -> Common {
+pub(crate) fn common(name: &str, now_ms: u64) -> Common {
     Common {
         cluster: CLUSTER.to_owned(),
         person: name.to_owned(),
@@ -383,11 +383,18 @@ pub(crate) fn bitcoin_address(number: u8) -> Address {
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
 
-/// Builds a version 2 PSBT that spends the wallet's output with this number. Each payment is the
+/// Returns the id of the transaction that created a numbered output, in its serialised order.
+pub(crate) fn bitcoin_txid(number: u64) -> [u8; 32] {
+    let mut txid = [1; 32];
+    txid[..8].copy_from_slice(&number.to_be_bytes());
+    txid
+}
+
+/// Builds a version 2 PSBT that spends the wallet's outputs with these numbers. Each payment is the
 /// number of an address and an amount.
 pub(crate) fn bitcoin(
     package: &PublicKeyPackage,
-    number: u64,
+    inputs: &[u64],
     payments: &[(u8, u64)],
     fee: u64,
 ) -> Vec<u8> {
@@ -400,9 +407,13 @@ pub(crate) fn bitcoin(
     let chain = Chain::Bitcoin(Network::Regtest);
     let own = quorate_policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
     let own = script(&own);
-    let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
-    let mut name = [1; 32];
-    name[..8].copy_from_slice(&number.to_be_bytes());
+    let input = |(position, number): (u64, &u64)| {
+        // The values differ by at most one, and add up to the outflow.
+        let value = (amount + fee + position) / inputs.len() as u64;
+        let spent = [&value.to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
+        let txid = bitcoin_txid(*number);
+        [field(1, &spent), field(0x0e, &txid), field(0x0f, &0_u32.to_le_bytes()), vec![0]].concat()
+    };
     let output = |(to, amount): &(u8, u64)| {
         [field(3, &amount.to_le_bytes()), field(4, &script(&bitcoin_address(*to))), vec![0]]
             .concat()
@@ -410,14 +421,11 @@ pub(crate) fn bitcoin(
     [
         b"psbt\xff".to_vec(),
         field(2, &2_u32.to_le_bytes()),
-        field(4, &[1]),
+        field(4, &[inputs.len() as u8]),
         field(5, &[payments.len() as u8]),
         field(0xfb, &2_u32.to_le_bytes()),
         vec![0],
-        field(1, &spent),
-        field(0x0e, &name),
-        field(0x0f, &0_u32.to_le_bytes()),
-        vec![0],
+        (0..).zip(inputs).flat_map(input).collect(),
         payments.iter().flat_map(output).collect(),
     ]
     .concat()

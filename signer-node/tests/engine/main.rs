@@ -25,4 +25,5 @@ mod secrets;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
 mod snapshots;
+mod transfers;
 mod versions;

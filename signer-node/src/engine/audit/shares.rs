@@ -5,6 +5,7 @@ use quorate_core::id::NodeId;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::deposit::{WalletSelector, wallet_id};
+use quorate_policy::internal::transfers::{Attempt, Claim};
 use quorate_policy::ledger::Debit;
 use quorate_policy::statement::{Exportation, SignedStatement};
 use quorate_service::record::Promise;
@@ -28,6 +29,15 @@ fn debit(debit: &Debit) -> Value {
         "asset": debit.asset.to_string(),
         "amount": debit.amount.to_string(),
         "to": debit.destination.map(|to| to.to_string()),
+    })
+}
+
+fn claim(claim: &Claim) -> Value {
+    json!({
+        "transfer": hex::encode(claim.transfer.digest()),
+        "initiator": claim.transfer.intent().initiator,
+        "round": claim.round(),
+        "conflict_key": hex::encode(claim.conflict_key),
     })
 }
 
@@ -106,6 +116,8 @@ impl AuditLog {
     fn request_entry(&self, kind: Kind, event: &str, signed: &SignedIntent) -> Entry {
         let intent = signed.intent();
         let selector = WalletSelector::parse(&intent.wallet).ok();
+        let attempt = Attempt::decode(&intent.raw_tx).ok();
+        let claims = attempt.map(|it| it.claims.iter().map(claim).collect::<Vec<_>>());
         self.key_entry(kind, event, &intent.key_id, None)
             .request(signed.digest())
             .actor(intent.initiator.as_str())
@@ -113,6 +125,7 @@ impl AuditLog {
             .with("child", selector.and_then(|it| it.child))
             .with("to_child", selector.and_then(|it| it.to_child))
             .with("chain", intent.chain.as_str())
+            .with("transfers", claims)
     }
 
     fn verdict_entry(

@@ -32,6 +32,7 @@ struct KeyHistory {
     active: Option<(SharingPosition, [u8; 32])>,
     /// The activation time of each sharing whose share was stored here.
     activated_ms: BTreeMap<SharingPosition, u64>,
+    activations: Vec<(SharingPosition, u64)>,
     /// Retired or exported. A conflict is tracked separately, because it can be lifted.
     stopped: Option<DisableReason>,
     has_conflict: bool,
@@ -54,6 +55,7 @@ impl KeyHistory {
             self.since_ms = *self.activated_ms.entry(place).or_insert(at_ms);
         }
         self.active = Some((place, sealed));
+        self.activations.push((place, at_ms));
     }
 }
 
@@ -140,6 +142,7 @@ fn apply_record(
                 prepared: BTreeMap::new(),
                 active: None,
                 activated_ms: BTreeMap::new(),
+                activations: Vec::new(),
                 stopped: None,
                 has_conflict: false,
                 unconfirmed: None,
@@ -263,6 +266,7 @@ fn open_key(
     held.stopped = history.stopped.max(history.has_conflict.then_some(DisableReason::Conflict));
     held.unconfirmed = history.unconfirmed == Some(place_of(held.lineage.active()));
     held.prepared = prepared;
+    held.activations = history.activations;
     Ok((held, share))
 }
 

@@ -44,7 +44,7 @@ impl LockedState {
         evidence: &SigningEvidence<'_>,
         public: &PublicKeyPackage,
     ) -> Result<Authorization, Refusal> {
-        let approvals = evidence.decode_approvals()?;
+        let approvals = evidence.decode_approvals(signed)?;
         let candidate = Candidate { signed, approvals: &approvals, evidence, public, role };
         self.at_current_time(|state, now, peer_times| state.authorize(candidate, now, peer_times))
     }

@@ -131,9 +131,7 @@ impl EcdsaSigner {
         let (key, authorization) = state.authorize_signer(&evidence, &call.vouchers)?;
         let share = &key.share;
         let request = ecdsa_request(&authorization.approved, call.task, share, &signers)?;
-        let intent = *authorization.approved.digest();
-        let nodes = signers.iter().copied();
-        state.check_acknowledged(authorization.now, &intent, &call.receipts, nodes)?;
+        state.check_acknowledged(&authorization, &call.receipts, signers.iter().copied())?;
         self.state.check_space()?;
         let pairs = self.pairs.read();
         let mut pools = self.pools.lock();

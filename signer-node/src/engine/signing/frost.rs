@@ -139,8 +139,7 @@ impl FrostSigner {
         }
         let signers = package.signers().keys();
         let signers = signers.filter_map(|index| key.share.public().node(*index));
-        let noted = (approved.digest(), call.receipts.as_slice());
-        state.check_acknowledged(authorization.now, noted.0, noted.1, signers)?;
+        state.check_acknowledged(&authorization, &call.receipts, signers)?;
         self.state.check_space()?;
         let (boot_ms, losses) = (self.time.boot_ms()?, state.clones.losses());
         // From here on these nonces are spent, whatever happens.

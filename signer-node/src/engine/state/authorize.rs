@@ -2,6 +2,7 @@
 
 mod late_blockhash;
 mod retired_nodes;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +11,16 @@ use quorate_core::id::{NodeId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::evaluate::{
-    Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict, evaluate,
-};
+use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::{FirstSeen, PayloadKind, evaluate_with};
 use quorate_policy::ledger::Earlier;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::internal::waivers::{MAX_ATTEMPT_EVIDENCE, WaiverSubject};
 use quorate_proto::v1::{self, FailureCode};
 use tonic::codegen::Bytes;
 
@@ -30,6 +31,8 @@ use super::keyring::known_key::KnownKey;
 use super::limits::ledger::ENTRY_RETENTION_MS;
 use super::limits::ledger::check::{LimitCheck, LimitRole};
 use super::limits::ledger::row::{LedgerRow, Reservation, Vouched};
+use super::requests::attempts::AttemptFacts;
+use super::requests::idempotency::Quorum;
 use super::requests::intents::SeenIntent;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
@@ -38,7 +41,7 @@ use crate::failure::{Cause, Refusal};
 use crate::simulator::mutant::{Bug, LimitRule, broken, permissive_policy};
 use crate::store::Change;
 
-/// Maximum number of statements or acknowledgements in one call.
+/// Maximum number of statements or acknowledgements in one call, unless it is about an attempt.
 const MAX_EVIDENCE: usize = 256;
 
 /// The evidence that a coordinator presents for a signature.
@@ -55,8 +58,13 @@ pub(crate) struct SigningEvidence<'a> {
 }
 
 impl SigningEvidence<'_> {
-    pub(crate) fn decode_approvals(&self) -> Result<Vec<SignedStatement>, Refusal> {
-        if self.approvals.len() > MAX_EVIDENCE || self.receipts.len() > MAX_EVIDENCE {
+    pub(crate) fn decode_approvals(
+        &self,
+        signed: &SignedIntent,
+    ) -> Result<Vec<SignedStatement>, Refusal> {
+        let is_attempt = PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Attempt);
+        let max = if is_attempt { MAX_ATTEMPT_EVIDENCE } else { MAX_EVIDENCE };
+        if self.approvals.len() > max || self.receipts.len() > max {
             return Err(Refusal::malformed("too many approvals or receipts"));
         }
         self.approvals
@@ -91,6 +99,9 @@ pub(crate) struct Authorization {
     pub(crate) now: Now,
     pub(crate) audit_context: AuditContext,
     unannounced: Option<SeenIntent>,
+    attempt: AttemptFacts,
+    /// The acknowledgements that a signer needs; `None` for a reservation proof.
+    quorum: Option<Quorum>,
     /// The number of signers among which the amount is divided; zero if this node reserves no
     /// signer's share.
     threshold: u16,
@@ -136,7 +147,9 @@ impl State {
         let Candidate { signed, approvals, evidence, public, role } = candidate;
         let digest = signed.digest();
         let first_seen_ms = self.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        let embedded = self.embedded_first_seen(now, signed, evidence.receipts, public, peer_times);
         let earlier = self.earlier(now, evidence, public, peer_times)?;
+        let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
         let threshold = public.params().threshold();
         let highest = threshold.max(self.local.cluster.threshold);
         #[cfg(test)]
@@ -163,10 +176,13 @@ impl State {
             ledger: &limit_check,
             share_of_limit: Fraction::WHOLE,
         };
-        let approved = self.evaluate_policy(now, public, signed, approvals, &facts)?;
+        let approved = self.evaluate_policy(now, public, signed, approvals, &facts, &embedded)?;
         check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
-        let is_signer = matches!(limit_check.role, LimitRole::Signer(_))
-            || self.limits.ledger().may_be_signed(&digest);
+        let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer(_));
+        let quorum =
+            is_asked_to_sign.then(|| self.check_signer_obligations(now, &approved, highest));
+        let quorum = quorum.transpose()?;
+        let is_signer = is_asked_to_sign || self.limits.ledger().may_be_signed(&digest);
         let threshold = if is_signer && limit_check.is_keeper() { threshold } else { 0 };
         let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
         let parts = limit_check.parts(approved.metered(), threshold);
@@ -178,7 +194,17 @@ impl State {
             epoch: public.epoch().0,
             is_first: !self.limits.ledger().may_be_signed(&digest),
         };
-        Ok(Authorization { approved, audit_context, now, unannounced, threshold, parts, version })
+        Ok(Authorization {
+            approved,
+            audit_context,
+            now,
+            unannounced,
+            attempt,
+            quorum,
+            threshold,
+            parts,
+            version,
+        })
     }
 
     /// Returns the earlier version of the request that a call presents, unless this node knows it
@@ -195,8 +221,7 @@ impl State {
         }
         let signed = SignedIntent::decode(evidence.replaced).map_err(Refusal::malformed)?;
         let digest = signed.digest();
-        let is_void =
-            self.requests.intents().withdrawn(&digest) || self.limits.ledger().is_waived(&digest);
+        let is_void = self.requests.is_void(&self.limits, &digest);
         // This node's knowledge of it may have been lost with its store.
         let lost_ms = match self.limits.ledger().lost_ms() {
             0 => 0,
@@ -251,6 +276,8 @@ impl State {
         rows.extend(
             self.requests.bind(&self.limits, digest, authorization.unannounced).into_rows(),
         );
+        let is_share = package.is_some();
+        rows.extend(self.requests.bind_attempt(&self.limits, authorization.attempt, is_share));
         (approved, rows.into())
     }
 
@@ -262,9 +289,9 @@ impl State {
         signed: &SignedIntent,
         approvals: &[SignedStatement],
         facts: &Facts<'_>,
+        embedded: &FirstSeen,
     ) -> Result<Box<Approved>, Refusal> {
-        let digest = signed.digest();
-        if self.requests.intents().withdrawn(&digest) || self.limits.ledger().is_waived(&digest) {
+        if self.requests.is_void(&self.limits, &signed.digest()) {
             return Err(Refusal::denied("the request was withdrawn"));
         }
         let lost_ms = self.limits.ledger().lost_ms();
@@ -284,7 +311,7 @@ impl State {
         let active =
             if broken(Bug::SignsWithoutVerdict) { permissive_policy(public) } else { active };
         let keys = PackageKeys(public).remembering(&self.decoded);
-        match evaluate(active, &keys, signed, approvals, facts) {
+        match evaluate_with(active, &keys, signed, approvals, facts, embedded) {
             Verdict::Approved(approved) => Ok(approved),
             Verdict::Denied(denied) => {
                 let (code, hint) = refusal_code(&denied.reasons);
@@ -306,24 +333,21 @@ impl State {
     }
 
     /// Checks that no signer is retired, and that enough quota holders have acknowledged the
-    /// request's idempotency key.
+    /// request.
     pub(crate) fn check_acknowledged(
         &self,
-        now: Now,
-        digest: &[u8; 32],
+        authorization: &Authorization,
         receipts: &[Bytes],
         signers: impl Iterator<Item = NodeId>,
     ) -> Result<(), Refusal> {
+        let (now, digest) = (authorization.now, authorization.approved.digest());
+        let quorum = authorization.quorum.ok_or_else(|| Refusal::internal("not a signer"))?;
         let signers: Vec<NodeId> = signers.collect();
         self.check_not_retired(now, signers.iter().copied())?;
-        self.requests.check_acknowledged(
-            &self.governance,
-            &self.limits,
-            now,
-            digest,
-            receipts,
-            signers.into_iter(),
-        )
+        let Self { requests, governance, limits, .. } = self;
+        let nodes =
+            requests.acknowledging_nodes(governance, limits, now, digest, receipts, &signers);
+        quorum.check(limits, now, &nodes)
     }
 
     /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken
@@ -338,7 +362,8 @@ impl State {
             let hint = "signing is stopped; submit a signed unfreeze";
             return Err(Refusal::new(FailureCode::Frozen, "this node was stopped meanwhile", hint));
         }
-        if approved.intent().expires_ms <= now.wall_ms {
+        // This is also the earliest expiry of an attempt's transfers.
+        if approved.expires_ms() <= now.wall_ms {
             return Err(Refusal::denied("the intent expired meanwhile"));
         }
         #[cfg(test)]
@@ -359,23 +384,29 @@ impl State {
         held.map_or(Ok(()), KnownKey::in_use)
     }
 
-    /// Stops signing a request, unless this node may have signed it. There are no effects if that
-    /// is already durable.
+    /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
+    /// the row to store, and then to record; `None` if it is already durable.
     pub(crate) fn begin_waiver(
         &mut self,
-        signed: &SignedIntent,
-        row: &LedgerRow,
+        subject: &WaiverSubject,
+        sharing: &v1::Sharing,
         now: Now,
         capacity: &Capacity<'_>,
-    ) -> Result<Effects, Refusal> {
-        let (intent, digest) = (signed.intent(), signed.digest());
+    ) -> Result<Option<LedgerRow>, Refusal> {
+        let (signed, digest) = (&subject.signed, subject.id());
+        let intent = signed.intent();
+        // The commitments of this sharing's members must together cover every possible signer.
+        if subject.is_transfer() {
+            self.public_key_of(now, signed, Some(sharing), None)?;
+            self.members_since(intent)?;
+        }
         if self.limits.ledger().is_waiver_durable(&digest) {
-            return Ok(Effects::default());
+            return Ok(None);
         }
         let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
             || intent.created_ms <= self.limits.unknown_until_ms(now)
             || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
-        let may_be_signed = self.limits.ledger().may_be_signed(&digest);
+        let may_be_signed = self.requests.may_be_signed(&self.limits, &digest);
         #[cfg(test)]
         let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
         if may_be_signed || forgotten {
@@ -383,7 +414,7 @@ impl State {
             let hint = "its reservation counts until it is outside every limit window";
             return Err(Refusal::new(FailureCode::Conflict, message, hint));
         }
-        if self.requests.intents().get(&digest).is_none() {
+        if self.requests.intents().get(&signed.digest()).is_none() {
             self.governance.check_origin(&self.local, now, signed)?;
         }
         // A restored node refuses requests that predate its restore, which works only if creation
@@ -402,7 +433,7 @@ impl State {
         }
         (capacity.check_space)()?;
         self.limits.begin_waiver(digest, intent.expires_ms);
-        Ok(vec![row.append()].into())
+        Ok(Some(LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms }))
     }
 }
 

@@ -16,6 +16,7 @@ use quorate_policy::governance::{Installed, Phase};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::address_book::AddressBookError;
 use quorate_policy::internal::deposit::resolve_sender;
+use quorate_policy::internal::transfers::authenticate;
 use quorate_policy::records::{Book, Record, RecordError, RecordId, RestrictionError};
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
@@ -205,8 +206,7 @@ impl Governance {
             return Err(Refusal::denied("the intent is for another cluster"));
         }
         let active = self.active(&now)?;
-        let keys = active.document().initiator_keys(&intent.initiator);
-        if keys.iter().any(|key| signed.verify(key).is_ok()) {
+        if authenticate(active.document(), signed) {
             return Ok(());
         }
         let message = "the intent is not signed by an initiator of the active policy";

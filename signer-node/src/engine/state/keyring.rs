@@ -158,6 +158,7 @@ impl Keyring {
         if let Some(held) = self.keys.get_mut(key) {
             held.lineage = lineage;
             held.since_ms = at_ms;
+            held.activations.push((at, at_ms));
             held.unconfirmed = false;
             held.prepared.retain(|place, _| *place > at);
         }

@@ -6,7 +6,7 @@ mod legacy;
 pub(crate) mod load;
 pub(crate) mod proofs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_policy::bookings::Totals;
@@ -35,6 +35,8 @@ pub(crate) struct LimitState {
     /// History of the cluster's nodes and of the quota holders.
     nodes: NodeHistory,
     holders: Keepers,
+    /// The witnessed times at which `holders` may have changed.
+    holder_changes: BTreeSet<u64>,
 }
 
 impl LimitState {
@@ -44,7 +46,8 @@ impl LimitState {
         nodes: NodeHistory,
         governance: &Governance,
     ) -> Self {
-        let mut limits = Self { local, ledger, nodes, holders: Keepers::default() };
+        let (holders, holder_changes) = (Keepers::default(), BTreeSet::new());
+        let mut limits = Self { local, ledger, nodes, holders, holder_changes };
         limits.update_holders(governance);
         limits
     }

@@ -1,5 +1,7 @@
 //! Announced requests: when this node first saw each, and which idempotency key it has.
 
+pub(crate) mod attempts;
+mod bindings;
 pub(crate) mod idempotency;
 pub(crate) mod intents;
 pub(crate) mod sync;
@@ -16,7 +18,7 @@ use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 
 use self::idempotency::bind_key;
-use self::intents::{IntentRecord, Intents, SeenIntent, append_intent_record};
+use self::intents::{IntentRecord, Intents, SeenIntent, intent_row};
 use self::sync::{KeyBindings, KeySyncProgress};
 use super::effects::{Capacity, Effects, Lookup, PeerTimes};
 use super::governance::{Governance, wallet_of};
@@ -127,6 +129,7 @@ impl Requests {
         let active = governance.active(&now)?;
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
+        let attempt = self.check_attempt(limits, now, signed)?;
         if let Some(seen) = self.intents.get(&digest) {
             self.check_key_not_blocked(seen)?;
             return Ok((seen.clone(), Effects::default()));
@@ -146,10 +149,8 @@ impl Requests {
             expires_ms: intent.expires_ms,
             name,
         };
-        let record = IntentRecord::Announced(seen.clone());
-        let may_be_signed = limits.ledger().may_be_signed(&digest);
-        let rows = vec![append_intent_record(&record), bind_key(&seen, may_be_signed)];
-        self.intents.record(record);
+        let mut rows = self.bind(limits, digest, Some(seen.clone())).into_rows();
+        rows.extend(self.bind_attempt(limits, attempt, false));
         Ok((seen, rows.into()))
     }
 
@@ -159,7 +160,7 @@ impl Requests {
         limits: &LimitState,
         digest: [u8; 32],
     ) -> Result<Effects, Refusal> {
-        if limits.ledger().may_be_signed(&digest) {
+        if self.may_be_signed(limits, &digest) {
             let message = "a share for this request may have left; it cannot be withdrawn";
             return Err(Refusal::new(
                 FailureCode::Conflict,
@@ -171,12 +172,12 @@ impl Requests {
             return Ok(Effects::default());
         }
         let record = IntentRecord::Withdrawn(digest);
-        let rows = vec![append_intent_record(&record)];
+        let rows = vec![intent_row(&record)];
         self.intents.record(record);
         Ok(rows.into())
     }
 
-    /// Returns the rows that bind a request's idempotency key when quota is reserved for it.
+    /// Records a request if it is `unannounced`, and returns the rows that bind its idempotency key.
     pub(super) fn bind(
         &mut self,
         limits: &LimitState,
@@ -184,23 +185,28 @@ impl Requests {
         unannounced: Option<SeenIntent>,
     ) -> Effects {
         let mut rows = Vec::new();
-        // The key is already bound; also record that a share may have been released.
+        // A known request's row is rewritten, to record that a share may have been released.
         let known = self.intents.get(&digest).cloned();
         if let Some(seen) = unannounced.clone().or(known) {
-            rows.push(bind_key(&seen, limits.ledger().may_be_signed(&digest)));
+            rows.push(bind_key(&seen, self.may_be_signed(limits, &digest)));
         }
         if let Some(seen) = unannounced {
             let record = IntentRecord::Announced(seen);
-            rows.push(append_intent_record(&record));
+            rows.push(intent_row(&record));
             self.intents.record(record);
         }
         rows.into()
     }
 
-    /// Returns the request's first-seen time: this node's own, or else the latest of `threshold`
-    /// acknowledgements by distinct committee members that are not `retired`. At most
-    /// `threshold - 1` of them are dishonest, so the latest is not earlier than an honest one.
-    pub(super) fn first_seen(
+    /// Returns the time at which this node first saw a request, in Unix milliseconds.
+    pub(super) fn own_first_seen(&self, now: Now, digest: &[u8; 32]) -> Option<u64> {
+        self.intents.get(digest).map(|seen| now.on_wall(seen.witnessed_ms))
+    }
+
+    /// Returns the latest first-seen time in `threshold` acknowledgements by distinct committee
+    /// members that are not `retired`. At most `threshold - 1` of them are dishonest, so it is not
+    /// earlier than an honest one.
+    pub(super) fn acknowledged_time(
         &self,
         now: Now,
         digest: &[u8; 32],
@@ -210,20 +216,18 @@ impl Requests {
         peer_times: &mut PeerTimes,
     ) -> Option<u64> {
         let threshold = public.params().threshold();
-        if let Some(seen) = self.intents.get(digest) {
-            return Some(now.on_wall(seen.witnessed_ms));
-        }
         let local = &self.local;
         let mut times: BTreeMap<[u8; 32], u64> = BTreeMap::new();
         for bytes in receipts {
-            let by = FirstSeen::about(bytes).map(|(node, _)| NodeId::from_bytes(node));
+            let about = FirstSeen::about(bytes).filter(|(_, intent)| intent == digest);
+            let by = about.map(|(node, _)| NodeId::from_bytes(node));
             let member =
                 by.filter(|node| public.index_of(node).is_some() && !retired.contains(node));
             let member = member.and_then(|node| local.roster.get(&node));
             let cluster = local.cluster.cluster_id.as_str();
             let receipt =
                 member.and_then(|member| FirstSeen::decode_time(bytes, cluster, &member.identity));
-            if let Some(receipt) = receipt.filter(|receipt| receipt.intent == *digest) {
+            if let Some(receipt) = receipt {
                 let time = times.entry(receipt.node_id).or_insert(receipt.first_seen_ms);
                 *time = (*time).max(receipt.first_seen_ms);
                 peer_times.push((NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms));

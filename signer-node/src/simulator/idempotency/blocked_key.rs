@@ -66,7 +66,7 @@ fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
     let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
     peer.announce(&first, now).unwrap();
     let (seen, _unwritten) = node.state.admit(&second, now, &UNLIMITED).unwrap();
-    assert!(!node.state.is_key_unique(&seen, now));
+    assert!(!node.state.is_key_unique(&second, &seen, now));
     let page = calls::key_page(&peer, FROM_START, now);
     let bindings = decode_bindings(&KeyPage::decode(&page).unwrap().names).unwrap();
     node.commit(merge_keys(&bindings, &*node.store).unwrap());

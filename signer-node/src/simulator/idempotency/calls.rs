@@ -40,8 +40,7 @@ pub(super) fn sign(
     let role = LimitRole::Signer(&[]);
     let candidate = Candidate { signed, approvals: &[], evidence, public, role };
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
-    let digest = *authorization.approved.digest();
-    node.state.check_acknowledged(now, &digest, receipts, signers.iter().copied())?;
+    node.state.check_acknowledged(&authorization, receipts, signers.iter().copied())?;
     let mut package = [0; 32];
     package[..8].copy_from_slice(&attempt.to_be_bytes());
     let (_, effects) = node.state.reserve(authorization, Some(package), None, Vec::new());
@@ -50,7 +49,7 @@ pub(super) fn sign(
 }
 
 /// Answers a query for idempotency keys. The bucket of a key is its first two bytes.
-pub(super) fn key_page(node: &StateNode, query: KeyQuery, now: Now) -> Vec<u8> {
+pub(crate) fn key_page(node: &StateNode, query: KeyQuery, now: Now) -> Vec<u8> {
     let bucket = |key: &[u8]| u16::from_be_bytes([key[0], key[1]]);
     let rows = node.store.lock().rows(Table::Names).into_iter();
     let mut rows: Vec<_> = rows.map(|row| (row.key, row.body)).collect();
@@ -62,7 +61,7 @@ pub(super) fn key_page(node: &StateNode, query: KeyQuery, now: Now) -> Vec<u8> {
 }
 
 /// Stores a page of a peer's idempotency keys, and completes the sync if that is due.
-pub(super) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
+pub(crate) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
     let page = KeyPage::decode(message).unwrap();
     if node.state.expects_key_page(from, &page, now) {
         node.commit(merge_keys(&decode_bindings(&page.names).unwrap(), &*node.store).unwrap());

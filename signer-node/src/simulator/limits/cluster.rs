@@ -12,11 +12,11 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::records::Origin;
+use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::link::{Voucher, Waiver};
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 
-use super::keys::{DealtSharing, cluster_identities};
 use super::policy::{Limit, METERS, Request, UNIT};
 use crate::clock::{Now, Reading};
 use crate::engine::backup;
@@ -25,12 +25,12 @@ use crate::engine::state::governance::decision::Decision;
 use crate::engine::state::keyring::known_key::{place_of, sharing_of};
 use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::engine::state::limits::proofs::Refund;
 use crate::simulator::calls::{KEY_NAME, PaymentCall};
+use crate::simulator::dealer::{DealtSharing, cluster_identities};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::row_store::Rows;
-use crate::simulator::state_node::{StateNode, UNLIMITED, VAULT, correct_reading, key_rows};
+use crate::simulator::state_node::{StateNode, VAULT, correct_reading, key_rows};
 use crate::simulator::treasury::{CLUSTER, NOW, first_decision};
 
 /// The number of nodes, the cluster's threshold and the limit.
@@ -296,15 +296,10 @@ impl Cluster {
 
     /// Asks a node to commit not to sign a request, and returns whether it does.
     pub(super) fn waive(&mut self, node: usize, request: &Request) -> bool {
+        let sharing = sharing_of(&self.active(request.payment.key).public);
         let (real, now) = self.node(node);
-        let expires_ms = request.intent.intent().expires_ms;
-        let row = LedgerRow::Waived { intent: request.digest, expires_ms };
-        let Ok(effects) = real.state.begin_waiver(&request.intent, &row, now, &UNLIMITED) else {
-            return false;
-        };
-        real.commit(effects);
-        real.state.limits.record(&row);
-        true
+        real.waive(&WaiverSubject { signed: request.intent.clone(), round: None }, &sharing, now)
+            .is_ok()
     }
 
     /// Returns the non-signing commitment of a node that has waived the request, or is hostile. A

@@ -10,7 +10,7 @@ use quorate_policy::ledger::ScopeKey;
 use quorate_policy::meter::{Counted, Meter};
 use quorate_policy::time::Period;
 
-use super::keys::key_id;
+use crate::simulator::dealer::key_id;
 use crate::simulator::treasury::{self, CLUSTER, INITIATOR, bitcoin_address};
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
@@ -100,7 +100,7 @@ impl Request {
             key_id: *public.key_id().as_bytes(),
             wallet: format!("w{}", payment.key),
             chain: CHAIN.to_string(),
-            raw_tx: treasury::bitcoin(public, payment.input, &outputs, fee),
+            raw_tx: treasury::bitcoin(public, &[payment.input], &outputs, fee),
             initiator: INITIATOR.to_owned(),
             idempotency_key: format!("payout {}", payment.number),
             created_ms,

@@ -11,11 +11,11 @@ use tonic::codegen::Bytes;
 
 use self::attack::Attack;
 use super::cluster::Cluster;
-use super::keys::DealtSharing;
 use super::policy::{Limit, METERS, Payment, Request};
 use super::rule::Rule;
 use super::{LIMIT, LONG_WINDOW_MS, MINUTE_MS, NONCE_MS, PROOF_MS, SKEW_MS, SLACK_MS, WINDOW_MS};
 use crate::simulator::counters::LimitCounters;
+use crate::simulator::dealer::DealtSharing;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
 

@@ -8,6 +8,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::Chain;
 use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
 use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::transaction_of;
 use quorate_proto::v1::FailureCode;
 
 use crate::engine::state::keyring::Keyring;
@@ -32,7 +33,7 @@ pub(super) fn check_late_blockhash(
     let intent = approved.intent();
     let chain = Chain::parse(&intent.chain).ok();
     let binding = chain.and_then(|chain| implementation(chain.family()).late_binding());
-    if !binding.is_some_and(|binding| binding.is_open(&intent.raw_tx)) {
+    if !binding.is_some_and(|binding| binding.is_open(transaction_of(&intent.raw_tx))) {
         return Ok(());
     }
     if ledger.has_other_transaction(approved.digest(), approved.raw_digest()) {

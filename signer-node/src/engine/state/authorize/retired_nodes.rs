@@ -56,13 +56,20 @@ impl State {
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
     ) -> Option<u64> {
-        self.requests.first_seen(
-            now,
-            digest,
-            receipts,
-            public,
-            &self.retired_nodes(now),
-            peer_times,
-        )
+        let own = self.requests.own_first_seen(now, digest);
+        own.or_else(|| self.acknowledged_time(now, digest, receipts, public, peer_times))
+    }
+
+    /// Returns the time at which enough other nodes first saw a request.
+    pub(super) fn acknowledged_time(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Option<u64> {
+        let retired = self.retired_nodes(now);
+        self.requests.acknowledged_time(now, digest, receipts, public, &retired, peer_times)
     }
 }

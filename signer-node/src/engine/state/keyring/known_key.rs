@@ -1,6 +1,6 @@
 //! The record of one key: its name, its lineage and its prepared sharings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use quorate_core::envelope::sign_drafts;
@@ -105,6 +105,8 @@ pub(crate) struct KnownKey {
     pub(crate) lineage: Lineage,
     /// The time at which the active sharing was activated here, in Unix milliseconds.
     pub(crate) since_ms: u64,
+    /// Every activation at this node, with its time in Unix milliseconds. Oldest first.
+    pub(crate) activations: Vec<(SharingPosition, u64)>,
     /// The reason that the key is disabled, if it is.
     pub(crate) stopped: Option<DisableReason>,
     /// Set if it was restored from a backup and peers have not confirmed it yet.
@@ -133,6 +135,7 @@ impl KnownKey {
             parts,
             lineage,
             since_ms,
+            activations: Vec::new(),
             stopped: None,
             unconfirmed: false,
             prepared: BTreeMap::new(),
@@ -145,6 +148,24 @@ impl KnownKey {
     pub(crate) const fn with_resumptions(mut self, resumptions: u32) -> Self {
         self.resumptions = resumptions;
         self
+    }
+
+    /// Returns the time in Unix milliseconds since which every active sharing has had a property;
+    /// `None` if all have had it since the key was generated.
+    pub(crate) fn unbroken_since_ms(
+        &self,
+        has_property: impl Fn(&PublicKeyPackage) -> bool,
+    ) -> Option<u64> {
+        let earlier = self.lineage.chain().iter().rev().map(|step| step.request().active());
+        let sharings = core::iter::once(self.lineage.active()).chain(earlier);
+        let run: BTreeSet<_> = sharings.take_while(|it| has_property(it)).map(place_of).collect();
+        // An activation outside the chain was superseded, and its members are no longer known.
+        let recent = self.activations.iter().rev().take_while(|(place, _)| run.contains(place));
+        let (count, since_ms) = recent.fold((0_usize, self.since_ms), |(count, _), (_, at_ms)| {
+            (count.saturating_add(1), *at_ms)
+        });
+        let reaches_generation = run.first().is_some_and(|(epoch, _)| *epoch == 0);
+        (!reaches_generation || count < self.activations.len()).then_some(since_ms)
     }
 
     fn confirmation(&self, local: &NodeIdentity) -> [u8; 64] {

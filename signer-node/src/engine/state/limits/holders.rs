@@ -84,6 +84,13 @@ impl NodeHistory {
 }
 
 impl LimitState {
+    /// Returns every set of quota holders that was in force between two witnessed times.
+    pub(crate) fn holder_sets(&self, since_ms: u64, now_ms: u64) -> BTreeSet<&BTreeSet<u16>> {
+        let since_ms = since_ms.min(now_ms);
+        let times = self.holder_changes.range(since_ms..=now_ms).copied().chain([since_ms]);
+        times.filter_map(|at_ms| self.holders.at(at_ms)).collect()
+    }
+
     /// Rebuilds the history of quota holders, at startup and after a policy is accepted.
     pub(crate) fn update_holders(&mut self, governance: &Governance) {
         let named = governance.keepers();
@@ -93,7 +100,7 @@ impl LimitState {
             .chain(self.nodes.seen.iter().map(|(from, _)| *from))
             .collect();
         let mut keepers = Keepers::default();
-        for time in times {
+        for &time in &times {
             // The first policy's quota holders apply from the beginning: nothing was signed before
             // it.
             let document = named.iter().take_while(|(from, _)| *from <= time).last();
@@ -103,7 +110,7 @@ impl LimitState {
                 keepers.change(time, nodes.clone());
             }
         }
-        self.holders = keepers;
+        (self.holders, self.holder_changes) = (keepers, times);
         if let Some(from_ms) = missed_history_until(&self.nodes, governance) {
             self.ledger.mark_unknown_before(from_ms);
         }

@@ -53,8 +53,8 @@ struct RequestEntry {
 type RawIndexKey = ([u8; 32], Option<[u8; 32]>, [u8; 32]);
 
 impl RequestEntry {
-    /// Returns the entry's key in `Ledger::by_raw`. An account nonce is always a transaction's only
-    /// conflict key.
+    /// Returns the entry's key in `Ledger::by_raw`. An account nonce is a raw request's only
+    /// conflict key. An attempt has more, but its raw digest is unique.
     fn raw_index_key(&self, intent: [u8; 32]) -> RawIndexKey {
         let nonce = self.conflicts.first().filter(|_| self.conflicts.len() == 1);
         (self.raw, nonce.copied(), intent)

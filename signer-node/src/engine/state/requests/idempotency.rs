@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::acknowledgement_quorum;
 use quorate_proto::link::Receipt;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
@@ -33,7 +34,7 @@ use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
 #[cfg(test)]
-use crate::simulator::mutant::{IdempotencyRule, broken};
+use crate::simulator::mutant::{IdempotencyRule, TransferRule, broken};
 use crate::store::{Change, Table};
 
 /// The key of the row that marks all earlier idempotency keys as copied.
@@ -42,9 +43,21 @@ pub(super) const COPIED: &[u8] = b"copied";
 /// The request that a key is bound to if nodes disagree about it. It matches no real request.
 pub(super) const NO_REQUEST: [u8; 32] = [0; 32];
 
+/// The acknowledgements that a request needs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quorum {
+    /// Each set of quota holders in force since this witnessed time must reach the quorum, so that a
+    /// change of the set gives no second quorum.
+    pub(crate) since_ms: u64,
+    /// One more than the number of dishonest nodes.
+    pub(crate) threshold: u16,
+    /// Set if any two quorums must share an honest node; otherwise a majority suffices.
+    pub(crate) is_strict: bool,
+}
+
 /// Hashes the initiator and the idempotency key. The result is the same for every intent with that
 /// key.
-fn key_digest(signed: &SignedIntent) -> [u8; 32] {
+pub(super) fn key_digest(signed: &SignedIntent) -> [u8; 32] {
     let intent = signed.intent();
     let named = Writer::new()
         .bytes(b"quorate/request-name/v1")
@@ -70,7 +83,7 @@ pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed>
 pub(crate) fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
     match IntentRecord::decode(body) {
         Ok(IntentRecord::Announced(seen)) => Some((seen.name, encode_binding(&seen.intent, true))),
-        Ok(IntentRecord::Withdrawn(_)) | Err(_) => None,
+        Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_)) | Err(_) => None,
     }
 }
 
@@ -84,7 +97,7 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
 }
 
 /// Signs the first-seen acknowledgement of a request. Unless `is_key_unique` is set, it has a form
-/// that states only the time, and does not count in [`Requests::check_acknowledged`].
+/// that states only the time, and does not count in [`Requests::acknowledging_nodes`].
 pub(crate) fn sign_acknowledgement(
     local: &NodeIdentity,
     seen: &SeenIntent,
@@ -204,24 +217,18 @@ impl Requests {
         since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
     }
 
-    /// Checks that enough nodes have recorded the idempotency key of a request that `signers` are
-    /// about to sign.
-    ///
-    /// # Errors
-    /// `NotYet` unless more than half of the quota holders are known to have recorded it.
-    pub(crate) fn check_acknowledged(
+    /// Returns the nodes that are known to have recorded the idempotency key of a request, and the
+    /// bindings of an attempt. Signers count, because each records them before it releases a share.
+    pub(crate) fn acknowledging_nodes(
         &self,
         governance: &Governance,
         limits: &LimitState,
         now: Now,
         digest: &[u8; 32],
         receipts: &[Bytes],
-        signers: impl Iterator<Item = NodeId>,
-    ) -> Result<(), Refusal> {
+        signers: &[NodeId],
+    ) -> BTreeSet<u16> {
         let local = &self.local;
-        let Some(keepers) = limits.quota_holders().at(now.witnessed_ms) else {
-            return Ok(());
-        };
         let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
         let cluster = local.cluster.cluster_id.as_str();
         let noted = receipts.iter().filter_map(|bytes| {
@@ -232,24 +239,42 @@ impl Requests {
             let is_signed = member.identity.verify(&signed, &receipt.signature);
             is_signed.then(|| member.index.get())
         });
-        let signers = signers.filter_map(|node| number(&node));
-        let mut known: BTreeSet<u16> = noted.chain(signers).collect();
+        let mut known: BTreeSet<u16> = noted.chain(signers.iter().filter_map(number)).collect();
         if !self.knows_all_keys(governance, limits, now) {
             known.remove(&local.index.get());
         }
-        let count = known.intersection(keepers).count();
+        known.difference(&governance.book().retired_nodes(&now.into())).copied().collect()
+    }
+}
+
+impl Quorum {
+    /// Checks that these nodes reach the quorum.
+    ///
+    /// # Errors
+    /// `NotYet`.
+    pub(crate) fn check(
+        self,
+        limits: &LimitState,
+        now: Now,
+        nodes: &BTreeSet<u16>,
+    ) -> Result<(), Refusal> {
+        let is_strict = self.is_strict;
         #[cfg(test)]
-        if broken(IdempotencyRule::MoreThanHalf) && count.saturating_mul(2) == keepers.len() {
-            return Ok(());
+        let is_strict = is_strict && !broken(TransferRule::StrictQuorum);
+        for holders in limits.holder_sets(self.since_ms, now.witnessed_ms) {
+            let (count, all) = (nodes.intersection(holders).count(), holders.len());
+            let needed = acknowledgement_quorum(all, self.threshold, is_strict);
+            #[cfg(test)]
+            let needed =
+                if broken(IdempotencyRule::MoreThanHalf) { all.div_ceil(2) } else { needed };
+            if count < needed {
+                let message = format!(
+                    "{count} of {all} quota holders are known to have recorded the request's idempotency key; {needed} must"
+                );
+                let hint = "announce it to more of them and present their acknowledgements";
+                return Err(Refusal::new(FailureCode::NotYet, message, hint));
+            }
         }
-        if count.saturating_mul(2) > keepers.len() {
-            return Ok(());
-        }
-        let message = format!(
-            "{count} of {} quota holders are known to have recorded the request's idempotency key; more than half must",
-            keepers.len()
-        );
-        let hint = "announce it to more of them and present their acknowledgements";
-        Err(Refusal::new(FailureCode::NotYet, message, hint))
+        Ok(())
     }
 }

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sha2::{Digest as _, Sha256};
+
+use super::bindings::{Binding, Bindings};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::store::{Change, Table};
 
@@ -27,6 +30,8 @@ pub(crate) enum IntentRecord {
     Announced(SeenIntent),
     /// A withdrawal.
     Withdrawn([u8; 32]),
+    /// The bindings of an attempt.
+    Bound(Vec<Binding>),
 }
 
 impl IntentRecord {
@@ -34,6 +39,7 @@ impl IntentRecord {
         match self {
             Self::Announced(seen) => Writer::new().u8(1).fixed(&seen.intent).finish(),
             Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
+            Self::Bound(_) => Writer::new().u8(3).fixed(&Sha256::digest(self.encode())).finish(),
         }
     }
 
@@ -48,6 +54,7 @@ impl IntentRecord {
                 .fixed(&seen.name)
                 .finish(),
             Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
+            Self::Bound(all) => all.iter().fold(Writer::new().u8(3), Binding::write).finish(),
         }
     }
 
@@ -62,6 +69,7 @@ impl IntentRecord {
                 name: reader.array()?,
             }),
             2 => Self::Withdrawn(reader.array()?),
+            3 => Self::Bound(Binding::read_all(&mut reader)?),
             _ => return Err(Malformed("intent")),
         };
         reader.finish()?;
@@ -78,6 +86,7 @@ pub(crate) struct Intents {
     withdrawn: BTreeSet<[u8; 32]>,
     /// The takeover count of each request when this node was last asked to sign it.
     turns: BTreeMap<[u8; 32], u32>,
+    bindings: Bindings,
 }
 
 impl Intents {
@@ -102,7 +111,13 @@ impl Intents {
             IntentRecord::Withdrawn(intent) => {
                 self.withdrawn.insert(intent);
             }
+            IntentRecord::Bound(all) => all.into_iter().for_each(|one| self.bindings.insert(one)),
         }
+    }
+
+    /// Returns the value that an attempt has bound a name to.
+    pub(super) fn bound(&self, name: &[u8; 32]) -> Option<&[u8; 32]> {
+        self.bindings.get(name)
     }
 
     pub(crate) fn get(&self, intent: &[u8; 32]) -> Option<&SeenIntent> {
@@ -135,6 +150,7 @@ impl Intents {
 
     /// Drops expired intents, which can no longer be announced or signed.
     pub(crate) fn expire(&mut self, wall_ms: u64) {
+        self.bindings.expire(wall_ms);
         while let Some((expires_ms, intent)) =
             self.by_expiry.first().copied().filter(|(at, _)| *at <= wall_ms)
         {
@@ -145,8 +161,15 @@ impl Intents {
     }
 }
 
-pub(super) fn append_intent_record(record: &IntentRecord) -> Change {
-    Change::Append { table: Table::Intents, key: record.key(), body: record.encode() }
+/// Builds the row of a record. Only bindings may be written again.
+pub(super) fn intent_row(record: &IntentRecord) -> Change {
+    let (table, key, body) = (Table::Intents, record.key(), record.encode());
+    match record {
+        IntentRecord::Bound(_) => Change::Put { table, key, body },
+        IntentRecord::Announced(_) | IntentRecord::Withdrawn(_) => {
+            Change::Append { table, key, body }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -165,12 +188,16 @@ mod tests {
 
     #[test]
     fn records_have_one_encoding() {
-        for record in [IntentRecord::Announced(seen(1, 2, 3)), IntentRecord::Withdrawn([4; 32])] {
+        let bound =
+            IntentRecord::Bound(vec![Binding { name: [5; 32], value: [6; 32], until_ms: 7 }]);
+        for record in
+            [IntentRecord::Announced(seen(1, 2, 3)), IntentRecord::Withdrawn([4; 32]), bound]
+        {
             let bytes = record.encode();
             assert_eq!(IntentRecord::decode(&bytes), Ok(record));
             assert!(IntentRecord::decode(&bytes[..bytes.len() - 1]).is_err());
         }
-        assert_eq!(IntentRecord::decode(&[3; 33]), Err(Malformed("intent")));
+        assert_eq!(IntentRecord::decode(&[4; 33]), Err(Malformed("intent")));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The keys of the limits model. A trusted dealer stands in for key generations and reshares.
+//! The keys of the limits and transfer models. A trusted dealer stands in for key generations and reshares.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,24 +19,24 @@ use crate::simulator::state_node::identities;
 use crate::simulator::treasury::cluster_file;
 
 /// The largest number of nodes.
-const MAX_NODES: u16 = 4;
+const MAX_NODES: u16 = 5;
 
 /// Returns the identities of a cluster. A node has the same key in every cluster.
-pub(super) fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {
+pub(crate) fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {
     static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(MAX_NODES, 0));
     identities(&cluster_file(threshold), &COMMITTEE.identities[..nodes])
 }
 
-pub(super) const fn key_id(key: usize) -> KeyId {
+pub(crate) const fn key_id(key: usize) -> KeyId {
     KeyId::from_bytes([key as u8 + 1; 32])
 }
 
 /// One sharing of a key.
-pub(super) struct DealtSharing {
-    pub(super) members: Vec<usize>,
-    pub(super) public: PublicKeyPackage,
+pub(crate) struct DealtSharing {
+    pub(crate) members: Vec<usize>,
+    pub(crate) public: PublicKeyPackage,
     /// The record for nodes that do not know the key.
-    pub(super) record: v1::KeyRecord,
+    pub(crate) record: v1::KeyRecord,
     polynomial: SecretPolynomial<Secp256k1>,
 }
 
@@ -49,7 +49,7 @@ thread_local! {
 
 impl DealtSharing {
     /// Returns the sharing with these parameters, dealing it on first use.
-    pub(super) fn of(key: usize, threshold: u16, epoch: u32, members: &[usize]) -> Rc<Self> {
+    pub(crate) fn of(key: usize, threshold: u16, epoch: u32, members: &[usize]) -> Rc<Self> {
         let mut members = members.to_vec();
         members.sort_unstable();
         SHARINGS.with_borrow_mut(|sharings| {
@@ -83,16 +83,16 @@ impl DealtSharing {
         Self { members, public, record, polynomial }
     }
 
-    pub(super) const fn threshold(&self) -> u16 {
+    pub(crate) const fn threshold(&self) -> u16 {
         self.public.params().threshold()
     }
 
-    pub(super) const fn epoch(&self) -> u32 {
+    pub(crate) const fn epoch(&self) -> u32 {
         self.public.epoch().0
     }
 
     /// Returns a node's share; `None` if it is not a member.
-    pub(super) fn share(&self, node: usize) -> Option<KeyShare> {
+    pub(crate) fn share(&self, node: usize) -> Option<KeyShare> {
         let position = self.members.iter().position(|member| *member == node)?;
         let index = PartyIndex::new(position as u16 + 1).unwrap();
         Some(KeyShare::new(self.public.clone(), index, self.polynomial.evaluate(index)).unwrap())

@@ -1,0 +1,49 @@
+//! A model of transfers: whatever a relayer and a coordinator claim or withhold, no transfer is paid
+//! twice unless approvers allowed a new round. See docs/internals/simulator.md.
+
+mod chain;
+mod cluster;
+mod requests;
+pub(super) mod rule;
+mod scenarios;
+mod search;
+mod setting;
+mod world;
+
+use std::sync::Mutex;
+
+use rule::Rule;
+use world::World;
+
+use crate::simulator::counters::TransferCounters;
+use crate::simulator::{assert_detected_by, every_run, number, show};
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// Number of runs with no rule broken.
+const RUNS: u64 = 28;
+
+#[test]
+fn no_transfer_is_paid_twice() {
+    let total = Mutex::new(TransferCounters::default());
+    every_run("transfers::no_transfer_is", "", RUNS, |seed| {
+        let (counters, report) = World::play(seed, None);
+        total.lock().unwrap().add(&counters);
+        report
+    });
+    let total = total.into_inner().unwrap();
+    show(&format!("transfers: {total}"));
+    if number("QUORATE_SIM_SEED").is_none() {
+        total.assert_all_occurred();
+    }
+}
+
+#[test]
+fn every_broken_transfer_rule_is_found() {
+    for (rule, seed) in Rule::DETECTED_BY {
+        assert_detected_by(&format!("{rule:?}"), seed, |seed| World::play(seed, Some(rule)).1);
+        assert_eq!(World::play(seed, None).1.broken, None, "seed {seed}");
+    }
+}

@@ -1,0 +1,54 @@
+//! The rules that nodes follow for transfers. Each can be broken deliberately.
+
+/// A rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rule {
+    /// A node accepts one conflict key for each round.
+    OneConflictKey,
+    /// It remembers that key after a restart.
+    DurableBindings,
+    /// It remembers that key until the transfer expires, not only the attempt.
+    BoundUntilExpiry,
+    /// An attempt binds the idempotency keys of its transfers.
+    OneTransferPerKey,
+    /// Under a strict rule, any two quorums share an honest node.
+    StrictQuorum,
+    /// The quota holders of when the transfer was made must reach the quorum too.
+    EarlierHolders,
+    /// A node acknowledges and signs nothing for a transfer that is older than its store.
+    NothingAfterLoss,
+    /// A node acknowledges nothing for a transfer that is dated in the future.
+    NotForwardDated,
+    /// A node signs nothing for a transfer that it has waived.
+    VoidTransferUnsigned,
+    /// A node signs nothing in a round that it has waived.
+    WaivedRoundUnsigned,
+    /// A node waives no transfer or round for which it has released a share.
+    NoWaiverAfterShare,
+    /// Waivers end a round only if every member has given one.
+    AllMembersWaive,
+    /// Waivers count only if the key has had the same members since the transfer was made.
+    SameCommittee,
+    /// A new member signs nothing for earlier transfers.
+    NewMembersAbstain,
+}
+
+impl Rule {
+    /// The rules whose absence random runs detect, each with the seed of such a run. A scenario
+    /// covers [`Self::NotForwardDated`], which takes too many particular steps.
+    pub(super) const DETECTED_BY: [(Self, u64); 13] = [
+        (Self::OneConflictKey, 0),
+        (Self::DurableBindings, 0),
+        (Self::BoundUntilExpiry, 0),
+        (Self::OneTransferPerKey, 0),
+        (Self::StrictQuorum, 0),
+        (Self::EarlierHolders, 0),
+        (Self::NothingAfterLoss, 0),
+        (Self::VoidTransferUnsigned, 0),
+        (Self::WaivedRoundUnsigned, 0),
+        (Self::NoWaiverAfterShare, 0),
+        (Self::AllMembersWaive, 0),
+        (Self::SameCommittee, 0),
+        (Self::NewMembersAbstain, 0),
+    ];
+}

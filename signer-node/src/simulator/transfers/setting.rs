@@ -1,0 +1,96 @@
+//! The clusters of the transfer model, and their policy.
+
+use quorate_policy::document::PolicyHash;
+use quorate_policy::governance::SignedDocument;
+
+use super::requests::{CHAIN, OBSERVER, RELAYER, WALLET};
+use crate::simulator::dealer::key_id;
+use crate::simulator::treasury::{self, INITIATOR};
+
+/// The change that happens to a cluster during a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Disruption {
+    None,
+    /// Nodes lose their stores.
+    LostStores,
+    /// The policy replaces one quota holder, and all nodes learn of it at once.
+    NewHolders,
+    /// The key moves to other members, and all nodes learn of it at once.
+    Reshares,
+}
+
+/// The cluster configuration of a run. Nodes are counted from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Setting {
+    pub(super) nodes: usize,
+    pub(super) threshold: u16,
+    /// Number of initial members of the key, counted from the first node.
+    pub(super) members: usize,
+    /// Number of initial quota holders, counted from the first node.
+    pub(super) holders: usize,
+    /// Number of nodes that collude with the coordinator, counted from the first node.
+    pub(super) hostile: usize,
+    pub(super) is_strict: bool,
+    pub(super) disruption: Disruption,
+}
+
+/// In each of these, two quorums share an honest node.
+pub(super) const SETTINGS: [Setting; 7] = [
+    Setting::of(2, 3),
+    Setting { disruption: Disruption::LostStores, ..Setting::of(2, 3) },
+    Setting {
+        hostile: 1,
+        is_strict: true,
+        disruption: Disruption::LostStores,
+        ..Setting::of(2, 3)
+    },
+    Setting { hostile: 1, ..Setting::of(2, 4) },
+    Setting { hostile: 2, is_strict: true, ..Setting::of(3, 5) },
+    Setting { holders: 3, disruption: Disruption::NewHolders, ..Setting::of(2, 4) },
+    Setting { members: 2, disruption: Disruption::Reshares, ..Setting::of(2, 4) },
+];
+
+impl Setting {
+    /// Returns an undisturbed cluster in which every node is an honest member and quota holder.
+    pub(super) const fn of(threshold: u16, nodes: usize) -> Self {
+        let (members, holders, disruption) = (nodes, nodes, Disruption::None);
+        Self { nodes, threshold, members, holders, hostile: 0, is_strict: false, disruption }
+    }
+
+    /// Signs the policy version that follows `previous` and names these quota holders. It allows
+    /// every payment, and changes take effect without a delay.
+    pub(super) fn policy(
+        self,
+        previous: Option<(u64, PolicyHash)>,
+        holders: &[usize],
+        now_ms: u64,
+    ) -> SignedDocument {
+        let public = |name| hex::encode(treasury::key(name).verifying_key().to_bytes());
+        let text = format!(
+            r#"{preamble}[ledger]
+nodes = {holders:?}
+{wallet}[[relayer]]
+id = "{RELAYER}"
+key = "{relayer_key}"
+wallets = ["{WALLET}"]
+retry_approvals = [{{ group = "treasury", min = 1 }}]
+observers = 1
+[[observer]]
+id = "{OBSERVER}"
+key = "{observer_key}"
+[[rule]]
+id = "pay"
+effect = "allow"
+match = {{ wallet = "{WALLET}", to = "any", initiator = ["{INITIATOR}"] }}
+acknowledgements = "{acknowledgements}"
+"#,
+            preamble = treasury::preamble(previous, "0s"),
+            holders = Vec::from_iter(holders.iter().map(|node| node + 1)),
+            wallet = treasury::wallet(WALLET, &key_id(0), &CHAIN.to_string(), 5_000),
+            relayer_key = public(RELAYER),
+            observer_key = public(OBSERVER),
+            acknowledgements = if self.is_strict { "strict" } else { "majority" },
+        );
+        treasury::sign_policy(text, previous.map_or(1, |(version, _)| version + 1), now_ms)
+    }
+}

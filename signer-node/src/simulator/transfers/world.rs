@@ -1,0 +1,361 @@
+//! Random runs: an initiator that reuses idempotency keys and misdates transfers, a relayer that
+//! changes conflict keys and presents false evidence, and a coordinator that forwards or withholds
+//! anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::amount::Amount;
+use quorate_policy::internal::transfers::RoundEnd;
+use quorate_policy::part::Part;
+use quorate_proto::internal::waivers::WaiverSubject;
+use tonic::codegen::Bytes;
+
+use super::chain::ModelChain;
+use super::cluster::{Cluster, SignCall};
+use super::requests::{Request, Transfer};
+use super::rule::Rule;
+use super::setting::{Disruption, SETTINGS};
+use super::{HOUR_MS, MINUTE_MS};
+use crate::simulator::Report;
+use crate::simulator::counters::TransferCounters;
+use crate::simulator::mutant::MutantGuard;
+use crate::simulator::seeded_rng::SeededRng;
+use crate::simulator::treasury::{NOW, meter};
+
+/// Steps per run.
+const MOVES: usize = 60;
+/// Number of recent transfers that the relayer keeps working on.
+const KEPT_TRANSFERS: usize = 2;
+/// Number of recent requests that the coordinator keeps using.
+const KEPT_REQUESTS: usize = 3;
+/// The most rounds of a transfer.
+const ROUNDS: usize = 3;
+
+/// A transfer that the relayer works on.
+struct OpenTransfer {
+    transfer: Transfer,
+    /// The coin that it last named as the conflict key.
+    coin: u64,
+}
+
+/// A request that the coordinator holds, with the latest acknowledgement of each node.
+struct OpenRequest {
+    request: Request,
+    receipts: BTreeMap<usize, Bytes>,
+}
+
+pub(super) struct World {
+    dice: SeededRng,
+    cluster: Cluster,
+    chain: ModelChain,
+    transfers: Vec<OpenTransfer>,
+    requests: Vec<OpenRequest>,
+    holders: Vec<usize>,
+    /// The nodes that have lost reservations with a store.
+    lost: BTreeSet<usize>,
+    last_key: u8,
+    last_coin: u64,
+    counters: TransferCounters,
+    trace: Vec<String>,
+}
+
+impl World {
+    /// Performs one run. The seed also selects the setting.
+    pub(super) fn play(seed: u64, broken: Option<Rule>) -> (TransferCounters, Report) {
+        let setting = SETTINGS[seed as usize % SETTINGS.len()];
+        let mut world = Self {
+            dice: SeededRng::new(seed),
+            cluster: Cluster::new(setting),
+            chain: ModelChain::default(),
+            transfers: Vec::new(),
+            requests: Vec::new(),
+            holders: (0..setting.holders).collect(),
+            lost: BTreeSet::new(),
+            last_key: 0,
+            last_coin: 0,
+            counters: TransferCounters::default(),
+            trace: vec![format!("{setting:?}")],
+        };
+        let _mutant = MutantGuard::new(broken);
+        world.create();
+        let outcome = (0..MOVES).try_for_each(|_| world.step()).and_then(|()| world.end());
+        (world.counters, Report { broken: outcome.err(), trace: world.trace })
+    }
+
+    fn say(&mut self, what: &str) {
+        let minutes = (self.cluster.now_ms - NOW) / MINUTE_MS;
+        self.trace.push(format!("{minutes} min: {what}"));
+    }
+
+    fn everybody(&self) -> Vec<usize> {
+        (0..self.cluster.setting.nodes).collect()
+    }
+
+    const fn new_coin(&mut self) -> u64 {
+        self.last_coin += 1;
+        self.last_coin
+    }
+
+    fn step(&mut self) -> Result<(), String> {
+        self.cluster.now_ms += 1_000;
+        let transfer = self.dice.place(self.transfers.len());
+        let request = (!self.requests.is_empty()).then(|| self.dice.place(self.requests.len()));
+        match (self.dice.below(100), request) {
+            (0..12, _) => self.create(),
+            (12..46, _) | (_, None) => return self.attempt(transfer),
+            (46..60, Some(request)) => return self.sign(request),
+            (60..62, _) => return self.raw_request(transfer),
+            (62..69, _) => self.waive_round(transfer),
+            (69..74, _) => return self.waive_transfer(transfer),
+            (74..77, _) => self.observe(transfer),
+            (77..79, _) => self.retry(transfer),
+            (79..82, _) => return self.confirm().map(drop),
+            (82..87, _) => self.wait(),
+            (87..92, _) => self.restart(),
+            _ => self.disrupt(),
+        }
+        Ok(())
+    }
+
+    /// Confirms what is left, and checks that the cluster still signs a new transfer.
+    fn end(&mut self) -> Result<(), String> {
+        while self.confirm()? {}
+        self.cluster.wait(15 * MINUTE_MS);
+        let (transfer, coin) = (Transfer::new(u8::MAX, self.cluster.now_ms), self.new_coin());
+        let request = self.cluster.builder(HOUR_MS).attempt(&[(&transfer, coin)], &[coin]);
+        let announce = |node: &usize| self.cluster.announce(*node, &request).ok();
+        let receipts: Vec<Bytes> = self.holders.iter().filter_map(announce).collect();
+        let signers = self.signers();
+        let signed = self.cluster.sign(&SignCall {
+            request: &request,
+            signers: &signers,
+            receipts: &receipts,
+        });
+        assert!(signed.is_ok(), "a new transfer is refused: {signed:?}: {:#?}", self.trace);
+        Ok(())
+    }
+
+    fn create(&mut self) {
+        if self.last_key == 0 || self.dice.chance(750) {
+            self.last_key += 1;
+        }
+        let minutes = *self.dice.pick(&[0, 0, 0, 0, 0, 0, -30, 4, 20]);
+        let created_ms = self.cluster.now_ms.saturating_add_signed(minutes * 60_000);
+        let (transfer, coin) = (Transfer::new(self.last_key, created_ms), self.new_coin());
+        self.say(&format!("payout {} is dated {minutes} min ahead", transfer.key));
+        self.transfers.push(OpenTransfer { transfer, coin });
+        if self.transfers.len() > KEPT_TRANSFERS {
+            self.transfers.remove(0);
+        }
+    }
+
+    /// Builds an attempt for a transfer, or for all open ones, and submits it.
+    fn attempt(&mut self, index: usize) -> Result<(), String> {
+        if self.dice.chance(500) {
+            self.transfers[index].coin = self.new_coin();
+        }
+        let batch = if self.dice.chance(100) { 0..self.transfers.len() } else { index..index + 1 };
+        let mut claims: Vec<(Transfer, u64)> =
+            self.transfers[batch].iter().map(|open| (open.transfer.clone(), open.coin)).collect();
+        if self.dice.chance(250) {
+            let ended = &mut claims[0].0.ended;
+            ended.truncate(ended.len().saturating_sub(1));
+        }
+        let mut inputs: Vec<u64> = claims.iter().map(|(_, coin)| *coin).collect();
+        match self.dice.below(20) {
+            0 => inputs = vec![self.new_coin()],
+            1 | 2 => inputs.push(self.new_coin()),
+            _ => {}
+        }
+        let lifetime_ms = *self.dice.pick(&[2 * MINUTE_MS, 2 * HOUR_MS]);
+        let claims: Vec<(&Transfer, u64)> = claims.iter().map(|(it, coin)| (it, *coin)).collect();
+        let request = self.cluster.builder(lifetime_ms).attempt(&claims, &inputs);
+        self.submit(request)
+    }
+
+    /// Reuses a transfer's idempotency key in a raw request. Such a request needs only a majority,
+    /// which hostile nodes could undermine.
+    fn raw_request(&mut self, index: usize) -> Result<(), String> {
+        if self.cluster.setting.hostile > 0 {
+            return Ok(());
+        }
+        let (key, coin) = (self.transfers[index].transfer.key, self.new_coin());
+        let request = self.cluster.builder(HOUR_MS).raw(key, coin);
+        self.submit(request)
+    }
+
+    /// Announces a request to some nodes, and usually tries to sign it.
+    fn submit(&mut self, request: Request) -> Result<(), String> {
+        let mut receipts = BTreeMap::new();
+        let per_mille = *self.dice.pick(&[0, 600, 1_000]);
+        for node in self.everybody() {
+            if self.cluster.is_hostile(node) || self.dice.chance(per_mille) {
+                receipts.extend(self.cluster.announce(node, &request).ok().map(|it| (node, it)));
+            }
+        }
+        self.requests.push(OpenRequest { request, receipts });
+        if self.requests.len() > KEPT_REQUESTS {
+            self.requests.remove(0);
+        }
+        if self.dice.chance(750) { self.sign(self.requests.len() - 1) } else { Ok(()) }
+    }
+
+    fn signers(&mut self) -> Vec<usize> {
+        self.dice.some(&self.cluster.sharing.members, self.cluster.setting.threshold.into())
+    }
+
+    fn sign(&mut self, index: usize) -> Result<(), String> {
+        let signers = self.signers();
+        let OpenRequest { request, receipts } = &self.requests[index];
+        let (by, receipts): (Vec<usize>, Vec<Bytes>) = receipts.clone().into_iter().unzip();
+        let outcome =
+            self.cluster.sign(&SignCall { request, signers: &signers, receipts: &receipts });
+        let transaction = request.transaction.clone();
+        let rounds: Vec<_> =
+            transaction.payments.iter().map(|it| (it.key, it.retried.len())).collect();
+        let what = format!("coins {:?} for (payout, round) {rounds:?}", transaction.inputs);
+        if let Err(refusal) = outcome {
+            self.counters.refusals += 1;
+            self.say(&format!("{signers:?} refuse {what}: {refusal:?}"));
+            return Ok(());
+        }
+        self.counters.signatures += 1;
+        self.counters.batches += u64::from(rounds.len() > 1);
+        self.counters.later_rounds += u64::from(rounds.iter().any(|(_, round)| *round > 0));
+        self.say(&format!("{signers:?} sign {what}, acknowledged by {by:?}"));
+        self.chain.submit(&transaction, &signers)
+    }
+
+    /// Returns the round that the relayer ends next, which is mostly the current one.
+    fn round_to_end(&mut self, index: usize) -> u8 {
+        let current = self.transfers[index].transfer.ended.len();
+        let is_repeated = current + 1 == ROUNDS || self.dice.chance(300);
+        current.saturating_sub(is_repeated.into()) as u8
+    }
+
+    fn end_round(&mut self, index: usize, round: u8, end: RoundEnd) {
+        let coin = self.new_coin();
+        let open = &mut self.transfers[index];
+        open.transfer.ended.truncate(round.into());
+        open.transfer.ended.push(end);
+        open.coin = coin;
+    }
+
+    /// Asks the members for waivers, leaving one out at times. Also returns whether all gave one.
+    fn collect_waivers(&mut self, index: usize, round: Option<u8>) -> (Vec<Vec<u8>>, bool) {
+        let Transfer { signed, key, .. } = self.transfers[index].transfer.clone();
+        let (subject, members) =
+            (WaiverSubject { signed, round }, self.cluster.sharing.members.clone());
+        let count = members.len() - usize::from(self.dice.chance(200));
+        let asked = self.dice.some(&members, count).into_iter();
+        let given = asked.filter_map(|node| Some((node, self.cluster.waive(node, &subject).ok()?)));
+        let (by, waivers): (Vec<usize>, Vec<Vec<u8>>) = given.unzip();
+        self.say(&format!("{by:?} waive payout {key}, round {round:?}"));
+        (waivers, by.len() == members.len())
+    }
+
+    fn waive_round(&mut self, index: usize) {
+        let round = self.round_to_end(index);
+        let (waivers, is_complete) = self.collect_waivers(index, Some(round));
+        self.counters.waived_rounds += u64::from(is_complete);
+        if is_complete || self.dice.chance(700) {
+            self.end_round(index, round, RoundEnd::Waived(waivers));
+        }
+    }
+
+    fn waive_transfer(&mut self, index: usize) -> Result<(), String> {
+        if !self.collect_waivers(index, None).1 {
+            return Ok(());
+        }
+        self.counters.void_transfers += 1;
+        self.chain.declare_void(self.transfers[index].transfer.signed.digest())
+    }
+
+    /// Spends the conflict key, or an unrelated coin, and shows it to the honest observer.
+    fn observe(&mut self, index: usize) {
+        let coin = if self.dice.chance(600) { self.transfers[index].coin } else { self.new_coin() };
+        let round = self.round_to_end(index);
+        self.chain.spend(coin);
+        let transfer = &self.transfers[index].transfer;
+        if !self.chain.is_paid(&transfer.signed.digest()) {
+            let (key, end) = (transfer.key, transfer.observation(round, coin));
+            self.end_round(index, round, end);
+            self.counters.observations += 1;
+            self.say(&format!("payout {key}, round {round} is observed to have lost coin {coin}"));
+        }
+    }
+
+    fn retry(&mut self, index: usize) {
+        let round = self.round_to_end(index);
+        let transfer = &self.transfers[index].transfer;
+        let (key, end) = (transfer.key, transfer.retry(round));
+        self.end_round(index, round, end);
+        self.counters.retries += 1;
+        self.say(&format!("approvers end payout {key}, round {round}"));
+    }
+
+    /// Confirms a transaction, if there is one, and checks that its signers have reserved it.
+    fn confirm(&mut self) -> Result<bool, String> {
+        if !self.chain.confirm(|pending| self.dice.place(pending)) {
+            return Ok(false);
+        }
+        self.counters.confirmations += 1;
+        let setting = self.cluster.setting;
+        // Only quota holders reserve, and they may change.
+        if setting.disruption == Disruption::NewHolders {
+            return Ok(true);
+        }
+        for node in (setting.hostile..setting.nodes).filter(|node| !self.lost.contains(node)) {
+            let outflow = Amount::from_u64(self.chain.outflow_signed_by(node));
+            let reserved = self.cluster.nodes[node].state.limits.ledger().used(&meter(), 0);
+            if reserved < Part::of(outflow, setting.threshold) {
+                return Err(format!(
+                    "{outflow} is paid, of which node {node} has reserved {reserved}"
+                ));
+            }
+        }
+        Ok(true)
+    }
+
+    fn wait(&mut self) {
+        let minutes = *self.dice.pick(&[4, 4, 4, 16, 16, 15 * 60]);
+        self.cluster.wait(minutes * MINUTE_MS);
+    }
+
+    fn restart(&mut self) {
+        let node = self.dice.place(self.cluster.setting.nodes);
+        self.cluster.restart(node);
+        self.counters.restarts += 1;
+        self.say(&format!("{node} restarts"));
+    }
+
+    fn disrupt(&mut self) {
+        let (setting, everybody) = (self.cluster.setting, self.everybody());
+        match setting.disruption {
+            Disruption::None => self.restart(),
+            Disruption::LostStores => {
+                let node = *self.dice.pick(&everybody[setting.hostile..]);
+                self.cluster.lose_store(node);
+                self.lost.insert(node);
+                self.counters.lost_stores += 1;
+                self.say(&format!("{node} has lost its store"));
+            }
+            Disruption::NewHolders => {
+                let others: Vec<usize> =
+                    everybody.into_iter().filter(|node| !self.holders.contains(node)).collect();
+                let replaced = self.dice.place(self.holders.len());
+                self.holders[replaced] = *self.dice.pick(&others);
+                self.holders.sort_unstable();
+                self.cluster.set_holders(&self.holders);
+                self.counters.holder_changes += 1;
+                self.say(&format!("the quota holders are now {:?}", self.holders));
+            }
+            Disruption::Reshares => {
+                let members = self.dice.some(&everybody, setting.members);
+                self.cluster.reshare(&members);
+                self.counters.reshares += 1;
+                self.say(&format!("the members are now {members:?}"));
+            }
+        }
+    }
+}

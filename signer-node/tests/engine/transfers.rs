@@ -1,0 +1,210 @@
+//! Transfers and their attempts, through frames and real stores. The simulator covers the rules for
+//! conflict keys with hostile parties.
+
+use prost::bytes::Bytes;
+use quorate_audit::Kind;
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Address, Asset};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::transfers::{
+    Attempt, Claim, Marker, RoundEnd, SolanaOptions, TransferIntent, round_id, solana_attempt,
+};
+use quorate_proto::internal::waivers::{MAX_ATTEMPT_EVIDENCE, WaiverSubject};
+use quorate_proto::v1::{
+    self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
+
+use crate::cluster::*;
+use crate::reshare::Wish;
+
+const RELAYER: &str = "relayer-1";
+
+/// Returns a cluster with a relayer, and a rule with these further keys.
+async fn with_rule(keys: &str) -> Cluster {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("hot", "ed25519").await;
+    let relayer = hex::encode(key(RELAYER).verifying_key().to_bytes());
+    let rules = format!(
+        r#"[[relayer]]
+id = "{RELAYER}"
+key = "{relayer}"
+wallets = ["hot"]
+[[rule]]
+id = "pay"
+effect = "allow"
+match = {{ wallet = "hot", to = "allowlist", initiator = ["svc:payout"] }}
+{keys}
+"#
+    );
+    cluster.install(&cluster.document(&[&rules]), &["erin", "frank"]).await;
+    cluster
+}
+
+impl Cluster {
+    /// Returns a transfer with the idempotency key of [`Cluster::pay`] for this salt.
+    fn transfer(&self, salt: u8) -> SignedIntent {
+        let payload = TransferIntent {
+            asset: Asset::Native,
+            amount: Amount::from_u64(SOL),
+            stated_amount: String::new(),
+            recipient: place(9),
+            memo: String::new(),
+            fee_cap: None,
+            authorization: Vec::new(),
+        };
+        let intent = Intent { raw_tx: payload.encode(), ..self.intent("hot", place(9), 1, salt) };
+        SignedIntent::sign(intent, &key("svc:payout")).unwrap()
+    }
+
+    /// Returns the first attempt of the round after `ended`. The salt selects the blockhash.
+    fn attempt(&self, transfer: &SignedIntent, ended: &[RoundEnd], salt: u8) -> SignedIntent {
+        let round = u8::try_from(ended.len()).unwrap();
+        let wallet = Address::from_bytes(self.keys["hot"].public_key().try_into().unwrap());
+        let payment = TransferIntent::decode(&transfer.intent().raw_tx).unwrap();
+        let options = SolanaOptions { blockhash: [salt; 32], unit_limit: 60_000, unit_price: 1 };
+        let marker = Marker::of(transfer, round);
+        let claim = Claim {
+            transfer: transfer.clone(),
+            conflict_key: round_id(&transfer.digest(), round),
+            ended: ended.to_vec(),
+        };
+        let transaction = solana_attempt(wallet, &marker, &payment, None, options).unwrap();
+        let intent = Intent {
+            raw_tx: Attempt { transaction, number: 0, claims: vec![claim] }.encode(),
+            initiator: RELAYER.to_owned(),
+            expires_ms: self.now() + HOUR,
+            ..self.intent("hot", place(9), 1, salt)
+        };
+        SignedIntent::sign(intent, &key(RELAYER)).unwrap()
+    }
+
+    /// Asks the first of some signers for its share, and presents only these acknowledgements.
+    async fn first_share(
+        &self,
+        signers: [usize; 2],
+        signed: &SignedIntent,
+        receipts: &[Vec<u8>],
+    ) -> Result<Answer, Failure> {
+        let mut ascending = signers;
+        ascending.sort_unstable();
+        let mut request = self.request(&ascending, signed, &[]).await;
+        request.receipts = receipts.iter().cloned().map(Bytes::from).collect();
+        self.call(signers[0], Call::Sign(request)).await
+    }
+
+    async fn waive_transfer(
+        &self,
+        node: usize,
+        transfer: &SignedIntent,
+        round: Option<u8>,
+    ) -> Result<Vec<u8>, Failure> {
+        let signed_intent = WaiverSubject { signed: transfer.clone(), round }.encode().into();
+        let sharing = self.key_state(node, "hot").sharing;
+        match self.call(node, Call::Waive(v1::Waive { signed_intent, sharing })).await? {
+            Answer::Waiver(answer) => Ok(answer.waiver.to_vec()),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn withdraw_transfer(
+        &self,
+        node: usize,
+        transfer: &SignedIntent,
+    ) -> Result<Answer, Failure> {
+        let intent_digest = transfer.digest().to_vec().into();
+        self.call(node, Call::Withdraw(v1::Withdraw { intent_digest, reason: String::new() })).await
+    }
+}
+
+#[tokio::test]
+async fn a96_an_attempt_needs_its_quorum_and_binds_its_transfer_durably() {
+    let mut cluster = with_rule("acknowledgements = \"strict\"\ndelay = \"30m\"").await;
+    let transfer = cluster.transfer(1);
+    let mut receipts = Vec::new();
+    for node in 0..2 {
+        receipts.push(cluster.announce(node, &transfer).await.unwrap());
+    }
+    cluster.advance(31 * MINUTE);
+    assert_eq!(code(cluster.first_share([0, 1], &transfer, &[]).await), FailureCode::NotYet);
+
+    // The signers are a majority, which this rule does not accept.
+    let attempt = cluster.attempt(&transfer, &[], 2);
+    let refusal = cluster.first_share([0, 2], &attempt, &[]).await.unwrap_err();
+    assert!(refusal.message.starts_with("2 of 3 quota holders"), "{refusal:?}");
+    let third = [cluster.announce(1, &attempt).await.unwrap()];
+    cluster.first_share([0, 2], &attempt, &third).await.unwrap();
+
+    // Node 3 first sees the transfer in the attempt, so only the others' times end the delay.
+    cluster.announce(2, &attempt).await.unwrap();
+    let refusal = cluster.first_share([2, 0], &attempt, &third).await.unwrap_err();
+    assert_eq!(refusal.message, "request is not ready to sign yet");
+    receipts.extend(third);
+    receipts.resize(MAX_ATTEMPT_EVIDENCE + 1, Vec::new());
+    assert_eq!(
+        code(cluster.first_share([2, 0], &attempt, &receipts).await),
+        FailureCode::Malformed
+    );
+    cluster.first_share([2, 0], &attempt, &receipts[..MAX_ATTEMPT_EVIDENCE]).await.unwrap();
+
+    let entries = cluster.recorded(2).await;
+    let share = entries.iter().find(|entry| entry.kind == Kind::SHARE).unwrap();
+    assert_eq!(share.details["transfers"][0]["transfer"], hex::encode(transfer.digest()));
+    assert_eq!(share.details["transfers"][0]["round"], 0);
+
+    cluster.restart(2).await;
+    let (other_bytes, same_key) = (cluster.attempt(&transfer, &[], 3), cluster.pay(SOL, 1));
+    assert_eq!(code(cluster.announce(2, &other_bytes).await), FailureCode::Conflict);
+    assert_eq!(code(cluster.announce(2, &same_key).await), FailureCode::Conflict);
+    assert_eq!(code(cluster.withdraw_transfer(2, &transfer).await), FailureCode::Conflict);
+    for round in [None, Some(0)] {
+        assert_eq!(code(cluster.waive_transfer(2, &transfer, round).await), FailureCode::Conflict);
+    }
+
+    let forged = SignedIntent::sign(cluster.transfer(4).intent().clone(), &key(RELAYER)).unwrap();
+    let with_forged = cluster.attempt(&forged, &[], 5);
+    assert_eq!(code(cluster.announce(0, &with_forged).await), FailureCode::NotAuthorised);
+}
+
+#[tokio::test]
+async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
+    let mut cluster = with_rule("").await;
+    let (transfer, withdrawn) = (cluster.transfer(1), cluster.transfer(2));
+    cluster.announce(0, &withdrawn).await.unwrap();
+    cluster.withdraw_transfer(0, &withdrawn).await.unwrap();
+    let attempt = cluster.attempt(&withdrawn, &[], 3);
+    assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::Denied);
+
+    let mut waivers = Vec::new();
+    for node in 0..3 {
+        waivers.push(cluster.waive_transfer(node, &transfer, Some(0)).await.unwrap());
+    }
+    assert_eq!(code(cluster.waive_transfer(0, &attempt, Some(0)).await), FailureCode::Malformed);
+    let in_waived_round = cluster.attempt(&transfer, &[], 4);
+    assert_eq!(code(cluster.announce(0, &in_waived_round).await), FailureCode::Denied);
+
+    // A waiver of another round does not replace the missing one.
+    let other = cluster.waive_transfer(2, &transfer, Some(5)).await.unwrap();
+    let partial = [RoundEnd::Waived(vec![waivers[0].clone(), waivers[1].clone(), other])];
+    let attempt = cluster.attempt(&transfer, &partial, 5);
+    assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::NotYet);
+
+    let attempt = cluster.attempt(&transfer, &[RoundEnd::Waived(waivers)], 6);
+    cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;
+    cluster.restart(0).await;
+    cluster.first_share([0, 1], &attempt, &[]).await.unwrap();
+
+    cluster.advance(20 * MINUTE);
+    cluster.reshare("hot", &Wish { members: vec![0, 1], ..Wish::refresh(&[0, 1, 2]) }).await;
+    assert_eq!(code(cluster.first_share([1, 0], &attempt, &[]).await), FailureCode::Conflict);
+    assert_eq!(code(cluster.waive_transfer(1, &transfer, Some(0)).await), FailureCode::Conflict);
+
+    // The change stays dated at its own time, across a later refresh and a restart.
+    cluster.advance(11 * MINUTE);
+    let later = cluster.transfer(7);
+    cluster.reshare("hot", &Wish::refresh(&[0, 1])).await;
+    cluster.restart(0).await;
+    cluster.waive_transfer(0, &later, None).await.unwrap();
+    let attempt = cluster.attempt(&later, &[], 8);
+    assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::Denied);
+    assert_eq!(code(cluster.waive_transfer(0, &transfer, None).await), FailureCode::Conflict);
+}
