@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 /// `quorate receipt`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReceiptCommand {
-    /// Assemble, verify and save the receipt of a released request
+    /// Assemble, verify and save the receipt of a released request or a signed transfer
     #[command(
         after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt get 41d9… --out payout-7.json --log copies/node-2/audit --archive requests-2026-12-01.jsonl"
     )]
@@ -30,7 +30,7 @@ pub(crate) enum ReceiptCommand {
 /// `quorate receipt get`.
 #[derive(Debug, Args)]
 pub(crate) struct ReceiptGetArgs {
-    /// The request's id in hex
+    /// The id of the request or transfer, in hex; with --archive, that of the transfer's attempt
     pub(crate) id: String,
     /// Output file; must not exist
     #[arg(long, value_name = "FILE")]

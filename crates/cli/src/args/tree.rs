@@ -39,6 +39,7 @@ use super::{
     people::{CertIssueArgs, PersonCommand, PolicyEditArgs, PolicySignFlags},
     proposal::ProposalCommand,
     receipt::ReceiptCommand,
+    relayer::RelayerCommand,
     roles,
     setup::{CertRequestCommand, SetupCommand},
     signer,
@@ -103,6 +104,12 @@ pub(crate) enum Command {
     Node(NodeCommand),
     #[command(subcommand)]
     Coordinator(ServiceCommand),
+    /// Run the service that builds, broadcasts and tracks the transactions of transfers
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate relayer check --config relayer.toml\n  quorate relayer run --config relayer.toml"
+    )]
+    Relayer(RelayerCommand),
     #[command(subcommand)]
     Cert(CertCommand),
     #[command(subcommand)]
@@ -172,8 +179,19 @@ pub(crate) enum Command {
     /// Generate and check the signing keys of approvers and machines
     #[command(subcommand, after_help = "Examples:\n  quorate person keygen alice")]
     Person(PersonCommand),
+    /// Send an amount to an address, or pay a payout file; the relayer does the rest
+    #[command(
+        after_help = "Examples:\n  quorate transfer --wallet eth-hot --amount \"25 USDC\" --to 0x5aAe… --idempotency-key wd-777\n  quorate transfer list --state open\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\nWithout a subcommand it is `quorate transfer send`."
+    )]
+    Transfer(Box<super::transfer::TransferArgs>),
     #[command(subcommand)]
     Request(RequestCommand),
+    /// Let Foundry, Hardhat, viem, ethers and web3.py pay through an Ethereum JSON-RPC endpoint
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate rpc serve --wallet eth-hot --upstream http://127.0.0.1:8546 --token-file rpc.token"
+    )]
+    Rpc(super::rpc::RpcCommand),
     #[command(subcommand)]
     NonceAccount(NonceAccountCommand),
     Freeze(SignOrSend<WithOut<FreezeArgs>>),
@@ -226,6 +244,8 @@ impl Command {
         match self {
             Self::Cluster(ClusterCommand::Run(_))
             | Self::Coordinator(_)
+            | Self::Relayer(RelayerCommand::Run(_) | RelayerCommand::Observe(_))
+            | Self::Rpc(_)
             | Self::Node(NodeCommand::Run(_)) => SignalHandling::BySubcommand,
             Self::Bench(_)
             | Self::Cert(_)
@@ -251,6 +271,10 @@ pub(crate) struct FullDemoArgs {
     /// passkey
     #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
     pub(crate) console: bool,
+    /// Demonstrate transfers instead, with a relayer on a local Ethereum chain; needs anvil. With
+    /// --keep-running or --console, only adds the chain and the relayer
+    #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
+    pub(crate) chain: bool,
 }
 
 #[derive(Debug, Subcommand)]

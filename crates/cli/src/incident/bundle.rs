@@ -32,6 +32,7 @@ use crate::{
         Roster,
         gather::{Sources, open_log},
     },
+    verbs::transfer_of,
 };
 
 const FORMAT: &str = "quorate/incident-bundle/v1";
@@ -290,7 +291,7 @@ impl Bundle {
         let lines: String = requests.iter().map(|(_, line)| format!("{line}\n")).collect();
         self.put("requests.jsonl", lines.as_bytes())?;
         let (trust, mut silent) = (self.roster.trust(), BTreeSet::new());
-        for ((id, state), _) in requests {
+        for ((id, is_signed), _) in requests {
             // An unresponsive node costs ten seconds per request.
             let answer = if begun.elapsed() < patience {
                 client.prove_request(id).await.map_err(|e| e.to_string())
@@ -311,7 +312,7 @@ impl Bundle {
             for log in &answer.logs {
                 self.add_proofs(id, log, &trust)?;
             }
-            if state == State::Released {
+            if is_signed {
                 let sources = Sources { client, logs: &self.logs, archives: &[] };
                 match sources.receipt(id, &answer).await {
                     Ok((receipt, _)) => {
@@ -364,14 +365,15 @@ impl Bundle {
         Ok(())
     }
 
-    /// Lists the requests of the period. The query starts earlier, because it filters by submission
-    /// time and a request may be signed much later.
+    /// Lists the requests of the period, each with whether it has a signature. The query starts
+    /// earlier, because it filters by submission time and a request may be signed much later.
     async fn requests(
         &mut self,
         client: &Client,
         most: usize,
         shown: fn(&Status) -> Value,
-    ) -> Vec<((RequestId, State), Value)> {
+    ) -> Vec<((RequestId, bool), Value)> {
+        let mut seen = BTreeSet::new();
         let (since_ms, mut query, mut found) =
             (self.about.since_ms, list::Query::default(), Vec::new());
         query.from_ms = since_ms.saturating_sub(MAX_LIFETIME_MS);
@@ -388,13 +390,23 @@ impl Bundle {
             let was_alive =
                 |status: &&Status| status.updated_ms >= since_ms || !status.state.has_ended();
             for status in page.requests.iter().filter(was_alive) {
-                if found.len() == most {
+                if found.len() >= most {
                     let what =
                         format!("requests submitted up to {}", format_utc(status.created_ms));
                     self.miss(what, format_args!("--limit is {most}"));
                     return found;
                 }
-                found.push(((status.id, status.state), shown(status)));
+                let transfer = transfer_of(status);
+                let is_signed = status.state == State::Released && transfer.is_none();
+                found.push(((status.id, is_signed), shown(status)));
+                if transfer == Some(status.id) {
+                    for attempt in self.attempts(client, status.id).await {
+                        let entry =
+                            ((attempt.id, attempt.state == State::Released), shown(&attempt));
+                        // The transfers of a batch share their attempts.
+                        found.extend(seen.insert(attempt.id).then_some(entry));
+                    }
+                }
             }
             if page.next.is_empty() {
                 return found;
@@ -403,6 +415,21 @@ impl Bundle {
         }
         self.miss("older requests", format_args!("the scan stopped after {MAX_PAGES} pages"));
         found
+    }
+
+    /// Returns the attempts of a transfer, which have its signatures but are in no request list.
+    async fn attempts(&mut self, client: &Client, id: RequestId) -> Vec<Status> {
+        let mut all = Vec::new();
+        let fetch = async {
+            for attempt in client.transfer(id).await?.attempts {
+                all.push(client.status(attempt.id).await?);
+            }
+            Ok::<_, quorate_client::Error>(())
+        };
+        if let Err(error) = fetch.await {
+            self.miss(format_args!("attempts of transfer {id}"), error);
+        }
+        all
     }
 
     fn has_log(&self, party: Party) -> bool {

@@ -30,6 +30,7 @@ const WITHOUT_PROFILE: &[&str] = &[
     "completion",
     "coordinator",
     "demo",
+    "relayer",
     "drill",
     "help",
     "install",
@@ -249,10 +250,14 @@ impl<'a> Invocation<'a> {
     fn lacks_initiator(&self) -> bool {
         let signs = self.is_incomplete
             || self.has_any(&["blockhash-from"])
+            || self.is_in(&["transfer", "rpc"])
             || (self.is_in(&["request submit", "request explain", "request blockhash"])
                 && !self.has_any(&["intent"]));
         let is_complete = self.has_any(&["initiator"]) && self.has_any(&["initiator-key"]);
-        signs && !is_complete && self.flag("initiator-key").is_some()
+        let looks_up_key = self.is_in(&["transfer status"])
+            && self.has_any(&["idempotency-key"])
+            && !self.has_any(&["initiator"]);
+        looks_up_key || (signs && !is_complete && self.flag("initiator-key").is_some())
     }
 
     /// Returns whether a flag is absent or has the profile's value.
@@ -300,7 +305,7 @@ impl<'a> Invocation<'a> {
         let initiator = profile.initiator.as_ref().filter(|it| self.allows("initiator", &it.id))?;
         let flags = [
             self.missing("initiator", &initiator.id),
-            self.missing("initiator-key", &initiator.key),
+            self.flag("initiator-key").and_then(|_| self.missing("initiator-key", &initiator.key)),
         ];
         Some((format!("initiator {}", initiator.id), flags.into_iter().flatten().collect()))
     }

@@ -8,7 +8,10 @@ use std::{
 
 use quorate_audit::{Kind, Reader};
 use quorate_client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
-use quorate_policy::{document::Document, intent::SignedIntent, statement::SignedStatement};
+use quorate_policy::{
+    document::Document, intent::SignedIntent, internal::transfers::embedded_intents,
+    statement::SignedStatement,
+};
 use quorate_proto::v1;
 
 use super::{
@@ -76,6 +79,9 @@ impl Sources<'_> {
         let signed =
             SignedIntent::decode(&intent.0).map_err(|e| refused(&VerifyError::new("intent", e)))?;
         let (public, key) = self.key(&signed.intent().key_id, &roster).await?;
+        for embedded in embedded_intents(signed.intent()) {
+            found.extend(self.statements(RequestId::from_bytes(embedded.digest())).await?);
+        }
 
         let mut receipt = Receipt {
             format: FORMAT.to_owned(),
@@ -118,6 +124,17 @@ impl Sources<'_> {
         receipt.signed_tx = Hex(signed_tx);
         let checked = receipt.check_without(&retired).map_err(|flaw| refused(&flaw))?;
         Ok((receipt, checked))
+    }
+
+    /// Returns the statements of a transfer or retry, if they are still available.
+    async fn statements(&self, id: RequestId) -> Result<Vec<Vec<u8>>, Fail> {
+        if let Some(line) = archive::find(self.archives, id)? {
+            return Ok(line.approvals.into_iter().map(|one| one.statement.0).collect());
+        }
+        match self.client.prove_request(id).await {
+            Err(Error::Fix(Fix::Unknown { .. })) => Ok(Vec::new()),
+            answer => Ok(answer?.statements.iter().map(|one| one.to_vec()).collect()),
+        }
     }
 
     async fn retired_nodes(&self) -> Result<Vec<u16>, Fail> {
@@ -238,7 +255,9 @@ impl Receipt {
             self.cluster.is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
         };
         let (mut bodies, mut votes) = (BTreeSet::new(), Vec::new());
-        for bytes in found.into_iter().take(MAX_STATEMENTS) {
+        let mut seen = BTreeSet::new();
+        let distinct = found.into_iter().filter(|bytes| seen.insert(bytes.clone()));
+        for bytes in distinct.take(MAX_STATEMENTS) {
             let Ok(signed) = SignedStatement::decode(&bytes) else {
                 continue;
             };

@@ -1,6 +1,6 @@
 //! Verifies a receipt's statements individually. The policy decides whether they are sufficient.
 
-use quorate_client::admin::Wallet;
+use quorate_client::{RequestId, admin::Wallet};
 use quorate_policy::{
     approval::Decision,
     document::{Document, PolicyHash},
@@ -27,6 +27,8 @@ pub(crate) struct Vote {
     pub(crate) issued_ms: u64,
     /// Whether the approval was given to the request that this one replaces.
     pub(crate) is_carried_over: bool,
+    /// The transfer or retry that it approves, if the request is an attempt.
+    pub(crate) embedded: Option<RequestId>,
     /// The version of the summary that it covers.
     pub(super) version: SummaryVersion,
 }
@@ -65,6 +67,8 @@ pub(super) struct ApprovalContext {
     pub(super) hash: PolicyHash,
     pub(super) request: SummarizedRequest,
     pub(super) replaced: Option<SummarizedRequest>,
+    /// The transfers and retries of an attempt, to which its approvals were given.
+    pub(super) embedded: Vec<SummarizedRequest>,
 }
 
 impl ApprovalContext {
@@ -92,12 +96,14 @@ impl ApprovalContext {
         if late_blockhash(&self.document, &self.request.signed, signed).is_some() {
             return Ok(None);
         }
+        let mut requests = [&self.request].into_iter().chain(&self.embedded);
         if let Some(gate) = self.document.gate()
-            && let Some(said) = Said::read(gate, &self.request.signed.digest(), signed)
+            && let Some((said, about)) =
+                requests.find_map(|it| Some((Said::read(gate, &it.signed.digest(), signed)?, it)))
         {
-            let intent = self.request.signed.intent();
+            let intent = about.signed.intent();
             let is_answer = |it: &Summary| said.verifies(gate, &question(intent, &it.transaction));
-            return if self.request.summaries.iter().any(is_answer) {
+            return if about.summaries.iter().any(is_answer) {
                 Ok(None)
             } else {
                 Err("the risk gate has not signed this answer".to_owned())
@@ -112,7 +118,9 @@ impl ApprovalContext {
         let assurance = signed.authenticate(&key).map_err(|e| e.to_string())?;
         let replaced = self.replaced.as_ref();
         let replaced = replaced.filter(|asked| asked.signed.digest() == approval.request);
-        let SummarizedRequest { signed: about, summaries } = replaced.unwrap_or(&self.request);
+        let embedded = self.embedded.iter().find(|it| it.signed.digest() == approval.request);
+        let SummarizedRequest { signed: about, summaries } =
+            replaced.or(embedded).unwrap_or(&self.request);
         let check = |Summary { lines, .. }: &Summary| {
             let checked = lines.check(approval, about.intent(), self.hash.as_bytes());
             checked.map(|()| version_of(lines)).map_err(|e| e.to_string())
@@ -128,6 +136,7 @@ impl ApprovalContext {
             },
             issued_ms: approval.common.issued_ms,
             is_carried_over: replaced.is_some(),
+            embedded: embedded.map(|_| RequestId::from_bytes(approval.request)),
             version,
         }))
     }

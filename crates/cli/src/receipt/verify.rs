@@ -14,6 +14,7 @@ use quorate_policy::{
         deposit::resolve_sender,
         explain_as,
         summary::{Summary, version_of},
+        transfers::{PayloadKind, embedded_intents, explain_with},
     },
     ledger::{Earlier, LedgerView, ScopeKey},
     reading::Lines,
@@ -44,6 +45,8 @@ pub(crate) struct Checked {
     pub(crate) rules: Vec<String>,
     pub(crate) votes: Vec<Vote>,
     pub(crate) replaced: Option<RequestId>,
+    /// The transfers that the transaction pays, if the request is an attempt.
+    pub(crate) transfers: Vec<SignedIntent>,
     pub(crate) key_name: String,
     pub(crate) confirmed_by: Vec<u16>,
     pub(crate) wallet: Wallet,
@@ -127,7 +130,10 @@ impl Receipt {
             logged
         };
         let replaced = ballot.replaced.as_ref();
+        let mut transfers = embedded_intents(signed.intent());
+        transfers.retain(|it| PayloadKind::of(&it.intent().raw_tx) == Some(PayloadKind::Transfer));
         Ok(Checked {
+            transfers,
             id: RequestId::from_bytes(self.request.0),
             intent: signed.intent().clone(),
             lines: lines.clone(),
@@ -187,8 +193,11 @@ impl Receipt {
                 SignedIntent::decode(&bytes.0).map_err(|e| VerifyError::new("replaced", e))?;
             ask("replaced", signed)
         });
+        let embedded = embedded_intents(intent).into_iter().map(|signed| ask("intent", signed));
+        let embedded = embedded.collect::<Result<_, _>>()?;
         let (request, replaced) = (ask("intent", signed)?, replaced.transpose()?);
-        let ballot = ApprovalContext { document, hash: PolicyHash::of(text), request, replaced };
+        let hash = PolicyHash::of(text);
+        let ballot = ApprovalContext { document, hash, request, replaced, embedded };
         Ok((ballot, wallet))
     }
 
@@ -344,13 +353,18 @@ fn evaluate_policy(
             share_of_limit: Fraction::WHOLE,
         };
         let (document, signed) = (&ballot.document, &ballot.request.signed);
-        let reasons =
-            match explain_as(version, (document, &ballot.hash), wallet, signed, statements, &facts)
-            {
-                Explanation::WouldSign { outline, .. } => return Ok(outline),
-                Explanation::Denied(denied) => denied.reasons,
-                Explanation::Needs(needs) => needs.reasons,
-            };
+        let policy = (document, &ballot.hash);
+        let explanation = if ballot.embedded.is_empty() {
+            explain_as(version, policy, wallet, signed, statements, &facts)
+        } else {
+            let first_seen = ballot.embedded.iter().map(|it| (it.signed.digest(), first_seen_ms));
+            explain_with(policy, wallet, signed, statements, &facts, &first_seen.collect())
+        };
+        let reasons = match explanation {
+            Explanation::WouldSign { outline, .. } => return Ok(outline),
+            Explanation::Denied(denied) => denied.reasons,
+            Explanation::Needs(needs) => needs.reasons,
+        };
         if fewest.as_ref().is_none_or(|few| reasons.len() < few.len()) {
             fewest = Some(reasons);
         }

@@ -11,7 +11,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::request;
+use super::{request, transfer::report::transfer_of};
 use crate::{
     args::DecideArgs,
     context::Context,
@@ -106,13 +106,19 @@ pub(super) async fn send(
     decision: Decision,
 ) -> Result<Reply, Fail> {
     let status = client.decide(id, signed).await?;
-    let state = if matches!(status.state, State::Announced) {
-        "still pending".to_owned()
-    } else {
-        format!("now {}", status.state)
+    // A transfer's request stays announced until the transfer ends.
+    let transfer = match transfer_of(&status) {
+        Some(id) => client.transfer(id).await.ok(),
+        None => None,
+    };
+    let state = match transfer {
+        Some(transfer) if transfer.retry_id == Some(id) => "the retry is still pending".to_owned(),
+        Some(transfer) => format!("the transfer's state is {}", transfer.state),
+        None if status.state == State::Announced => "the request is still pending".to_owned(),
+        None => format!("the request is now {}", status.state),
     };
     let human = format!(
-        "{} {} by {}; the request is {state}\n{}",
+        "{} {} by {}; {state}\n{}",
         if decision == Decision::Approve { "approved" } else { "rejected" },
         id,
         signed.person(),

@@ -85,9 +85,13 @@ fn send(context: Context, expected: Expected, path: PathBuf) -> Running {
 
 fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Running {
     match command {
-        Command::Demo(FullDemoArgs { args, console: true }) => {
-            Box::pin(async move { demo::console::run(&args, context.output).await })
+        Command::Demo(FullDemoArgs { args, console: true, chain }) => {
+            Box::pin(async move { demo::console::run_with(&args, chain, context.output).await })
         }
+        Command::Demo(FullDemoArgs { args, chain: true, .. }) => {
+            Box::pin(async move { demo::chain::run(&args, context.output).await })
+        }
+        Command::Relayer(it) => Box::pin(super::relayer::run(it)),
         Command::Demo(it) => released(context, args::Command::Demo(it.args)),
         Command::Setup(it) => Box::pin(async move { super::setup::run(&it) }),
         Command::Cluster(it) => cluster_command(context, it),
@@ -141,7 +145,11 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Order(it) => order_command(context, it),
         Command::Person(PersonCommand::Code(it)) => Box::pin(async move { person::code(&it) }),
         Command::Person(PersonCommand::Keygen(it)) => Box::pin(async move { person::keygen(&it) }),
+        Command::Transfer(it) => Box::pin(async move { super::transfer::run(&context, *it).await }),
         Command::Request(it) => request_command(context, it),
+        Command::Rpc(args::rpc::RpcCommand::Serve(it)) => {
+            Box::pin(async move { super::rpc::serve(&context, it).await })
+        }
         Command::NonceAccount(it) => {
             released(context, args::Command::NonceAccount(nonce_account_command(it)))
         }

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use quorate_client::{Client, RequestId, TransferState};
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::transfer::report::transfer_of;
 use crate::{
     args::receipt::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs},
     context::Context,
@@ -46,6 +48,7 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     let id = super::request::parse_id(&args.id)?;
     let logs: Result<Vec<_>, _> = args.logs.iter().map(|dir| open_log(dir)).collect();
     let client = context.connect("client").await?;
+    let id = if args.archives.is_empty() { signed_request(&client, id).await? } else { id };
     let sources = Sources { client: &client, logs: &logs?, archives: &args.archives };
     let answer = client.prove_request(id).await?;
     let (receipt, checked) = sources.receipt(id, &answer).await?;
@@ -55,6 +58,24 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     Ok(receipt_reply(&receipt.cluster, &checked, Some(&by))
         .line(&format!("wrote {file}"))
         .field("file", file.into()))
+}
+
+/// Returns the request that has the signature: for a transfer, the attempt with its transaction.
+async fn signed_request(client: &Client, id: RequestId) -> Result<RequestId, Fail> {
+    let Some(id) = client.status(id).await.ok().as_ref().and_then(transfer_of) else {
+        return Ok(id);
+    };
+    let transfer = client.transfer(id).await?;
+    let hash = &transfer.transaction_hash;
+    let attempt =
+        transfer.attempts.iter().find(|it| !hash.is_empty() && it.transaction_hash == *hash);
+    attempt.map(|attempt| attempt.id).ok_or_else(|| {
+        let exit = if transfer.state == TransferState::Void { Exit::Ended } else { Exit::Waiting };
+        Fail::new(
+            exit,
+            format_args!("transfer {id} is {} and has no signed transaction", transfer.state),
+        )
+    })
 }
 
 fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
@@ -103,6 +124,13 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     }];
     let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
     row("request", format!("{} ({})", checked.id, as_text(&intent.idempotency_key)));
+    let mut transfers = Vec::new();
+    for signed in &checked.transfers {
+        let (id, transfer) = (hex::encode(signed.digest()), signed.intent());
+        let (key, initiator) = (&transfer.idempotency_key, &transfer.initiator);
+        row("transfer", format!("{id} ({}) by {initiator}", as_text(key)));
+        transfers.push(json!({"transfer_id": id, "idempotency_key": key, "initiator": initiator}));
+    }
     for line in checked.lines.all() {
         row("", line.clone());
     }
@@ -113,7 +141,7 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
         let (person, at) = (&vote.person, format_utc(vote.issued_ms));
         let about = match checked.replaced.filter(|_| vote.is_carried_over) {
             Some(id) => format!(", given to request {id}, which this one replaces"),
-            None => String::new(),
+            None => vote.embedded.map(|id| format!(", given to {id}")).unwrap_or_default(),
         };
         let with = format!("{} ({})", vote.credential, vote.kind);
         row("approved", format!("by {person} with {with} at {at}{about}"));
@@ -139,14 +167,14 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     let approvals = checked.votes.iter().map(|vote| {
         json!({
             "person": vote.person, "credential": vote.credential, "kind": vote.kind, "issued_ms": vote.issued_ms,
-            "carried_over": vote.is_carried_over,
+            "carried_over": vote.is_carried_over, "given_to": vote.embedded.map(|id| id.to_string()),
         })
     });
     let json = json!({
         "verified": by.is_some(), "fingerprint": fingerprint, "cluster_id": roster.id, "threshold": roster.threshold,
         "request_id": checked.id.to_string(), "idempotency_key": intent.idempotency_key, "initiator": intent.initiator,
         "wallet": intent.wallet, "chain": intent.chain, "address": wallet.address, "path": wallet.path.to_string(),
-        "lines": checked.lines.all(), "rules": checked.rules,
+        "lines": checked.lines.all(), "rules": checked.rules, "transfers": transfers,
         "policy": {"version": checked.policy_version, "hash": hash.to_string()},
         "approvals": Vec::from_iter(approvals), "replaces": checked.replaced.map(|id| id.to_string()),
         "key": {"name": name, "key_id": hex::encode(wallet.key_id), "confirmed_by": checked.confirmed_by},

@@ -8,8 +8,10 @@ mod submit;
 use std::{path::Path, time::Duration};
 
 use quorate_client::{
-    Client, Error, Fix, Order, Prepared, Released, RequestId, State, Status, error::NOT_PROOF,
+    Client, Error, Fix, Order, Prepared, Released, RequestId, State, Status,
+    error::NOT_PROOF,
     input,
+    status::{Needs, Reason},
 };
 use quorate_policy::{
     chain::Address,
@@ -21,9 +23,13 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
+use super::transfer::report;
 pub use crate::transactions::solana::transfer;
 use crate::{
-    args::{DecideArgs, InitiatorArgs, RequestCommand, RequestStatusArgs, SubmitArgs},
+    args::{
+        DecideArgs, InitiatorArgs, RequestCommand, RequestStatusArgs, SubmitArgs,
+        transfer::TargetState,
+    },
     bounded,
     context::Context,
     fail::{Exit, Fail},
@@ -59,12 +65,33 @@ pub fn parse_id(text: &str) -> Result<RequestId, Fail> {
 
 /// Describes a request's current state, with its verified signature if it is released.
 async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
+    if let Some(id) = report::transfer_of(&status) {
+        return with_transfer(client, &status, id).await;
+    }
     if status.state != State::Released {
         return Ok(shown(&status));
     }
     let id = status.id;
     let end = client.accept(status).await;
     Ok(released(&end.map_err(|error| failed(id, error))?))
+}
+
+/// Describes a transfer or retry. Its request's state does not say whether it is paid.
+pub(super) async fn with_transfer(
+    client: &Client,
+    status: &Status,
+    id: RequestId,
+) -> Result<Reply, Fail> {
+    let transfer = client.transfer(id).await?;
+    let mut human = report::text(client, &transfer).await;
+    if status.id != id && status.state.has_ended() && status.state != State::Released {
+        human.push_str(&format!("\nretry {} is {}: {}", status.id, status.state, status.why()));
+    }
+    let exit = match super::transfer::exit_of(&transfer, TargetState::Final) {
+        Exit::Ended if status.state == State::Denied => Exit::Denied,
+        exit => exit,
+    };
+    Ok(Reply::new(human, object(status)).field("transfer", report::object(&transfer)).exit(exit))
 }
 
 /// Converts an error about a submitted request, and adds the id by which to follow it.
@@ -190,6 +217,10 @@ async fn wait(
     seconds: u64,
     late: Option<(&Path, &InitiatorArgs)>,
 ) -> Result<Reply, Fail> {
+    if let Some(transfer) = client.status(id).await.ok().as_ref().and_then(report::transfer_of) {
+        client.wait_for_transfer(transfer, Duration::from_secs(seconds)).await?;
+        return current(client, client.status(id).await?).await;
+    }
     if let Some(late) = late {
         return blockhash::wait(context, client, id, seconds, late).await;
     }
@@ -350,24 +381,13 @@ fn selector(status: &Status) -> String {
 /// A request's status as JSON.
 #[must_use]
 pub fn object(status: &Status) -> Value {
-    let reasons: Vec<_> = status
-        .reasons
-        .iter()
-        .map(|r| json!({"code": r.code, "rule": r.rule, "message": r.message, "remedy": r.remedy}))
-        .collect();
+    let (reasons, needs) =
+        (reason_objects(&status.reasons), status.needs.as_ref().map(needs_object));
     let decisions: Vec<_> = status
         .decisions
         .iter()
         .map(|d| json!({"person": d.person, "decision": d.decision, "credential": d.credential, "issued_ms": d.issued_ms}))
         .collect();
-    let needs = status.needs.as_ref().map(|needs| {
-        let groups: Vec<_> = needs
-            .groups
-            .iter()
-            .map(|g| json!({"group": g.group, "min": g.min, "have": g.have, "candidates": g.candidates}))
-            .collect();
-        json!({"groups": groups, "not_before_ms": needs.not_before_ms, "expires_ms": needs.expires_ms})
-    });
     let failure_details = status.failure_details.as_ref().map(|f| {
         json!({"code": f.code, "message": f.message, "reasons": f.reasons, "hint": f.hint, "culprits": f.culprits})
     });
@@ -381,5 +401,22 @@ pub fn object(status: &Status) -> Value {
         "signers": status.signers, "failure": status.failure, "policy_hash": hex::encode(&status.policy_hash),
         "booked_until_ms": status.booked_until_ms, "failure_details": failure_details,
         "replaces": status.replaces.map(|id| id.to_string()),
+        "transfer_id": report::transfer_of(status).map(|id| id.to_string()),
     })
+}
+
+pub(super) fn reason_objects(reasons: &[Reason]) -> Value {
+    let object = |r: &Reason| json!({"code": r.code, "rule": r.rule, "message": r.message, "remedy": r.remedy});
+    reasons.iter().map(object).collect()
+}
+
+pub(super) fn needs_object(needs: &Needs) -> Value {
+    let groups: Vec<_> = needs
+        .groups
+        .iter()
+        .map(
+            |g| json!({"group": g.group, "min": g.min, "have": g.have, "candidates": g.candidates}),
+        )
+        .collect();
+    json!({"groups": groups, "not_before_ms": needs.not_before_ms, "expires_ms": needs.expires_ms})
 }

@@ -6,7 +6,10 @@ use quorate_policy::{
     document::PolicyHash,
     evaluate::{Explanation, Facts, Fraction, Reason, explain},
     intent::SignedIntent,
-    internal::dry_run::{Outflow, outflow_of, with_restrictions},
+    internal::{
+        dry_run::{Outflow, outflow_of, with_restrictions},
+        transfers::is_ready,
+    },
     ledger::Ledger,
 };
 use serde_json::{Value, json};
@@ -100,6 +103,10 @@ fn verdict_reply(explanation: &Explanation) -> Reply {
             let human = format!("denied\n{}", lines(&denied.reasons));
             let json = json!({"verdict": "denied", "reasons": reasons(&denied.reasons)});
             Reply::new(human, json).exit(Exit::Denied)
+        }
+        Explanation::Needs(needs) if is_ready(needs) => {
+            let json = json!({"verdict": "ready", "expires_ms": needs.expires_ms});
+            Reply::new("ready: the policy allows the relayer to have it signed", json)
         }
         Explanation::Needs(needs) => {
             let human = format!("not yet\n{}", lines(&needs.reasons));

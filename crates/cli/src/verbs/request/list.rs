@@ -8,7 +8,10 @@ use quorate_policy::{
 use serde_json::json;
 
 use super::object;
-use crate::{args::RequestListArgs, clock::now_ms, context::Context, fail::Fail, output::Reply};
+use crate::{
+    args::RequestListArgs, clock::now_ms, context::Context, fail::Fail, output::Reply,
+    verbs::transfer::report::transfer_of,
+};
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.
 const ALL: u32 = 20_000;
@@ -44,8 +47,14 @@ pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Rep
 }
 
 fn line(status: &Status) -> String {
+    // The state of a transfer's request does not say whether it is paid.
+    let kind = match transfer_of(status) {
+        Some(id) if id == status.id => "[transfer: see `quorate transfer status`] ".to_owned(),
+        Some(id) => format!("[retry of transfer {id}] "),
+        None => String::new(),
+    };
     format!(
-        "{} {:<10} {:<12} {:<20} {}\n",
+        "{} {:<10} {:<12} {:<20} {kind}{}\n",
         status.id,
         status.state,
         status.wallet,

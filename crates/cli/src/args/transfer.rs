@@ -1,0 +1,232 @@
+//! Arguments of `quorate transfer`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+use super::InitiatorArgs;
+
+/// `quorate transfer`, which without a subcommand is `quorate transfer send`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct TransferArgs {
+    #[command(subcommand)]
+    pub(crate) command: Option<TransferCommand>,
+    #[command(flatten)]
+    pub(crate) send: TransferSendArgs,
+}
+
+/// The subcommands of `quorate transfer`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum TransferCommand {
+    /// Send an amount to an address; repeating the command never pays twice
+    #[command(
+        after_help = "Examples:\n  quorate transfer send --wallet eth-hot --amount \"25 USDC\" --to 0x5aAe… --idempotency-key wd-777\n  quorate transfer send --wallet deposits/7 --amount \"900 USDC\" --idempotency-key sweep-7-1 --wait 0"
+    )]
+    Send(TransferSendArgs),
+    /// Show a transfer, or wait for it
+    #[command(
+        after_help = "Examples:\n  quorate transfer status 5f0c… --wait 900\n  quorate transfer status --idempotency-key wd-777 --initiator backend"
+    )]
+    Status(TransferStatusArgs),
+    /// List transfers, newest first
+    #[command(
+        after_help = "Examples:\n  quorate transfer list --state open\n  quorate transfer list --transaction-hash 0x9f2c… --json"
+    )]
+    List(TransferListArgs),
+    /// Cancel a transfer for which nothing is signed yet
+    #[command(after_help = "Examples:\n  quorate transfer cancel 5f0c…")]
+    Cancel(TransferCancelArgs),
+    /// Ask the approvers to allow another round for a transfer whose state is unknown
+    #[command(
+        after_help = "Examples:\n  quorate transfer retry 5f0c… --note \"reverted in block 812; token was paused\"\nCheck the transfer's transactions on the chain first. If one of them paid, the retry pays again."
+    )]
+    Retry(TransferRetryArgs),
+    /// Pay the rows of a CSV file; running it again never pays a row twice
+    #[command(
+        after_help = "Examples:\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\n  quorate transfer import payroll.csv --wallet eth-hot --asset USDC --batch payroll-2026-12 --out results.csv\nThe columns are recipient and amount, and optionally asset, reference, memo, name, note, wallet and chain."
+    )]
+    Import(TransferImportArgs),
+    /// Show the balances that the relayer last reported
+    #[command(
+        after_help = "Examples:\n  quorate transfer balances\n  quorate transfer balances --wallet deposits"
+    )]
+    Balances(TransferBalancesArgs),
+}
+
+/// The state that a command waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum TargetState {
+    Approved,
+    Signed,
+    Sent,
+    Included,
+    Final,
+}
+
+/// The flags that all transfers of a command share.
+#[derive(Debug, Args)]
+pub(crate) struct TransferOptions {
+    /// The highest fee per transfer, such as "0.002 ETH" [default: the wallet's]
+    #[arg(long, value_name = "AMOUNT")]
+    pub(crate) fee_cap: Option<String>,
+    /// Time in which a transfer must be approved and signed, in seconds
+    #[arg(long, default_value_t = 86_400, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
+    pub(crate) valid_for: u64,
+    /// Wait up to this many seconds; afterwards the transfer continues, and the exit code is 5
+    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = wait_seconds())]
+    pub(crate) wait: u64,
+    /// The state to wait for; the exit code is 0 once it is reached
+    #[arg(long, default_value = "final", value_name = "STATE")]
+    pub(crate) until: TargetState,
+    #[command(flatten)]
+    pub(crate) initiator: InitiatorArgs,
+}
+
+fn wait_seconds() -> clap::builder::RangedU64ValueParser {
+    clap::value_parser!(u64).range(..=2_592_000)
+}
+
+/// `quorate transfer send`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferSendArgs {
+    /// The wallet that pays; ID/7 pays from its deposit address 7
+    #[arg(long, required = true)]
+    pub(crate) wallet: Option<String>,
+    /// The amount with its unit, such as "25 USDC"
+    #[arg(long, required = true)]
+    pub(crate) amount: Option<String>,
+    /// The recipient; without it, ID/7 pays the wallet's main address and ID/to/7 pays deposit
+    /// address 7
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) to: Option<String>,
+    /// Your id for this payment; repeating the command follows the first transfer [default: derived
+    /// from the payment, so an equal payment needs a key]
+    #[arg(long, value_name = "KEY")]
+    pub(crate) idempotency_key: Option<String>,
+    /// The memo or destination tag that goes on the chain
+    #[arg(long)]
+    pub(crate) memo: Option<String>,
+    /// A note for the approvers
+    #[arg(long)]
+    pub(crate) note: Option<String>,
+    /// Write the signed intent to this file instead of sending it, for `policy eval` or `request
+    /// explain`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) options: TransferOptions,
+}
+
+/// `quorate transfer status`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferStatusArgs {
+    /// The transfer's id in hex
+    #[arg(required_unless_present = "idempotency_key", conflicts_with = "idempotency_key")]
+    pub(crate) id: Option<String>,
+    /// Find the transfer by its idempotency key instead
+    #[arg(long, value_name = "KEY")]
+    pub(crate) idempotency_key: Option<String>,
+    /// The initiator who chose that key [default: from the profile]
+    #[arg(long, value_name = "ID")]
+    pub(crate) initiator: Option<String>,
+    /// Wait up to this many seconds
+    #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = wait_seconds())]
+    pub(crate) wait: u64,
+    /// The state to wait for; the exit code is 0 once it is reached
+    #[arg(long, default_value = "final", value_name = "STATE")]
+    pub(crate) until: TargetState,
+}
+
+/// `quorate transfer list`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferListArgs {
+    /// Only transfers in this state; `open` selects all that have not ended
+    #[arg(long, value_parser = ["open", "waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"])]
+    pub(crate) state: Option<String>,
+    /// Only transfers of this wallet
+    #[arg(long)]
+    pub(crate) wallet: Option<String>,
+    /// Only the transfers that this transaction pays
+    #[arg(long, value_name = "HASH")]
+    pub(crate) transaction_hash: Option<String>,
+    /// Maximum number of results
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    pub(crate) limit: u32,
+    /// Continue an earlier list from the page token that it printed
+    #[arg(long, value_name = "PAGE")]
+    pub(crate) page: Option<String>,
+}
+
+/// `quorate transfer cancel`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferCancelArgs {
+    /// The transfer's id in hex
+    pub(crate) id: String,
+    #[command(flatten)]
+    pub(crate) initiator: InitiatorArgs,
+}
+
+/// `quorate transfer retry`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferRetryArgs {
+    /// The transfer's id in hex
+    pub(crate) id: String,
+    /// A note for the approvers, such as what you found on the chain
+    #[arg(long, default_value = "")]
+    pub(crate) note: String,
+    #[command(flatten)]
+    pub(crate) initiator: InitiatorArgs,
+}
+
+/// The character between the whole and the fractional part of a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DecimalMark {
+    Point,
+    Comma,
+}
+
+/// `quorate transfer import`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferImportArgs {
+    /// The payout file: CSV with a heading and at most 10,000 payments; - for standard input
+    pub(crate) file: PathBuf,
+    /// The wallet of rows that name none
+    #[arg(long)]
+    pub(crate) wallet: Option<String>,
+    /// The asset of rows that name none, such as USDC
+    #[arg(long, value_name = "SYMBOL")]
+    pub(crate) asset: Option<String>,
+    /// The name of this payout, for a file without a `reference` column; always use the same name
+    /// for the same payout
+    #[arg(long, value_name = "NAME")]
+    pub(crate) batch: Option<String>,
+    /// The decimal mark of the amounts [default: detected; an ambiguous file is refused]
+    #[arg(long, value_name = "MARK")]
+    pub(crate) decimal_mark: Option<DecimalMark>,
+    /// Check the file and show its totals, but send nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask for confirmation; required if there is no terminal
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// Also send rows that equal a recent transfer with another idempotency key or initiator
+    #[arg(long)]
+    pub(crate) allow_repeats: bool,
+    /// Send a new transfer for each row whose last one is void or failed
+    #[arg(long)]
+    pub(crate) resend_unpaid: bool,
+    /// Write the state of each row to this CSV file; it replaces only an earlier results file
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    pub(crate) out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) options: TransferOptions,
+}
+
+/// `quorate transfer balances`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferBalancesArgs {
+    /// Only this wallet, with its deposit addresses
+    #[arg(long)]
+    pub(crate) wallet: Option<String>,
+}

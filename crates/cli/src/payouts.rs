@@ -1,0 +1,296 @@
+//! Reads payout files: CSV with one payment per row. One problem refuses the whole file.
+
+mod amounts;
+mod columns;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use quorate_client::{Transfer, TransferStatus};
+use quorate_coordinator::internal::{Row, Table, read_address};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Document,
+    intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE},
+    internal::{
+        implementation,
+        transfers::{Prepared, TransferIntent, prepare},
+    },
+    text::{check_line, composed},
+};
+use sha2::{Digest as _, Sha256};
+
+use self::{
+    amounts::AmountCell,
+    columns::{Column, Columns},
+};
+use crate::args::transfer::{DecimalMark, TransferImportArgs};
+
+/// The maximum number of payments in a file.
+const MAX_PAYOUTS: usize = 10_000;
+/// The maximum number of rows, with room for titles and comments.
+const MAX_ROWS: usize = MAX_PAYOUTS + 1_000;
+/// The maximum number of lines that a message lists.
+const MAX_LISTED: usize = 20;
+/// The longest reference, which leaves room for a suffix such as `#2`.
+const MAX_REFERENCE: usize = MAX_IDEMPOTENCY_KEY - 2;
+/// The longest batch name, in bytes.
+const MAX_BATCH: usize = 64;
+
+/// The fields by which two payments are equal, as the API spells them.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Payment {
+    chain: String,
+    pub(crate) asset: String,
+    pub(crate) amount: String,
+    pub(crate) recipient: String,
+    pub(crate) memo: String,
+}
+
+impl Payment {
+    pub(crate) fn of(status: &TransferStatus) -> Self {
+        let TransferStatus { chain, asset, amount, recipient, memo, .. } = status.clone();
+        Self { chain, asset, amount, recipient, memo }
+    }
+}
+
+/// One valid row.
+#[derive(Clone, Debug)]
+pub(crate) struct Payout {
+    /// The line in the file, from 1.
+    pub(crate) line: usize,
+    pub(crate) transfer: Transfer,
+    pub(crate) payment: Payment,
+    pub(crate) chain: Chain,
+    pub(crate) asset: Asset,
+    pub(crate) amount: Amount,
+}
+
+impl Payout {
+    /// Returns the idempotency key of the row's transfer with this number, from 1.
+    pub(crate) fn idempotency_key(&self, number: u8) -> String {
+        let first = &self.transfer.idempotency_key;
+        if number == 1 { first.clone() } else { format!("{first}#{number}") }
+    }
+}
+
+/// The contents of a valid file.
+#[derive(Debug)]
+pub(crate) struct PayoutFile {
+    pub(crate) payouts: Vec<Payout>,
+    /// The lines and columns that were skipped.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Derives an idempotency key. Later releases must derive the same, or a payout is paid again.
+pub(crate) fn derived_key(prefix: &str, fields: &[&str]) -> String {
+    let hash =
+        fields.iter().fold(Sha256::new(), |hash, field| hash.chain_update(Sha256::digest(field)));
+    format!("{prefix}/{:.32}", hex::encode(hash.finalize()))
+}
+
+/// Joins the first lines of a list, and counts the rest.
+pub(crate) fn shortened(mut lines: Vec<String>) -> String {
+    if let Some(more @ 1..) = lines.len().checked_sub(MAX_LISTED) {
+        lines.truncate(MAX_LISTED);
+        lines.push(format!("and {more} more"));
+    }
+    lines.join("\n")
+}
+
+/// Quotes a value for a message, with control characters escaped.
+fn quoted(value: &str) -> String {
+    format!("{:?}", value.chars().take(100).collect::<String>())
+}
+
+/// Reads a file and checks each row against the policy's wallets and assets.
+pub(crate) fn read(
+    bytes: &[u8],
+    policy: &Document,
+    args: &TransferImportArgs,
+    initiator: &str,
+) -> Result<PayoutFile, String> {
+    let table = Table::read(bytes, MAX_ROWS).map_err(|error| error.to_string())?;
+    let columns = Columns::of(&table)?;
+    let (rows, mut notes) = columns.payment_rows(&table);
+    notes.extend(columns.ignored());
+    if rows.is_empty() || rows.len() > MAX_PAYOUTS {
+        return Err(format!("the file has {} payments; it needs 1 to {MAX_PAYOUTS}", rows.len()));
+    }
+    check_batch(columns.has(Column::Reference), args.batch.as_deref())?;
+    let cells =
+        rows.iter().filter_map(|row| AmountCell::parse(columns.cell(row, Column::Amount)).ok());
+    let mark = args.decimal_mark.or_else(|| amounts::detect_mark(cells));
+    let reader = RowReader { columns: &columns, policy, args, initiator, mark };
+
+    let (mut payouts, mut problems, mut lines) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for row in &rows {
+        let payout = reader.read(row).and_then(|payout| {
+            match *lines.entry(payout.transfer.idempotency_key.clone()).or_insert(row.line) {
+                first if first == row.line => Ok(payout),
+                first if args.batch.is_some() => Err(format!(
+                    "line {first} pays the same recipient the same asset; merge the rows, or put one into another batch"
+                )),
+                first => Err(format!("line {first} has the same reference")),
+            }
+        });
+        match payout {
+            Ok(payout) => payouts.push(payout),
+            Err(problem) => problems.push(format!("line {}: {problem}", row.line)),
+        }
+    }
+    if problems.is_empty() {
+        return Ok(PayoutFile { payouts, notes });
+    }
+    Err(format!("nothing was sent; correct these lines:\n{}", shortened(problems)))
+}
+
+/// Keys come from exactly one source, so that a forgotten flag cannot change them.
+fn check_batch(has_references: bool, batch: Option<&str>) -> Result<(), String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    match (has_references, batch) {
+        (true, Some(_)) => Err("the column `reference` identifies each payment; omit --batch".into()),
+        (false, None) => Err("nothing identifies the payments; name the payout with --batch, or add a column `reference` with your id for each payment".into()),
+        (false, Some(name))
+            if name.len() > MAX_BATCH
+                || !name.starts_with(|c: char| c.is_ascii_alphanumeric())
+                || !name.chars().all(is_allowed) =>
+        {
+            Err(format!("--batch takes up to {MAX_BATCH} letters, digits and - _ . and starts with a letter or digit"))
+        }
+        _ => Ok(()),
+    }
+}
+
+struct RowReader<'a> {
+    columns: &'a Columns<'a>,
+    policy: &'a Document,
+    args: &'a TransferImportArgs,
+    initiator: &'a str,
+    mark: Option<DecimalMark>,
+}
+
+impl RowReader<'_> {
+    fn read(&self, row: &Row<'_>) -> Result<Payout, String> {
+        self.columns.check(row)?;
+        let cell = |column| self.columns.cell(row, column);
+        let wallet = Some(cell(Column::Wallet)).filter(|cell| !cell.is_empty());
+        let wallet = wallet.or(self.args.wallet.as_deref());
+        let wallet = wallet.ok_or("no wallet given; pass --wallet, or add a column `wallet`")?;
+        let recipient = read_address(cell(Column::Recipient)).map_err(|error| error.message)?;
+        let fee_cap = self.args.options.fee_cap.as_deref().unwrap_or_default();
+        let stated = self.amount(row)?;
+        let prepared = prepare(self.policy, wallet, &stated, &recipient.to_string(), fee_cap);
+        let Prepared { chain, transfer: intent, .. } =
+            prepared.map_err(|error| error.to_string())?;
+        let named = cell(Column::Chain);
+        if !named.is_empty() && !named.eq_ignore_ascii_case(&chain.to_string()) {
+            return Err(format!(
+                "the row names chain {}, but wallet {wallet} is on {chain}",
+                quoted(named)
+            ));
+        }
+        let (asset, amount) = (intent.asset, intent.amount);
+        let payment = Payment {
+            chain: chain.to_string(),
+            asset: asset.to_string(),
+            amount: amount.to_string(),
+            recipient: recipient.to_string(),
+            memo: checked_memo(cell(Column::Memo), chain, intent)?,
+        };
+        // The amount is left out, so that a corrected row is a conflict and not a second payment.
+        let key = match &self.args.batch {
+            Some(batch) => derived_key(
+                batch,
+                &[&payment.chain, &payment.asset, &payment.recipient, &payment.memo],
+            ),
+            None => checked_reference(cell(Column::Reference))?,
+        };
+        let mut transfer = Transfer::new(wallet, stated, &payment.recipient, key, self.initiator);
+        transfer.memo.clone_from(&payment.memo);
+        transfer.note = checked_note([cell(Column::Name), cell(Column::Note)])?;
+        transfer.fee_cap = fee_cap.to_owned();
+        transfer.lifetime = Duration::from_secs(self.args.options.valid_for);
+        Ok(Payout { line: row.line, transfer, payment, chain, asset, amount })
+    }
+
+    /// Returns the row's amount with its unit, in the notation of the policy.
+    fn amount(&self, row: &Row<'_>) -> Result<String, String> {
+        let text = self.columns.cell(row, Column::Amount);
+        let invalid = |cause: &str| format!("amount {} {cause}", quoted(text));
+        let cell = AmountCell::parse(text).map_err(invalid)?;
+        let number = cell.number(self.mark).map_err(invalid)?;
+        let named = [cell.symbol, self.columns.cell(row, Column::Asset), self.columns.unit()];
+        let mut named = named.into_iter().filter(|symbol| !symbol.is_empty());
+        let symbol = named.next().or(self.args.asset.as_deref());
+        let symbol =
+            symbol.ok_or_else(|| invalid("has no asset; pass --asset, or add a column `asset`"))?;
+        match named.find(|other| !other.eq_ignore_ascii_case(symbol)) {
+            Some(other) => {
+                Err(format!("the row names both {} and {}", quoted(symbol), quoted(other)))
+            }
+            None => Ok(format!("{number} {symbol}")),
+        }
+    }
+}
+
+/// Returns whether a cell is a long number in scientific notation, which has lost digits.
+fn is_rounded(cell: &str) -> bool {
+    let digits = cell.split_once("E+").or_else(|| cell.split_once("e+"));
+    digits.is_some_and(|(mantissa, _)| {
+        mantissa.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    })
+}
+
+fn refuse_rounded(name: &str, cell: &str) -> Result<(), String> {
+    if !is_rounded(cell) {
+        return Ok(());
+    }
+    Err(format!(
+        "{name} {} is a number that a spreadsheet has rounded; format the column as text and enter it again",
+        quoted(cell)
+    ))
+}
+
+fn checked_reference(cell: &str) -> Result<String, String> {
+    refuse_rounded("reference", cell)?;
+    // A suffix such as `#2` is that of a row's second transfer.
+    let is_suffixed =
+        cell.rsplit_once('#').is_some_and(|(_, end)| matches!(end.as_bytes(), [b'2'..=b'9']));
+    let is_allowed = |c: char| matches!(c, ' '..='~') && c != ';';
+    if cell.is_empty() || cell.len() > MAX_REFERENCE || is_suffixed || !cell.chars().all(is_allowed)
+    {
+        return Err(format!(
+            "reference {} must have 1 to {MAX_REFERENCE} ASCII characters, no semicolon, and no ending #2 to #9",
+            quoted(cell)
+        ));
+    }
+    Ok(cell.to_owned())
+}
+
+fn checked_memo(cell: &str, chain: Chain, intent: TransferIntent) -> Result<String, String> {
+    refuse_rounded("memo", cell)?;
+    if !cell.is_empty() && !implementation(chain.family()).has_memos() {
+        return Err(format!(
+            "{chain} has no memos; if it is for the approvers, rename the column to `note`"
+        ));
+    }
+    let payload = TransferIntent { memo: cell.to_owned(), ..intent }.encode();
+    TransferIntent::decode(&payload).map(|intent| intent.memo).map_err(|error| error.to_string())
+}
+
+/// Joins the name and the note on one line.
+fn checked_note(cells: [&str; 2]) -> Result<String, String> {
+    let parts = cells.map(|cell| Vec::from_iter(cell.split_whitespace()).join(" "));
+    let note = composed(&Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(": "));
+    if note.contains(char::REPLACEMENT_CHARACTER) {
+        return Err("the name or note is not valid UTF-8; save the file as CSV UTF-8".to_owned());
+    }
+    if note.len() > MAX_NOTE {
+        return Err(format!("the name and note have more than {MAX_NOTE} bytes; shorten them"));
+    }
+    check_line(&note).map_err(|error| format!("the name or note: {error}"))?;
+    Ok(note)
+}

@@ -1,0 +1,228 @@
+//! The heading of a payout file, and the rows that are not payments.
+
+use std::collections::BTreeMap;
+
+use quorate_coordinator::internal::{Row, Table, read_address};
+
+use super::quoted;
+
+/// The number of rows among which the heading is sought.
+const HEADING_ROWS: usize = 100;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Column {
+    Amount,
+    Asset,
+    Chain,
+    Memo,
+    Name,
+    Note,
+    Recipient,
+    Reference,
+    Wallet,
+}
+
+/// The accepted headings, in lower case and without spaces or punctuation. Those of the reference
+/// decide idempotency keys, so a later release must neither add nor remove one.
+const HEADINGS: [(Column, &str); 9] = [
+    (Column::Amount, "amount value quantity betrag montant importe 金额 数量"),
+    (Column::Asset, "asset token coin currency symbol währung 资产 币种"),
+    (Column::Chain, "chain network blockchain 链 网络"),
+    (Column::Memo, "memo tag destinationtag 附言"),
+    (Column::Name, "name label recipientname payeename 名称"),
+    (Column::Note, "note notes description comment 备注"),
+    (
+        Column::Recipient,
+        "address recipientaddress destinationaddress toaddress walletaddress adresse 地址 收款地址",
+    ),
+    (Column::Reference, "reference ref idempotencykey paymentid payoutid"),
+    (Column::Wallet, "wallet from fromwallet sourcewallet"),
+];
+
+/// Headings that stand for the address, or for the name if another column has the address.
+const RECIPIENT_OR_NAME: &str = "recipient to destination receiver payee beneficiary 收款人";
+
+/// Words that mark an unknown heading as a column that changes a payment.
+const ESSENTIAL: [(Column, &str, &str); 3] = [
+    (Column::Asset, "asset", "asset token coin currency"),
+    (Column::Chain, "chain", "chain chainid network"),
+    (Column::Memo, "memo", "memo tag"),
+];
+
+/// The first words of a row that sums up the others.
+const TOTALS: &str = "total totals subtotal grand sum summe gesamt 合计";
+
+fn is_among(cell: &str, names: &str) -> bool {
+    let letters: String = cell.chars().take(64).filter(|c| c.is_alphanumeric()).collect();
+    let letters = letters.to_lowercase();
+    names.split(' ').any(|name| name == letters)
+}
+
+/// Splits a heading such as `Amount (USDC)` into its name and unit.
+fn name_and_unit(cell: &str) -> (&str, &str) {
+    let split = cell.strip_suffix([')', ']']).and_then(|rest| rest.split_once(['(', '[']));
+    split.map_or((cell, ""), |(name, unit)| (name, unit.trim()))
+}
+
+fn column_of(cell: &str) -> Option<Column> {
+    let named = |name| HEADINGS.iter().find(|(_, names)| is_among(name, names)).map(|it| it.0);
+    named(cell).or_else(|| named(name_and_unit(cell).0).filter(|it| *it == Column::Amount))
+}
+
+/// The positions of a file's columns.
+#[derive(Debug)]
+pub(super) struct Columns<'t> {
+    positions: BTreeMap<Column, usize>,
+    heading: Row<'t>,
+}
+
+impl<'t> Columns<'t> {
+    pub(super) fn of(table: &'t Table) -> Result<Self, String> {
+        let is_heading = |row: &Row<'_>| {
+            let has = |column| row.cells.iter().any(|cell| column_of(cell) == Some(column));
+            let has_either = row.cells.iter().any(|cell| is_among(cell, RECIPIENT_OR_NAME));
+            has(Column::Amount) && (has(Column::Recipient) || has_either)
+        };
+        let heading = table.rows().take(HEADING_ROWS).find(is_heading).ok_or(
+            "the file has no heading with the columns `recipient` and `amount`; add one, such as `recipient,amount,asset,reference`",
+        )?;
+        let line = heading.line;
+        let mut positions = BTreeMap::new();
+        let named =
+            heading.cells.iter().enumerate().filter_map(|(at, it)| Some((at, column_of(it)?)));
+        let mut named: Vec<_> = named.collect();
+        let has_address = named.iter().any(|(_, column)| *column == Column::Recipient);
+        let either = if has_address { Column::Name } else { Column::Recipient };
+        let cells = heading.cells.iter().enumerate();
+        named.extend(
+            cells.filter(|(_, it)| is_among(it, RECIPIENT_OR_NAME)).map(|(at, _)| (at, either)),
+        );
+        for (index, column) in named {
+            if let Some(earlier) = positions.insert(column, index) {
+                let (one, other) = (quoted(heading.cell(earlier)), quoted(heading.cell(index)));
+                return Err(format!(
+                    "line {line}: columns {one} and {other} mean the same; remove one"
+                ));
+            }
+        }
+        let columns = Self { positions, heading };
+        for (_, name, words) in ESSENTIAL.iter().filter(|(column, ..)| !columns.has(*column)) {
+            let has_word = |cell: &&str| {
+                cell.split(|c: char| !c.is_alphanumeric()).any(|it| is_among(it, words))
+            };
+            if let Some(cell) = columns.unused().find(has_word).map(quoted) {
+                return Err(format!(
+                    "line {line}: column {cell} may hold the {name}; rename it to `{name}`, or delete it"
+                ));
+            }
+        }
+        Ok(columns)
+    }
+
+    pub(super) fn has(&self, column: Column) -> bool {
+        self.positions.contains_key(&column)
+    }
+
+    /// Returns a cell without the apostrophe that marks text in a spreadsheet.
+    pub(super) fn cell<'r>(&self, row: &'r Row<'_>, column: Column) -> &'r str {
+        let cell = self.positions.get(&column).map_or("", |index| row.cell(*index));
+        cell.strip_prefix('\'').map_or(cell, str::trim_start)
+    }
+
+    /// Returns the unit in the heading of the amounts, or an empty string.
+    pub(super) fn unit(&self) -> &str {
+        name_and_unit(self.cell(&self.heading, Column::Amount)).1
+    }
+
+    fn column_at(&self, index: usize) -> Option<Column> {
+        self.positions.iter().find(|(_, at)| **at == index).map(|(column, _)| *column)
+    }
+
+    fn unused(&self) -> impl Iterator<Item = &str> {
+        let cells = self.heading.cells.iter().enumerate();
+        cells
+            .filter(|(at, it)| !it.is_empty() && self.column_at(*at).is_none())
+            .map(|(_, it)| &**it)
+    }
+
+    /// Returns a note about the columns that are not read.
+    pub(super) fn ignored(&self) -> Option<String> {
+        let names = Vec::from_iter(self.unused().map(quoted));
+        (!names.is_empty()).then(|| format!("ignored columns: {}", names.join(", ")))
+    }
+
+    /// Returns the rows that must be payments, and a note for each title, comment, total and footer.
+    pub(super) fn payment_rows(&self, table: &'t Table) -> (Vec<Row<'t>>, Vec<String>) {
+        let (mut rows, mut notes) = (Vec::new(), Vec::new());
+        let last = table.rows().filter(Row::may_have_address).last().map_or(0, |row| row.line);
+        for row in table.rows().filter(|row| row.cells != self.heading.cells) {
+            let first = row.cells.iter().find_map(|cell| cell.split_whitespace().next());
+            let recipient = self.cell(&row, Column::Recipient).split_whitespace().next();
+            let is_total = first.is_some_and(|word| is_among(word, TOTALS))
+                && recipient.is_none_or(|word| is_among(word, TOTALS));
+            let is_footer = row.line > last && row.cells.len() == 1 && row.cell(0).contains(' ');
+            let is_text = row.line < self.heading.line || row.is_comment() || is_total || is_footer;
+            if is_text && !row.may_have_address() {
+                notes.push(format!("line {}: skipped {}", row.line, quoted(row.text)));
+            } else {
+                rows.push(row);
+            }
+        }
+        (rows, notes)
+    }
+
+    /// Refuses a row in which a part of a payment would be overlooked.
+    pub(super) fn check(&self, row: &Row<'_>) -> Result<(), String> {
+        if row.is_comment() || row.line < self.heading.line {
+            return Err(
+                "the line is a comment or above the heading, but has an address; move or delete it"
+                    .into(),
+            );
+        }
+        for (index, cell) in row.cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
+            // The first column may lack a heading, as row numbers do.
+            if index > 0 && self.heading.cell(index).is_empty() {
+                return Err(format!(
+                    "cell {} has no heading; add one, or put quotes around a value that contains the separator",
+                    quoted(cell)
+                ));
+            }
+            if self.column_at(index) == Some(Column::Wallet) && read_address(cell).is_ok() {
+                return Err(
+                    "the column `wallet` names the paying wallet of the policy, but has an address"
+                        .into(),
+                );
+            }
+        }
+        self.check_split_amount(row)
+    }
+
+    /// An unquoted `1,234.50` is two cells, and would pay 1 if the next column takes any text.
+    fn check_split_amount(&self, row: &Row<'_>) -> Result<(), String> {
+        let index = self.positions.get(&Column::Amount).map_or(0, |at| at.saturating_add(1));
+        let (amount, next) = (self.cell(row, Column::Amount), row.cell(index));
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+        let number = next.split(' ').next().unwrap_or_default();
+        let is_rest_of_amount = match number.split_once('.') {
+            Some((whole, fraction)) => whole.len() == 3 && is_digits(whole) && is_digits(fraction),
+            None if matches!(self.column_at(index), Some(Column::Name | Column::Note)) => true,
+            // Other columns often hold integers, so only a surplus separator shows it.
+            None => {
+                row.text.matches(',').count() > self.heading.text.matches(',').count()
+                    && !row.text.contains('"')
+            }
+        };
+        let joined = format!("{amount},{next}");
+        if is_digits(&amount.replace('.', ""))
+            && is_digits(&number.replace('.', ""))
+            && is_rest_of_amount
+            && row.text.contains(&joined)
+        {
+            return Err(format!(
+                "{} may be one amount or two cells; put quotes around the amount",
+                quoted(&joined)
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,70 @@
+//! `quorate rpc serve`.
+
+use std::{path::Path, time::Duration};
+
+use quorate_node_cli::service;
+use quorate_relayer::internal::{RpcServer, RpcServerError, RpcServerSettings};
+use quorate_service::internal::{SecretOwner, check_secret};
+use zeroize::Zeroizing;
+
+use super::transfer::open_initiator;
+use crate::{
+    args::rpc::RpcServeArgs,
+    bounded,
+    context::Context,
+    device_key,
+    fail::{Exit, Fail},
+    output::{self, Reply},
+    people,
+};
+
+pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply, Fail> {
+    let stop = service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
+    device_key::forbid_core_files()?;
+    let (initiator, key) = open_initiator(&args.initiator)?;
+    let settings = RpcServerSettings {
+        listen: args.listen,
+        token: read_or_create_token(&args.token_file)?,
+        upstreams: args.upstreams,
+        wallets: args.wallets,
+        initiator,
+        key,
+        patience: Duration::from_secs(args.wait),
+        lifetime: Duration::from_secs(args.valid_for),
+    };
+    let server =
+        RpcServer::bind(context.connect("client").await?, settings).await.map_err(failure)?;
+    service::start_logging(if context.common.quiet { "warn" } else { "info" })
+        .map_err(Fail::from_shared)?;
+    for (wallet, address) in server.accounts() {
+        context.output.note(&format!("account {address} is wallet {wallet}"));
+    }
+    let (address, file) = (server.address(), args.token_file.display());
+    context.output.note(&format!("listening on http://{address}/TOKEN; the token is in {file}"));
+    tokio::select! {
+        () = server.serve() => {}
+        () = stop => {}
+    }
+    output::from_shared(Ok(service::stopped()))
+}
+
+fn read_or_create_token(path: &Path) -> Result<Zeroizing<String>, Fail> {
+    if path.symlink_metadata().is_err() {
+        let mut random = Zeroizing::new([0; 32]);
+        getrandom::fill(&mut *random).map_err(Fail::failed)?;
+        people::write_secret(path, Zeroizing::new(hex::encode(random.as_slice())).as_bytes())?;
+    }
+    check_secret(path, SecretOwner::RootOrSelf).map_err(Fail::invalid)?;
+    let text = Zeroizing::new(bounded::read_text(path, bounded::KEY_FILE)?);
+    Ok(Zeroizing::new(text.trim().to_owned()))
+}
+
+fn failure(error: RpcServerError) -> Fail {
+    match error {
+        RpcServerError::Settings(message) => Fail::invalid(message),
+        RpcServerError::Cluster(error) => error.into(),
+        RpcServerError::Upstream(_) => Fail::new(Exit::Unavailable, error)
+            .hint("check that --upstream is a running node of the wallet's chain"),
+        RpcServerError::Listen(..) => Fail::failed(error).hint("choose another port with --listen"),
+    }
+}

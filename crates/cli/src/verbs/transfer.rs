@@ -1,0 +1,268 @@
+//! `quorate transfer`.
+
+mod import;
+pub(super) mod report;
+mod results;
+
+use std::time::Duration;
+
+use quorate_client::{
+    Client, Error, RequestId, State, Transfer, TransferState, TransferStatus,
+    transfer::TransferQuery,
+};
+use quorate_coordinator::internal::read_address;
+use quorate_policy::{
+    document::Document, initiator::InitiatorKey, internal::WrittenAmount, time::format_utc,
+};
+use serde_json::json;
+
+use super::request::parse_id;
+use crate::{
+    args::{
+        InitiatorArgs,
+        transfer::{
+            TargetState, TransferArgs, TransferCommand, TransferListArgs, TransferSendArgs,
+            TransferStatusArgs,
+        },
+    },
+    clock::now_ms,
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+    payouts::derived_key,
+};
+
+/// More decimals than any asset has, so that all spellings of an amount give one number.
+const KEY_DECIMALS: u8 = 40;
+
+/// The hint after an error that leaves open whether a transfer was stored.
+const REPEAT_HINT: &str =
+    "run the same command again; it follows the transfer if it has arrived, and never pays twice";
+
+pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, Fail> {
+    match args.command.unwrap_or(TransferCommand::Send(args.send)) {
+        TransferCommand::Send(args) => send(context, args).await,
+        TransferCommand::Status(args) => status(context, &args).await,
+        TransferCommand::List(args) => list(context, args).await,
+        TransferCommand::Import(args) => import::run(context, &args).await,
+        TransferCommand::Balances(args) => {
+            balances(context, &args.wallet.unwrap_or_default()).await
+        }
+        TransferCommand::Cancel(args) => {
+            let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
+            let client = context.connect("client").await?;
+            let status = client.cancel_transfer(id, &initiator, &*key).await?;
+            let is_cancelled = matches!(status.state, TransferState::Void | TransferState::Failed);
+            let exit = if is_cancelled { Exit::Done } else { Exit::Conflict };
+            Ok(report::reply(&client, &status).await.exit(exit))
+        }
+        TransferCommand::Retry(args) => {
+            let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
+            let client = context.connect("client").await?;
+            let status = client.retry_transfer(id, &initiator, &args.note, &*key).await?;
+            Ok(report::reply(&client, &status).await.exit(exit_of(&status, TargetState::Final)))
+        }
+    }
+}
+
+/// Returns the initiator's id and opens its key.
+pub(super) fn open_initiator(
+    args: &InitiatorArgs,
+) -> Result<(String, Box<dyn InitiatorKey>), Fail> {
+    let (id, key) =
+        args.initiator.as_ref().zip(args.initiator_key.as_ref()).ok_or_else(no_initiator)?;
+    Ok((id.clone(), crate::device_key::initiator(key)?))
+}
+
+fn no_initiator() -> Fail {
+    Fail::new(Exit::Usage, "no initiator given").hint(
+        "pass --initiator and --initiator-key, or save them with `quorate login --initiator-key FILE`",
+    )
+}
+
+async fn active_policy(client: &Client) -> Result<Document, Fail> {
+    Document::parse(&client.policy(0).await?.document).map_err(|error| {
+        Fail::invalid(format_args!("failed to parse the active policy: {error}"))
+            .hint("use the build that the coordinator runs")
+    })
+}
+
+async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> {
+    let options = &args.options;
+    let (initiator, key) = open_initiator(&options.initiator)?;
+    let (wallet, amount) = (args.wallet.unwrap_or_default(), args.amount.unwrap_or_default());
+    let mut transfer = Transfer::new(wallet, amount, args.to.unwrap_or_default(), "", initiator);
+    transfer.memo = args.memo.unwrap_or_default();
+    transfer.note = args.note.unwrap_or_default();
+    transfer.fee_cap = options.fee_cap.clone().unwrap_or_default();
+    transfer.lifetime = Duration::from_secs(options.valid_for);
+    let has_own_key = args.idempotency_key.is_some();
+    transfer.idempotency_key = args.idempotency_key.unwrap_or_else(|| default_key(&transfer));
+
+    let client = context.connect("client").await?;
+    if let Some(path) = &args.out {
+        let prepared = client.prepare_transfer(&transfer, &*key).await?;
+        disk::write_new(path, prepared.as_bytes())?;
+        let json =
+            json!({"intent": path.to_string_lossy(), "transfer_id": prepared.id().to_string()});
+        return Ok(Reply::new(format!("wrote {}; nothing was sent", path.display()), json));
+    }
+    let earlier = client.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await.ok();
+    if let Some(earlier) = &earlier {
+        let (id, at) = (earlier.id, format_utc(earlier.created_ms));
+        // Without a key, a later equal payment cannot be told from a repeated command.
+        if !has_own_key && now_ms()? >= earlier.expires_ms {
+            let message =
+                format!("transfer {id} of {at} is an equal payment, and is {}", earlier.state);
+            return Err(Fail::new(Exit::Conflict, message).hint(
+                "nothing was sent; only if this is another payment, name it with --idempotency-key",
+            ));
+        }
+        let known = if has_own_key { "has this idempotency key" } else { "is an equal payment" };
+        context.output.note(&format!("transfer {id} of {at} {known}; nothing new is sent"));
+    }
+    let status = client.send_transfer(&transfer, &*key).await.map_err(|error| match error {
+        Error::Retry(_) => Fail::from(error).hint(REPEAT_HINT),
+        other => other.into(),
+    })?;
+    follow(context, &client, status, options.wait, options.until).await
+}
+
+/// Derives an idempotency key from the payment, however its amount and recipient are spelt.
+fn default_key(transfer: &Transfer) -> String {
+    let amount = WrittenAmount::parse(&transfer.amount).ok().and_then(|amount| {
+        let symbol = amount.symbol()?;
+        Some(format!("{} {}", amount.in_unit(symbol, KEY_DECIMALS).ok()?, symbol.to_uppercase()))
+    });
+    let recipient = read_address(&transfer.recipient).map(|it| it.to_string()).unwrap_or_default();
+    let amount = amount.as_ref().unwrap_or(&transfer.amount);
+    derived_key("payment", &[&transfer.wallet, amount, &recipient, &transfer.memo])
+}
+
+async fn status(context: &Context, args: &TransferStatusArgs) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let status = match (&args.id, &args.idempotency_key, &args.initiator) {
+        (Some(id), ..) => client.transfer(parse_id(id)?).await?,
+        (None, Some(key), Some(initiator)) => client.transfer_by_key(initiator, key).await?,
+        _ => return Err(Fail::new(Exit::Usage, "--idempotency-key requires --initiator")),
+    };
+    follow(context, &client, status, args.wait, args.until).await
+}
+
+/// Waits for a transfer to reach a state, with a note for each change, and describes it.
+async fn follow(
+    context: &Context,
+    client: &Client,
+    mut status: TransferStatus,
+    seconds: u64,
+    target: TargetState,
+) -> Result<Reply, Fail> {
+    if seconds > 0 && !is_done(&status, target) {
+        let (id, mut shown) = (status.id, String::new());
+        context.output.note(&format!("following transfer {id}; Ctrl-C does not cancel it"));
+        let on_status = |status: &TransferStatus| {
+            let line = format!("{:<9} {}", status.state, printable(&status.detail));
+            if line != shown {
+                context.output.note(&line);
+                shown = line;
+            }
+            is_done(status, target)
+        };
+        let end = client.watch_transfer(id, Duration::from_secs(seconds), on_status).await;
+        status = end.map_err(|error| lost_track(id, error))?;
+    }
+    let exit = match exit_of(&status, target) {
+        Exit::Ended if client.status(status.id).await.is_ok_and(|it| it.state == State::Denied) => {
+            Exit::Denied
+        }
+        exit => exit,
+    };
+    Ok(report::reply(client, &status).await.exit(exit))
+}
+
+fn lost_track(id: RequestId, error: Error) -> Fail {
+    let fail = Fail::from(error);
+    Fail::new(fail.exit, format_args!("transfer {id}: {}", fail.message))
+        .hint(format_args!("it may still be paid; check it with `quorate transfer status {id}`"))
+}
+
+/// Returns whether there is nothing more to wait for. An unknown transfer with a retry may go on.
+fn is_done(status: &TransferStatus, target: TargetState) -> bool {
+    exit_of(status, target) != Exit::Waiting
+        || (status.state.is_settled() && status.retry_id.is_none())
+}
+
+/// An unknown transfer is waiting, since scripts would take any other code for a failure.
+pub(super) fn exit_of(status: &TransferStatus, target: TargetState) -> Exit {
+    let reached = match status.state {
+        TransferState::Approved => TargetState::Approved,
+        TransferState::Signed => TargetState::Signed,
+        TransferState::Sent => TargetState::Sent,
+        TransferState::Included => TargetState::Included,
+        TransferState::Final => TargetState::Final,
+        TransferState::Void | TransferState::Failed => return Exit::Ended,
+        _ => return Exit::Waiting,
+    };
+    if reached >= target { Exit::Done } else { Exit::Waiting }
+}
+
+/// Reads pages until it has `query.limit` transfers. Returns them and the token of the next page.
+async fn read_pages(
+    client: &Client,
+    mut query: TransferQuery,
+) -> Result<(Vec<TransferStatus>, Vec<u8>), Error> {
+    let mut transfers = Vec::new();
+    while query.limit > 0 {
+        let page = client.list_transfers(&query).await?;
+        let count = u32::try_from(page.transfers.len()).unwrap_or(u32::MAX);
+        (query.limit, query.page) = (query.limit.saturating_sub(count), page.next);
+        transfers.extend(page.transfers);
+        if query.page.is_empty() {
+            break;
+        }
+    }
+    Ok((transfers, query.page))
+}
+
+async fn list(context: &Context, args: TransferListArgs) -> Result<Reply, Fail> {
+    let mut query = TransferQuery::default();
+    query.state = args.state.unwrap_or_default();
+    query.wallet = args.wallet.unwrap_or_default();
+    query.transaction_hash = args.transaction_hash.unwrap_or_default();
+    query.limit = args.limit;
+    query.page = hex::decode(args.page.unwrap_or_default()).map_err(|_| {
+        Fail::invalid("invalid --page token").hint("copy it from the end of the previous list")
+    })?;
+    let (transfers, next) = read_pages(&context.connect("client").await?, query).await?;
+    let mut lines = Vec::from_iter(transfers.iter().map(report::line));
+    if lines.is_empty() {
+        lines.push("no matching transfers".to_owned());
+    }
+    let next = (!next.is_empty()).then(|| hex::encode(next));
+    lines.extend(next.iter().map(|next| format!("more transfers match: add --page {next}")));
+    let objects = Vec::from_iter(transfers.iter().map(report::object));
+    Ok(Reply::new(lines.join("\n"), json!({"transfers": objects, "next_page": next})))
+}
+
+async fn balances(context: &Context, wallet: &str) -> Result<Reply, Fail> {
+    let balances = context.connect("client").await?.balances(wallet).await?;
+    let lines = balances.iter().map(|it| {
+        let (amount, at) = (&it.amount_text, format_utc(it.reported_ms));
+        printable(&format!(
+            "{:<16} {amount:>28}  reported by {} at {at}, block {}",
+            it.wallet, it.reported_by, it.block
+        ))
+    });
+    let mut lines = Vec::from_iter(lines);
+    if lines.is_empty() {
+        lines.push("no relayer has reported a balance".to_owned());
+    }
+    let objects = balances.iter().map(|it| {
+        json!({
+            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
+            "block": it.block, "reported_by": it.reported_by, "reported_ms": it.reported_ms,
+        })
+    });
+    Ok(Reply::new(lines.join("\n"), json!({"balances": Vec::from_iter(objects)})))
+}

@@ -1,0 +1,271 @@
+//! `quorate transfer import`: pays the rows of a payout file.
+//!
+//! Nothing is kept on this machine. Each row has a stable idempotency key, by which every run finds
+//! the transfers of earlier runs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use quorate_client::{Client, Error, Fix, TransferState, TransferStatus, transfer::TransferQuery};
+use quorate_policy::{initiator::InitiatorKey, time::format_utc};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+use super::{
+    REPEAT_HINT, active_policy, is_done, no_initiator, open_initiator, read_pages,
+    results::{self, PayoutRow},
+};
+use crate::{
+    args::transfer::TransferImportArgs,
+    bounded,
+    clock::now_ms,
+    context::Context,
+    fail::{Exit, Fail},
+    output::{Progress, Reply},
+    payouts::{self, Payment, Payout},
+    terminal,
+};
+
+/// The size limit of a payout file.
+const PAYOUT_FILE: u64 = 16 << 20;
+/// The number of concurrent calls.
+const CONCURRENCY: usize = 8;
+/// The pauses before a call is repeated after a temporary error, such as a rate limit.
+const PAUSES_MS: [u64; 5] = [100, 300, 1_000, 2_000, 4_000];
+/// The most transfers of one row. Each follows one that is void or failed.
+const MAX_TRANSFERS_PER_ROW: u8 = 9;
+/// The number of newest transfers among which repeated payments are sought.
+const RECENT_TRANSFERS: u32 = 20_000;
+/// The age up to which an equal payment under another key counts as a repeat, in milliseconds.
+const REPEAT_WINDOW_MS: u64 = 24 * 3_600_000;
+
+pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<Reply, Fail> {
+    let bytes = bounded::read_or_stdin(&args.file, PAYOUT_FILE)?;
+    let initiator = args.options.initiator.initiator.as_deref().ok_or_else(no_initiator)?;
+    let client = context.connect("client").await?;
+    let policy = active_policy(&client).await?;
+    let file = payouts::read(&bytes, &policy, args, initiator)
+        .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.file.display())))?;
+    file.notes.iter().for_each(|note| context.output.note(note));
+
+    let mut rows = Vec::from_iter(file.payouts.into_iter().map(PayoutRow::new));
+    let length = u64::try_from(rows.len()).unwrap_or(u64::MAX);
+    let (bar, resends) = (|text| context.output.bar(length, text), args.resend_unpaid);
+    let find = |row| find_transfer(client.clone(), row, resends);
+    for_each_row(&mut rows, bar("checking"), find).await?;
+    refuse_conflicts(&rows)?;
+    if !args.allow_repeats {
+        refuse_repeats(&client, &rows).await?;
+    }
+    let totals = results::totals(&policy, &rows);
+    if args.dry_run {
+        return Ok(results::preview(&totals, &rows));
+    }
+    totals.lines().iter().for_each(|line| context.output.must_see(line));
+    let save = |rows: &[PayoutRow]| match &args.out {
+        Some(path) => results::save(path, &policy, rows),
+        None => Ok(()),
+    };
+    let mut outcome = Ok(());
+    if rows.iter().any(PayoutRow::is_unsent) {
+        confirm(args).await?;
+        let key: Arc<dyn InitiatorKey> = open_initiator(&args.options.initiator)?.1.into();
+        // An unusable results file must stop the payout before it starts.
+        save(&rows)?;
+        let submit = |row| submit(client.clone(), Arc::clone(&key), row);
+        outcome = for_each_row(&mut rows, bar("sending"), submit).await;
+    }
+    if outcome.is_ok() && args.options.wait > 0 {
+        save(&rows)?;
+        let (started, patience) = (Instant::now(), Duration::from_secs(args.options.wait));
+        let target = args.options.until;
+        let wait = |mut row: PayoutRow| {
+            let client = client.clone();
+            async move {
+                if let Some(status) = row.status.as_mut().filter(|it| !is_done(it, target)) {
+                    let (id, left) = (status.id, || patience.saturating_sub(started.elapsed()));
+                    let watch = || client.watch_transfer(id, left(), move |it| is_done(it, target));
+                    *status = retrying(watch).await?;
+                }
+                Ok(row)
+            }
+        };
+        outcome = for_each_row(&mut rows, bar("waiting"), wait).await;
+    }
+    save(&rows)?;
+    outcome.map_err(|fail| {
+        let sent = rows.iter().filter(|row| !row.is_unsent()).count();
+        let message =
+            format!("{}; at least {sent} of {} rows have a transfer", fail.message, rows.len());
+        let hint = fail.hint.filter(|_| fail.exit != Exit::Unavailable);
+        Fail::new(fail.exit, message).hint(hint.as_deref().unwrap_or(REPEAT_HINT))
+    })?;
+    Ok(results::reply(&totals, &rows, args.options.until))
+}
+
+/// Replaces each row by the result of `work`. After the first error no further row is started.
+async fn for_each_row<F>(
+    rows: &mut [PayoutRow],
+    progress: Progress,
+    work: impl Fn(PayoutRow) -> F,
+) -> Result<(), Fail>
+where
+    F: Future<Output = Result<PayoutRow, Error>> + Send + 'static,
+{
+    let (mut running, mut indices, mut outcome) = (JoinSet::new(), 0..rows.len(), Ok(()));
+    loop {
+        while outcome.is_ok()
+            && running.len() < CONCURRENCY
+            && let Some((index, row)) = indices.next().and_then(|at| Some((at, rows.get(at)?)))
+        {
+            let work = work(row.clone());
+            running.spawn(async move { (index, work.await) });
+        }
+        let Some(joined) = running.join_next().await else {
+            return outcome;
+        };
+        let (index, result) = joined.map_err(Fail::failed)?;
+        match (rows.get_mut(index), result) {
+            (Some(row), Ok(done)) => *row = done,
+            (Some(row), Err(error)) if outcome.is_ok() => {
+                let mut fail = Fail::from(error);
+                fail.message = format!("line {}: {}", row.payout.line, fail.message);
+                outcome = Err(fail);
+            }
+            _ => {}
+        }
+        progress.step();
+    }
+}
+
+async fn retrying<T, F>(call: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    for pause_ms in PAUSES_MS {
+        match call().await {
+            Err(Error::Retry(_)) => {}
+            end => return end,
+        }
+        sleep(Duration::from_millis(pause_ms)).await;
+    }
+    call().await
+}
+
+fn is_unpaid(status: &TransferStatus) -> bool {
+    matches!(status.state, TransferState::Void | TransferState::Failed)
+}
+
+/// Finds a row's latest transfer, or the idempotency key of its next one.
+async fn find_transfer(
+    client: Client,
+    mut row: PayoutRow,
+    resends: bool,
+) -> Result<PayoutRow, Error> {
+    for number in 1..=MAX_TRANSFERS_PER_ROW {
+        let key = row.payout.idempotency_key(number);
+        let initiator = &row.payout.transfer.initiator;
+        match retrying(|| client.transfer_by_key(initiator, &key)).await {
+            Ok(status) => row.status = Some(status),
+            Err(Error::Fix(Fix::Unknown { .. })) => {
+                if resends || number == 1 {
+                    (row.status, row.number) = (None, number);
+                }
+                break;
+            }
+            Err(error) => return Err(error),
+        }
+        if !row.status.as_ref().is_some_and(is_unpaid) {
+            break;
+        }
+    }
+    Ok(row)
+}
+
+async fn submit(
+    client: Client,
+    key: Arc<dyn InitiatorKey>,
+    mut row: PayoutRow,
+) -> Result<PayoutRow, Error> {
+    if row.is_unsent() {
+        let mut transfer = row.payout.transfer.clone();
+        transfer.idempotency_key = row.payout.idempotency_key(row.number);
+        row.status = Some(retrying(|| client.send_transfer(&transfer, &*key)).await?);
+    }
+    Ok(row)
+}
+
+fn describe(payout: &Payout, status: &TransferStatus) -> String {
+    let TransferStatus { id, state, initiator, amount_text, recipient, .. } = status;
+    let (line, at) = (payout.line, format_utc(status.created_ms));
+    format!(
+        "line {line}: transfer {id} by {initiator} at {at}, {amount_text} to {recipient}, {state}"
+    )
+}
+
+/// Refuses a file in which a row was edited after it was sent.
+fn refuse_conflicts(rows: &[PayoutRow]) -> Result<(), Fail> {
+    let edited = rows.iter().filter_map(|PayoutRow { payout, status, .. }| {
+        let status = status.as_ref().filter(|it| Payment::of(it) != payout.payment)?;
+        Some(describe(payout, status))
+    });
+    refuse(
+        "these rows differ from the transfers that have their idempotency keys",
+        edited.collect(),
+        "restore or delete those rows; a row whose transfer is void or failed may change with --resend-unpaid",
+    )
+}
+
+/// Refuses new rows that were probably paid under another batch name, reference or initiator.
+async fn refuse_repeats(client: &Client, rows: &[PayoutRow]) -> Result<(), Fail> {
+    let mut unsent = BTreeMap::<&Payment, Vec<&Payout>>::new();
+    for PayoutRow { payout, .. } in rows.iter().filter(|row| row.is_unsent()) {
+        unsent.entry(&payout.payment).or_default().push(payout);
+    }
+    if unsent.is_empty() {
+        return Ok(());
+    }
+    let mut query = TransferQuery::default();
+    query.limit = RECENT_TRANSFERS;
+    let (recent, _) = retrying(|| read_pages(client, query.clone())).await?;
+    let own = BTreeSet::from_iter(rows.iter().filter_map(|row| Some(row.status.as_ref()?.id)));
+    let keys =
+        BTreeSet::from_iter(rows.iter().map(|row| row.payout.transfer.idempotency_key.as_str()));
+    let since_ms = now_ms()?.saturating_sub(REPEAT_WINDOW_MS);
+    let others = recent.iter().filter(|it| !is_unpaid(it) && !own.contains(&it.id));
+    let repeats = others
+        .filter(|it| it.created_ms >= since_ms || keys.contains(it.idempotency_key.as_str()))
+        .filter_map(|status| Some(describe(unsent.get_mut(&Payment::of(status))?.pop()?, status)));
+    refuse(
+        "these rows equal recent transfers with another idempotency key or initiator",
+        repeats.collect(),
+        "to continue that payout, use its initiator and --batch; only if these are new payments, add --allow-repeats",
+    )
+}
+
+fn refuse(cause: &str, lines: Vec<String>, hint: &str) -> Result<(), Fail> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let message = format!("nothing was sent; {cause}:\n{}", payouts::shortened(lines));
+    Err(Fail::new(Exit::Conflict, message).hint(hint))
+}
+
+async fn confirm(args: &TransferImportArgs) -> Result<(), Fail> {
+    if args.yes {
+        return Ok(());
+    }
+    if !terminal::is_attended() {
+        return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
+            .hint("run it on a terminal, or add --yes"));
+    }
+    match terminal::ask("Type `send` to send the new payments: ").await?.as_deref() {
+        Some("send") => Ok(()),
+        _ => Err(Fail::new(Exit::Interrupted, "nothing was sent")),
+    }
+}

@@ -1,0 +1,122 @@
+//! A transfer's status as text and JSON.
+
+use quorate_client::{Client, RequestId, Status, TransferState, TransferStatus};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Document,
+    intent::SignedIntent,
+    internal::{Units, transfers::Payload},
+    time::format_utc,
+};
+use serde_json::{Value, json};
+
+use super::active_policy;
+use crate::{
+    output::{Reply, printable},
+    verbs::request::{needs_object, reason_objects},
+};
+
+/// Returns the transfer that a request is, or that it retries.
+pub(crate) fn transfer_of(status: &Status) -> Option<RequestId> {
+    let signed = SignedIntent::decode(&status.signed_intent).ok()?;
+    match Payload::decode(&signed.intent().raw_tx).ok()?? {
+        Payload::Transfer(_) => Some(status.id),
+        Payload::Retry(retry) => Some(RequestId::from_bytes(retry.transfer.digest())),
+        Payload::Attempt(_) => None,
+    }
+}
+
+pub(super) async fn reply(client: &Client, status: &TransferStatus) -> Reply {
+    Reply::new(text(client, status).await, object(status))
+}
+
+/// Describes a transfer. The policy is fetched only for the unit of a fee.
+pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> String {
+    let policy = if status.fee.is_some() { active_policy(client).await.ok() } else { None };
+    let mut rows = Vec::new();
+    let mut row = |name: &str, text: &str| {
+        if !text.is_empty() {
+            rows.push(format!("{name:<12} {}", text.replace(char::is_control, " ")));
+        }
+    };
+    row("transfer", &status.id.to_string());
+    row("state", &format!("{}, according to the {}", status.state, status.vouched_by));
+    row("", &status.detail);
+    row("payment", &format!("{} to {}", status.amount_text, status.recipient));
+    row("memo", &status.memo);
+    row("wallet", &format!("{} on {}", status.wallet, status.chain));
+    row("key", &format!("{} of {}", status.idempotency_key, status.initiator));
+    row("note", &status.note);
+    for reason in &status.reasons {
+        if !status.detail.contains(&reason.message) {
+            row("because", &reason.to_string());
+        }
+        row("remedy", &reason.remedy);
+    }
+    let hash = &status.transaction_hash;
+    if !hash.is_empty() {
+        let check =
+            if status.is_transaction_verified { "verified locally" } else { "not verified" };
+        row("transaction", &format!("{hash} (signature and payment {check})"));
+    }
+    if status.state != TransferState::Final {
+        let others = status.attempts.iter().map(|attempt| &attempt.transaction_hash);
+        others.filter(|other| *other != hash).for_each(|other| row("also signed", other));
+    }
+    row("block", &status.block.map(|block| block.to_string()).unwrap_or_default());
+    row("fee", &fee_text(policy.as_ref(), status));
+    row("explorer", &status.explorer_url);
+    if matches!(status.state, TransferState::Waiting | TransferState::Approved) {
+        row("expires", &format_utc(status.expires_ms));
+    }
+    row("next", &status.next_step);
+    if let Some(retry) = status.retry_id {
+        row("retry", &format!("waits for approval: quorate approve {retry}"));
+    }
+    rows.join("\n")
+}
+
+/// Formats the fee that the relayer reports, or returns an empty string.
+pub(super) fn fee_text(policy: Option<&Document>, status: &TransferStatus) -> String {
+    let Some(fee) = &status.fee else {
+        return String::new();
+    };
+    match (policy, Chain::parse(&status.chain), Amount::parse(fee)) {
+        (Some(policy), Ok(chain), Ok(fee)) => {
+            Units::of_chain(policy, chain).format(Asset::Native, fee)
+        }
+        _ => format!("{fee} base units"),
+    }
+}
+
+/// Describes a transfer on one line.
+pub(super) fn line(status: &TransferStatus) -> String {
+    let TransferStatus { id, state, wallet, recipient, idempotency_key, .. } = status;
+    let (by, amount) = (printable(&status.vouched_by), printable(&status.amount_text));
+    let state = format!("{state} ({by})");
+    format!("{id} {state:<22} {wallet:<12} {amount:>16} to {recipient} {idempotency_key}")
+}
+
+pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
+    let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let attempts = status.attempts.iter().map(|it| {
+        json!({
+            "request_id": it.id.to_string(), "state": it.state.as_str(), "round": it.round,
+            "transaction_hash": given(&it.transaction_hash),
+        })
+    });
+    json!({
+        "transfer_id": status.id.to_string(), "state": status.state.as_str(), "vouched_by": status.vouched_by,
+        "detail": status.detail, "next_step": given(&status.next_step),
+        "wallet": status.wallet, "chain": status.chain, "initiator": status.initiator,
+        "idempotency_key": status.idempotency_key, "asset": status.asset, "amount": status.amount,
+        "amount_text": status.amount_text, "recipient": status.recipient, "memo": status.memo, "note": status.note,
+        "fee_cap": status.fee_cap, "created_ms": status.created_ms, "updated_ms": status.updated_ms,
+        "expires_ms": status.expires_ms, "reasons": reason_objects(&status.reasons),
+        "needs": status.needs.as_ref().map(needs_object), "round": status.round, "attempts": Vec::from_iter(attempts),
+        "transaction_hash": given(&status.transaction_hash), "transaction_verified": status.is_transaction_verified,
+        "explorer_url": given(&status.explorer_url), "block": status.block, "fee": status.fee, "problem": status.problem,
+        "reported_by": given(&status.reported_by), "retry_id": status.retry_id.map(|id| id.to_string()),
+    })
+}

@@ -1,0 +1,198 @@
+//! The totals and the results of a payout file.
+
+use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
+
+use quorate_audit::export::inert;
+use quorate_client::TransferStatus;
+use quorate_policy::{amount::Amount, chain::Asset, document::Document, internal::Units};
+use serde_json::{Value, json};
+
+use super::{exit_of, report};
+use crate::{
+    args::transfer::TargetState,
+    disk,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+    payouts::{Payout, shortened},
+};
+
+/// The first line of a results file. Without the byte order mark Excel does not read UTF-8.
+const HEADING: &str = "\u{feff}line,reference,wallet,recipient,amount,memo,note,state,vouched_by,transaction_hash,fee,transfer_id,detail\n";
+
+/// The detail of a row without a status. An interrupted run may have sent it.
+const UNCONFIRMED: &str = "Not confirmed. Run the same command again; do not pay it another way.";
+
+/// A row of a payout file with its transfer.
+#[derive(Clone, Debug)]
+pub(super) struct PayoutRow {
+    pub(super) payout: Payout,
+    /// The row's latest transfer, or `None` if one is to be sent.
+    pub(super) status: Option<TransferStatus>,
+    /// The number of the transfer to send, from 1.
+    pub(super) number: u8,
+}
+
+impl PayoutRow {
+    pub(super) const fn new(payout: Payout) -> Self {
+        Self { payout, status: None, number: 1 }
+    }
+
+    pub(super) const fn is_unsent(&self) -> bool {
+        self.status.is_none()
+    }
+
+    fn object(&self) -> Value {
+        let Payout { line, transfer, payment, .. } = &self.payout;
+        json!({
+            "line": line, "reference": transfer.idempotency_key, "wallet": transfer.wallet,
+            "recipient": payment.recipient, "asset": payment.asset, "amount": payment.amount, "memo": payment.memo,
+            "note": transfer.note, "transfer": self.status.as_ref().map(report::object),
+        })
+    }
+}
+
+/// The sum of the new payments of one wallet in one asset.
+struct Total {
+    wallet: String,
+    asset: Asset,
+    count: usize,
+    amount: Amount,
+    text: String,
+}
+
+/// What a run is about to send.
+pub(super) struct Totals {
+    new: Vec<Total>,
+    /// The number of rows that have a transfer from an earlier run.
+    earlier: usize,
+}
+
+pub(super) fn totals(policy: &Document, rows: &[PayoutRow]) -> Totals {
+    let mut groups = BTreeMap::<_, Vec<Amount>>::new();
+    for PayoutRow { payout, .. } in rows.iter().filter(|row| row.is_unsent()) {
+        let group = (&payout.transfer.wallet, payout.chain, payout.asset);
+        groups.entry(group).or_default().push(payout.amount);
+    }
+    let new = groups.into_iter().map(|((wallet, chain, asset), amounts)| {
+        let amount = amounts.iter().copied().fold(Amount::ZERO, Amount::saturating_add);
+        let text = format!("{} on {chain}", Units::of_chain(policy, chain).format(asset, amount));
+        Total { wallet: wallet.clone(), asset, count: amounts.len(), amount, text }
+    });
+    Totals { new: new.collect(), earlier: rows.iter().filter(|row| !row.is_unsent()).count() }
+}
+
+impl Totals {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let new = self.new.iter().map(|Total { wallet, count, text, .. }| {
+            format!("{count:>6} new from {wallet}, in total {text}")
+        });
+        let earlier =
+            (self.earlier > 0).then(|| format!("{:>6} sent earlier, and not again", self.earlier));
+        new.chain(earlier).collect()
+    }
+
+    fn object(&self, rows: &[PayoutRow]) -> Value {
+        let totals = self.new.iter().map(|it| {
+            json!({"wallet": it.wallet, "asset": it.asset.to_string(), "count": it.count, "amount": it.amount.to_string()})
+        });
+        json!({
+            "totals": Vec::from_iter(totals), "sent_earlier": self.earlier,
+            "rows": Vec::from_iter(rows.iter().map(PayoutRow::object)),
+        })
+    }
+}
+
+/// The reply of a dry run: every row as it was read.
+pub(super) fn preview(totals: &Totals, rows: &[PayoutRow]) -> Reply {
+    let lines =
+        rows.iter().map(|PayoutRow { payout: Payout { line, transfer, .. }, status, .. }| {
+            let state = status.as_ref().map_or("new", |status| status.state.as_str());
+            let (amount, recipient) = (&transfer.amount, &transfer.recipient);
+            format!("line {line:<5} {state:<9} {amount:>20} to {recipient}  {}", transfer.note)
+        });
+    let lines = lines.chain(totals.lines()).chain(["dry run: nothing was sent".to_owned()]);
+    Reply::new(Vec::from_iter(lines).join("\n"), totals.object(rows))
+}
+
+/// Counts the rows by state, and lists those that have not reached `target`.
+pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) -> Reply {
+    let statuses = || rows.iter().filter_map(|row| Some((row.payout.line, row.status.as_ref()?)));
+    let mut counts = BTreeMap::<_, Vec<usize>>::new();
+    for (line, status) in statuses() {
+        counts
+            .entry((status.state.as_str(), printable(&status.vouched_by)))
+            .or_default()
+            .push(line);
+    }
+    let behind = statuses().filter(|(_, status)| exit_of(status, target) != Exit::Done);
+    let behind = behind.map(|(line, it)| {
+        format!("line {line}: {}, transfer {}: {}", it.state, it.id, printable(&it.detail))
+    });
+    let mut lines = vec![shortened(behind.collect())];
+    lines.extend(
+        counts.iter().map(|((state, by), lines)| {
+            format!("{:>6} {state}, according to the {by}", lines.len())
+        }),
+    );
+    let has = |exit| statuses().any(|(_, status)| exit_of(status, target) == exit);
+    if has(Exit::Ended) {
+        lines.push(
+            "To send void and failed rows anew, run the same command with --resend-unpaid."
+                .to_owned(),
+        );
+    }
+    if has(Exit::Waiting) {
+        lines.push(
+            "Some rows can still be paid. Run the same command again to follow them.".to_owned(),
+        );
+    }
+    // Exit code 9 promises that no row is still in progress.
+    let exit = [Exit::Waiting, Exit::Ended].into_iter().find(|exit| has(*exit));
+    Reply::new(lines.join("\n").trim_start_matches('\n'), totals.object(rows))
+        .exit(exit.unwrap_or(Exit::Done))
+}
+
+/// Writes the results as CSV in which no cell is a spreadsheet formula.
+pub(super) fn save(path: &Path, policy: &Document, rows: &[PayoutRow]) -> Result<(), Fail> {
+    if path.symlink_metadata().is_ok() && !is_results_file(path) {
+        let message = format!("{} exists and is not a results file", path.display());
+        return Err(Fail::invalid(message).hint("choose another name for --out"));
+    }
+    let mut text = HEADING.to_owned();
+    for PayoutRow { payout: Payout { line, transfer, .. }, status, .. } in rows {
+        let progress = match status {
+            Some(it) => [
+                it.state.to_string(),
+                it.vouched_by.clone(),
+                it.transaction_hash.clone(),
+                report::fee_text(Some(policy), it),
+                it.id.to_string(),
+                it.detail.clone(),
+            ],
+            None => ["unknown", "", "", "", "", UNCONFIRMED].map(str::to_owned),
+        };
+        let line = line.to_string();
+        let payment = [
+            &line,
+            &transfer.idempotency_key,
+            &transfer.wallet,
+            &transfer.recipient,
+            &transfer.amount,
+            &transfer.memo,
+            &transfer.note,
+        ];
+        let quote = |cell: &String| {
+            format!("\"{}\"", inert(&cell.replace(char::is_control, "")).replace('"', "\"\""))
+        };
+        text.push_str(&Vec::from_iter(payment.into_iter().chain(&progress).map(quote)).join(","));
+        text.push('\n');
+    }
+    disk::replace(path, text.as_bytes())
+}
+
+fn is_results_file(path: &Path) -> bool {
+    let mut start = [0; HEADING.len()];
+    path.is_file()
+        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
+        && start == HEADING.as_bytes()
+}

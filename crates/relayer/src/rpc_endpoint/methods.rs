@@ -1,0 +1,151 @@
+//! The methods of the endpoint.
+
+use std::time::Duration;
+
+use alloy_primitives::{Address, Bytes};
+use quorate_client::{Fix, Released, input};
+use quorate_policy::intent::SignedIntent;
+use serde_json::value::RawValue;
+use tokio::time::timeout;
+
+use super::{
+    account::Account,
+    protocol::{Answer, Call, CallError, METHOD_NOT_FOUND, UNAUTHORIZED, UNSUPPORTED},
+    signing::{Signer, call_digest, timed_out},
+    transaction::TransactionCall,
+    upstream::Upstream,
+};
+
+/// The methods that go to the upstream node unchanged. None uses that node's own accounts.
+const FORWARDED: [&str; 24] = [
+    "eth_blobBaseFee",
+    "eth_blockNumber",
+    "eth_call",
+    "eth_createAccessList",
+    "eth_estimateGas",
+    "eth_feeHistory",
+    "eth_gasPrice",
+    "eth_getBalance",
+    "eth_getBlockByHash",
+    "eth_getBlockByNumber",
+    "eth_getBlockReceipts",
+    "eth_getCode",
+    "eth_getLogs",
+    "eth_getProof",
+    "eth_getStorageAt",
+    "eth_getTransactionByBlockNumberAndIndex",
+    "eth_getTransactionByHash",
+    "eth_getTransactionCount",
+    "eth_getTransactionReceipt",
+    "eth_maxPriorityFeePerGas",
+    "eth_sendRawTransaction",
+    "eth_simulateV1",
+    "eth_syncing",
+    "net_version",
+];
+
+const CLIENT_VERSION: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"));
+
+pub(super) struct Methods {
+    pub(super) chain_id: u64,
+    pub(super) accounts: Vec<Account>,
+    pub(super) upstream: Upstream,
+    pub(super) signer: Signer,
+    /// The time for which a call waits for its signature.
+    pub(super) patience: Duration,
+}
+
+impl Methods {
+    pub(super) async fn call(&self, call: Call) -> Result<Answer, CallError> {
+        match call.method.as_str() {
+            "eth_accounts" | "eth_requestAccounts" => {
+                Answer::of(&Vec::from_iter(self.accounts.iter().map(|it| &it.wallet.address)))
+            }
+            "eth_chainId" => Answer::of(&format!("{:#x}", self.chain_id)),
+            "health_status" | "web3_clientVersion" => Answer::of(&CLIENT_VERSION),
+            "eth_sendTransaction" => self.send_transaction(&call).await,
+            "eth_signTransaction" => self.sign_transaction(&call).await,
+            "personal_sign" => {
+                self.sign_text(call.param(1, "address")?, call.param(0, "data")?).await
+            }
+            "eth_sign" => self.sign_text(call.param(0, "address")?, call.param(1, "data")?).await,
+            "eth_signTypedData_v4" => self.sign_typed_data(&call).await,
+            method if FORWARDED.contains(&method) => {
+                let result = self.upstream.read(method, call.params()?).await?;
+                Ok(Answer { result, delivery: None })
+            }
+            // viem tries this after some errors, and reports the first error only for this code.
+            "wallet_sendTransaction" => Err(CallError::new(METHOD_NOT_FOUND, "method not found")),
+            method => Err(CallError::new(
+                UNSUPPORTED,
+                format_args!("method {method:.64} is not supported"),
+            )),
+        }
+    }
+
+    fn account(&self, address: Address) -> Result<&Account, CallError> {
+        self.accounts.iter().find(|account| account.address == address).ok_or_else(|| {
+            let message = format!("unknown account {address}; eth_accounts lists the known ones");
+            CallError::new(UNAUTHORIZED, message)
+        })
+    }
+
+    async fn send_transaction(&self, call: &Call) -> Result<Answer, CallError> {
+        let transaction = TransactionCall::new(call.param(0, "transaction")?, self.chain_id)?;
+        let account = self.account(transaction.from)?;
+        let sending = account.send(&self.upstream, &self.signer, &transaction);
+        let outcome = timeout(self.patience, sending).await;
+        let (hash, delivery) = outcome.map_err(|_| timed_out(account.reserving_request()))??;
+        Ok(Answer { delivery: Some(delivery), ..Answer::of(&hash)? })
+    }
+
+    async fn sign_transaction(&self, call: &Call) -> Result<Answer, CallError> {
+        let transaction = TransactionCall::new(call.param(0, "transaction")?, self.chain_id)?;
+        let account = self.account(transaction.from)?;
+        // The endpoint cannot allocate a nonce to a transaction that it does not send.
+        let nonce =
+            transaction.nonce.ok_or_else(|| CallError::invalid_params("nonce is missing"))?;
+        let raw = transaction.unsigned(&self.upstream, nonce).await?;
+        Answer::of(&Bytes::copy_from_slice(self.sign(account, &raw).await?.signed_tx()))
+    }
+
+    async fn sign_text(&self, address: Address, data: String) -> Result<Answer, CallError> {
+        let account = self.account(address)?;
+        let bytes = match data.strip_prefix("0x") {
+            Some(digits) => hex::decode(digits).map_err(CallError::invalid_params)?,
+            None => data.into_bytes(),
+        };
+        let blind =
+            quorate_client::Error::from(Fix::Blind { what: "bytes that are not UTF-8 text" });
+        let text = String::from_utf8(bytes).map_err(|_| blind)?;
+        Answer::of(&self.sign(account, &account.wallet.message(&text)?).await?.message_signature())
+    }
+
+    async fn sign_typed_data(&self, call: &Call) -> Result<Answer, CallError> {
+        let account = self.account(call.param(0, "address")?)?;
+        let data: Box<RawValue> = call.param(1, "typed data")?;
+        // Most callers send the JSON inside a string.
+        let json = serde_json::from_str(data.get()).unwrap_or_else(|_| data.get().to_owned());
+        let data =
+            input::read(json.as_bytes(), &account.wallet).map_err(CallError::invalid_params)?;
+        if data.kind != input::Kind::TypedData {
+            return Err(CallError::invalid_params("the data is not EIP-712 typed data"));
+        }
+        Answer::of(&self.sign(account, &data.raw_tx).await?.message_signature())
+    }
+
+    /// Has exactly these bytes signed.
+    async fn sign(&self, account: &Account, raw: &[u8]) -> Result<Released, CallError> {
+        let digest = call_digest(&account.wallet, "sign", &[raw]);
+        let signing = self.signer.sign(&account.wallet, digest, raw, &[], |_| ());
+        let outcome = timeout(self.patience, signing).await;
+        let released = outcome.map_err(|_| timed_out(self.signer.open_request(&digest)))??;
+        let intent = SignedIntent::decode(&released.status().signed_intent);
+        if !intent.is_ok_and(|signed| signed.intent().raw_tx == raw) {
+            let error =
+                CallError::internal("it has this call's idempotency key but other contents");
+            return Err(error.of_request(released.status().id));
+        }
+        Ok(released)
+    }
+}
