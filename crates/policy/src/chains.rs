@@ -3,6 +3,7 @@
 //! Everything that is specific to a family lives in its folder, behind [`ChainFamily`]. The rest of
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
 
+pub(crate) mod attempts;
 pub mod bitcoin;
 pub(crate) mod calls;
 pub(crate) mod context;

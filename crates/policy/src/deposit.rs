@@ -8,5 +8,6 @@ mod sender;
 pub(crate) mod sweep;
 
 pub use self::selector::{SelectorError, WalletSelector, wallet_id};
+pub(crate) use self::sender::resolve_selector;
 pub use self::sender::{Sender, SenderError, resolve_sender};
 pub use crate::document::children::{ChildRange, ChildRangeError, children_of};

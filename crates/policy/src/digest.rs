@@ -23,6 +23,8 @@ impl Tag {
     pub(crate) const APPLIED_ONLY: Self = Self("testimony/applied-only");
     /// The marker entries of attestation pages, and the id of a page in a query.
     pub(crate) const ATTESTATION_PAGE: Self = Self("testimony/page");
+    /// A wallet's id; the result is the address under which ledgers count its cancellations.
+    pub(crate) const CANCELLATIONS: Self = Self("transfer/cancellations");
     /// The on-chain resource that a transaction consumes.
     pub const CONFLICT_KEY: Self = Self("conflict-key");
     /// The lines shown to an approver.
@@ -57,10 +59,18 @@ impl Tag {
     pub(crate) const RELAYER_REPORT: Self = Self("transfer/report");
     /// The message that an Ed25519 credential signs for a statement.
     pub const STATEMENT: Self = Self("statement");
+    /// The statements that one passkey assertion approves together.
+    pub(crate) const STATEMENT_BATCH: Self = Self("statement/batch");
     /// The governance attestation that a node signs with its identity key.
     pub const TESTIMONY: Self = Self("testimony");
     /// A token account, as the address book indexes it.
     pub(crate) const TOKEN_ACCOUNT: Self = Self("token-account");
+    /// A transfer that a person initiates; the result is the challenge of their passkey.
+    pub(crate) const TRANSFER_AUTHORIZATION: Self = Self("transfer/authorization");
+    /// One numbered attempt of a round.
+    pub(crate) const TRANSFER_ATTEMPT: Self = Self("transfer/attempt");
+    /// The rounds that one attempt pays.
+    pub(crate) const TRANSFER_BATCH: Self = Self("transfer/batch");
     /// One round of a transfer.
     pub(crate) const TRANSFER_ROUND: Self = Self("transfer/round");
     /// A verified key, message and signature. The hash never leaves the process.

@@ -35,6 +35,7 @@ pub(crate) mod notation;
 mod people;
 pub(crate) mod problem;
 pub(crate) mod reader;
+pub(crate) mod relayer;
 pub mod restriction;
 mod retired;
 mod rule;
@@ -157,6 +158,7 @@ pub struct Document {
     lifts: BTreeSet<RecordId>,
     guardians: BTreeMap<MachineId, Guardian>,
     gate: Option<Gate>,
+    transfer_settings: relayer::TransferSettings,
     /// The restrictions that apply in addition to the rules. They are not part of the text.
     restrictions: Arc<InForce>,
     /// The suspended keys, as [`CredentialKey::material`]. They are not part of the text.
@@ -521,6 +523,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         address_lists: read_all(&mut table, "address_list", problems, address_list::read_list),
         rule_lists: read_all(&mut table, "rule", problems, address_list::read_rule_list),
         defence: Defence::read(&mut table, problems),
+        transfers: relayer::TransferTables::read(&mut table, problems),
     };
     if table.take("smart_account").is_some() {
         problems.note_decoding_syntax();
@@ -567,6 +570,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         lifts: lifts?.unwrap_or_default(),
         guardians: by_name(parts.defence.guardians, |guardian| guardian.id.clone()),
         gate: parts.defence.gate.map(|placed| placed.value),
+        transfer_settings: parts.transfers.into_settings(),
         address_lists: by_name(parts.address_lists, |list| list.id.clone()),
         rule_lists: parts.rule_lists.into_iter().map(|placed| placed.value).collect(),
         rule_targets: parts.rule_targets,

@@ -16,23 +16,30 @@
 //! A fee bump inherits the approvals and first-seen time of the request that it replaces, up to the
 //! wallet's `max_replacement_fee`. A Solana message with an open blockhash is asked for it last.
 //!
+//! A transfer passes the same steps but is never approved. A relayer's attempt is approved if its
+//! transaction matches transfers that pass them.
+//!
 //! A denial lists every reason found, with the smallest change that would pass.
 
+pub(crate) mod attempt;
 mod blocked;
 mod calls;
+mod conditions;
 mod earlier;
+pub(crate) mod entry;
 mod gate;
 mod late;
 mod limits;
 mod lists;
 mod mentions;
 mod messages;
+mod raw;
 pub(crate) mod reach;
 mod reason;
 mod remedies;
-pub(crate) mod replay;
 pub(crate) mod request;
 mod rules;
+pub(crate) mod transfers;
 mod validity;
 mod votes;
 mod wrapped;
@@ -46,21 +53,19 @@ use crate::conflict::ConflictKey;
 use crate::document::{Document, PolicyHash};
 use crate::governance::Installed;
 use crate::id::{GroupId, PrincipalId, RuleId};
-use crate::intent::{self, Intent, SignedIntent};
+use crate::intent::{Intent, SignedIntent};
 use crate::ledger::{Debit, LedgerView};
 use crate::meter::Metered;
 use crate::reading::summary::details;
-use crate::records::Moment;
 use crate::statement::SignedStatement;
-use crate::time::{Period, format_utc};
 use crate::transaction::{self, AssembleError, Task, Transaction, WalletKeys};
+use crate::transfers::{Obligations, Payload, PayloadKind};
 
-use self::gate::GateOutcome;
-use self::late::Payload;
+use self::attempt::FirstSeen;
+use self::conditions::Evaluation;
 pub use self::late::late_blockhash;
 pub use self::reason::{Code, Reason};
 use self::request::Request;
-use self::rules::Matched;
 
 /// The most that another party's clock may be ahead of this one, in milliseconds: five minutes.
 pub const MAX_SKEW_MS: u64 = 5 * 60 * 1000;
@@ -142,16 +147,8 @@ pub enum Verdict {
 pub struct Approved {
     signed: SignedIntent,
     digest: [u8; 32],
-    raw_digest: [u8; 32],
-    outline: Outline,
-    chain: Chain,
-    path: Vec<u32>,
     policy: PolicyHash,
-    expires_ms: u64,
-    metered: Vec<Metered>,
-    /// The transaction with its late blockhash, if it differs from the intent's.
-    completed: Option<Vec<u8>>,
-    replaced: Option<[u8; 32]>,
+    pass: Pass,
 }
 
 /// The reasons for a denial.
@@ -236,43 +233,43 @@ impl Approved {
     /// one.
     #[must_use]
     pub const fn raw_digest(&self) -> &[u8; 32] {
-        &self.raw_digest
+        &self.pass.raw_digest
     }
 
     /// The outflow. It must be recorded before any signature share is released.
     #[must_use]
     pub fn debits(&self) -> &[Debit] {
-        &self.outline.debits
+        &self.pass.outline.debits
     }
 
     /// Its demands on windowed limits, with the strictest limit for each counter.
     #[must_use]
     pub fn metered(&self) -> &[Metered] {
-        &self.metered
+        &self.pass.metered
     }
 
     /// The transaction's conflict keys. They must be recorded with the debits.
     #[must_use]
     pub fn conflicts(&self) -> &[ConflictKey] {
-        &self.outline.transaction.conflicts
+        &self.pass.outline.transaction.conflicts
     }
 
     /// The signing tasks in order, computed only from the decoded raw transaction.
     #[must_use]
     pub fn tasks(&self) -> &[Task] {
-        &self.outline.transaction.tasks
+        &self.pass.outline.transaction.tasks
     }
 
     /// The wallet's chain.
     #[must_use]
     pub const fn chain(&self) -> Chain {
-        self.chain
+        self.pass.chain
     }
 
     /// The path below the key of the wallet, or of the deposit address that sends.
     #[must_use]
     pub fn path(&self) -> &[u32] {
-        &self.path
+        &self.pass.path
     }
 
     /// Builds the signed transaction from signatures in task order.
@@ -284,22 +281,22 @@ impl Approved {
         keys: &dyn WalletKeys,
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        let raw = self.completed.as_ref();
+        let raw = self.pass.completed.as_ref();
         let raw = raw.unwrap_or_else(|| &self.signed.intent().raw_tx);
-        transaction::assemble(self.chain, raw, keys, &self.path, signatures)
+        transaction::assemble(self.pass.chain, raw, keys, &self.pass.path, signatures)
     }
 
     /// The earlier request whose approvals were counted for this one. Other parties need them to
     /// reach the same verdict.
     #[must_use]
     pub const fn replaced(&self) -> Option<&[u8; 32]> {
-        self.replaced.as_ref()
+        self.pass.replaced.as_ref()
     }
 
     /// The decoded transaction, the rules that applied, the approvers, the lines they saw.
     #[must_use]
     pub const fn outline(&self) -> &Outline {
-        &self.outline
+        &self.pass.outline
     }
 
     /// The policy under which it was approved.
@@ -311,7 +308,7 @@ impl Approved {
     /// The time from which nothing may be signed, in Unix milliseconds.
     #[must_use]
     pub const fn expires_ms(&self) -> u64 {
-        self.expires_ms
+        self.pass.expires_ms
     }
 }
 
@@ -335,6 +332,8 @@ pub enum Explanation {
 ///
 /// `keys` is the evaluating party's own record of the wallet's key. `approvals` may be unverified;
 /// those that do not count are listed in the verdict and have no other effect.
+///
+/// A relayer's attempt is always denied, because signing one takes further checks by the nodes.
 #[must_use]
 pub fn evaluate(
     installed: &Installed,
@@ -343,42 +342,11 @@ pub fn evaluate(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Verdict {
-    let (document, hash) = (installed.document(), installed.hash());
-    if facts.now_ms < installed.effective_ms() {
-        let from = format_utc(installed.effective_ms());
-        let reason = Reason::new(
-            Code::PolicyNotInForce,
-            format!("policy version {} is not in force yet", document.version()),
-        )
-        .remedy(format!("in force from {from}"));
+    if PayloadKind::of(&intent.intent().raw_tx) == Some(PayloadKind::Attempt) {
+        let reason = Reason::new(Code::Undecodable, "this program cannot evaluate attempts");
         return Verdict::Denied(Denied { reasons: vec![reason] });
     }
-    match decide(SummaryVersion::V2, document, hash, keys, intent, approvals, facts) {
-        Decision::Denied(reasons) => Verdict::Denied(Denied { reasons }),
-        Decision::Needs(needs) => Verdict::Needs(needs),
-        Decision::Pass {
-            outline,
-            chain,
-            path,
-            expires_ms,
-            metered,
-            raw_digest,
-            completed,
-            replaced,
-        } => Verdict::Approved(Box::new(Approved {
-            chain,
-            path,
-            digest: intent.digest(),
-            raw_digest,
-            completed,
-            replaced,
-            signed: intent.clone(),
-            outline: *outline,
-            policy: *hash,
-            expires_ms,
-            metered,
-        })),
-    }
+    entry::evaluate_with(installed, keys, intent, approvals, facts, &FirstSeen::new())
 }
 
 /// Returns the verdict that [`evaluate`] would, for a document that need not be installed or
@@ -392,187 +360,78 @@ pub fn explain(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    replay::explain_as(SummaryVersion::V2, (document, hash), keys, intent, approvals, facts)
+    entry::explain_as(SummaryVersion::V2, (document, hash), keys, intent, approvals, facts)
 }
 
 enum Decision {
     Denied(Vec<Reason>),
     Needs(Needs),
-    Pass {
-        outline: Box<Outline>,
-        chain: Chain,
-        path: Vec<u32>,
-        expires_ms: u64,
-        metered: Vec<Metered>,
-        raw_digest: [u8; 32],
-        completed: Option<Vec<u8>>,
-        replaced: Option<[u8; 32]>,
-    },
+    Pass(Box<Pass>),
 }
 
-fn decide(
-    version: SummaryVersion,
-    document: &Document,
-    hash: &PolicyHash,
-    keys: &dyn WalletKeys,
-    signed: &SignedIntent,
-    approvals: &[SignedStatement],
-    facts: &Facts<'_>,
-) -> Decision {
-    let intent = signed.intent();
-    let mut request = match Request::check(document, keys, signed, facts.now_ms, version) {
+/// The findings about a request that may be signed.
+#[derive(Debug)]
+struct Pass {
+    outline: Outline,
+    chain: Chain,
+    path: Vec<u32>,
+    expires_ms: u64,
+    metered: Vec<Metered>,
+    raw_digest: [u8; 32],
+    /// The transaction with its late blockhash, if it differs from the intent's.
+    completed: Option<Vec<u8>>,
+    replaced: Option<[u8; 32]>,
+    /// Set for an attempt that pays transfers.
+    obligations: Option<Obligations>,
+}
+
+impl Pass {
+    fn new(
+        signed: &SignedIntent,
+        request: Request<'_>,
+        rules: Vec<RuleId>,
+        approvers: BTreeSet<PrincipalId>,
+        expires_ms: u64,
+    ) -> Self {
+        let Request { wallet, path, version, transaction, debits, .. } = request;
+        let lines = details(signed.intent(), &transaction, version).into_details();
+        Self {
+            outline: Outline { transaction, debits, rules, approvers, lines },
+            chain: wallet.chain,
+            path,
+            expires_ms,
+            metered: Vec::new(),
+            raw_digest: signed.intent().raw_digest(),
+            completed: None,
+            replaced: None,
+            obligations: None,
+        }
+    }
+}
+
+fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent, first_seen: &FirstSeen) -> Decision {
+    let request = match evaluation.request(signed) {
         Ok(request) => request,
         Err(reasons) => return Decision::Denied(reasons),
     };
     let mut denials = Vec::new();
-    if facts.frozen {
+    if evaluation.facts.frozen {
         denials.push(
             Reason::new(Code::Frozen, "signing is stopped")
                 .remedy("resume with an unfreeze quorum of the policy"),
         );
     }
-    let bytes = late::complete(document, &mut request, signed, approvals, facts, &mut denials);
-    let raw_digest = match &bytes {
-        Payload::Completed(message) => intent::raw_digest(&intent.chain, message),
-        Payload::Unchanged | Payload::Open => intent.raw_digest(),
-    };
-    // Two messages without a blockhash may or may not end up equal, so they are not compared.
-    let uses = &request.transaction.conflicts;
-    let same = (bytes != Payload::Open).then(|| facts.ledger.duplicate(&raw_digest, uses));
-    if let Some(other) = same.flatten() {
-        let other = hex::encode(other);
-        denials.push(
-            Reason::new(
-                Code::Conflict,
-                format!("the same transaction was already submitted as request {other}"),
-            )
-            .remedy("follow that request; a second one for the same bytes is never signed"),
-        );
-    } else {
-        request.check_conflicts(facts, &mut denials);
-    }
-    request.check_wallet_bounds(&mut denials);
-    let reached_ms = facts.ledger.reached(facts.now_ms);
-    let now = Moment { wall_ms: facts.now_ms, witnessed_ms: facts.ledger.witnessed(facts.now_ms) };
-    let mut matched = Matched::find(document, &request, reached_ms, &now);
-    matched.check(&request, &mut denials);
-    blocked::check(document, &request, &mut denials);
-    // Bounds are added after the check, so that they add conditions but allow nothing.
-    for bound in document.bounds() {
-        matched.add(bound, &request);
-    }
-    let metered = limits::check(&matched, &request, facts, &mut denials);
-    let gated =
-        gate::check(document, (intent, &request), approvals, facts, &mut matched, &mut denials);
-
-    let (predecessor, not_inherited) = match earlier::find(document, &request, signed, keys, facts)
-    {
-        Ok(predecessor) => (predecessor, None),
-        Err(why) => (None, Some(why)),
-    };
-    // An expired request passes on no approvals.
-    let predecessor = predecessor.filter(|predecessor| {
-        let lasts = |period: Period| predecessor.first_seen_ms.saturating_add(period.as_ms());
-        matched.expires().is_none_or(|period| facts.now_ms < lasts(period))
-    });
-    let votes = votes::Votes::count(
-        document,
-        hash,
-        &matched,
-        &votes::Subject {
-            intent,
-            transaction: &request.transaction,
-            keys,
-            predecessor: predecessor.as_ref(),
-        },
-        approvals,
-        facts.now_ms,
-    );
-    votes.check_rejections(&mut denials);
-    let groups = votes.missing(document, &matched, intent, &mut denials);
-
-    let seen_ms = facts.first_seen_ms.unwrap_or(facts.now_ms);
-    let seen_ms =
-        predecessor.as_ref().map_or(seen_ms, |predecessor| predecessor.first_seen_ms.min(seen_ms));
-    let not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
-    let rule_expiry =
-        matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
-    let signing_ms = not_before_ms.max(facts.now_ms);
-    let own_expiry = validity::check(&request, &intent.raw_tx, signing_ms, &mut denials);
-    let expires_ms = rule_expiry.min(intent.expires_ms).min(own_expiry);
-    if facts.now_ms >= expires_ms {
-        denials.push(
-            Reason::new(
-                Code::Expired,
-                format!("the request expired at {}", format_utc(expires_ms)),
-            )
-            .remedy("check whether this or another request has signed the payment"),
-        );
-    } else if not_before_ms >= expires_ms {
-        let message = format!(
-            "its delay ends at {}, but it expires at {}",
-            format_utc(not_before_ms),
-            format_utc(expires_ms)
-        );
-        let remedy = if intent.expires_ms <= not_before_ms {
-            "a request's lifetime must be longer than the delay"
-        } else if own_expiry <= not_before_ms {
-            "the transaction's expiration must be later than the end of the delay"
-        } else {
-            "no request can pass: one matching rule expires before the delay of another has ended"
-        };
-        denials.push(Reason {
-            rule: matched.delay_reason(not_before_ms).rule,
-            ..Reason::new(Code::Expired, message).remedy(remedy)
-        });
-    }
-    if !denials.is_empty() {
-        return Decision::Denied(denials);
-    }
-
-    let mut reasons: Vec<Reason> = groups.iter().map(Missing::reason).collect();
-    if facts.now_ms < not_before_ms {
-        reasons.push(matched.delay_reason(not_before_ms));
-    }
-    let not_before_ms = match gated {
-        GateOutcome::Until(until_ms, reason) => {
-            reasons.push(reason);
-            not_before_ms.max(until_ms)
+    match Payload::decode(&signed.intent().raw_tx) {
+        Ok(None) => raw::decide(evaluation, signed, request, denials),
+        Ok(Some(Payload::Transfer(_))) => {
+            transfers::decide_transfer(evaluation, signed, &request, denials)
         }
-        GateOutcome::Asks(reason) if !groups.is_empty() => {
-            reasons.push(reason);
-            not_before_ms
+        Ok(Some(Payload::Retry(retry))) => {
+            transfers::decide_retry(evaluation, (signed, &retry), &request, denials)
         }
-        GateOutcome::Asks(_) | GateOutcome::No => not_before_ms,
-    };
-    if reasons.is_empty() && bytes == Payload::Open {
-        reasons.push(late::missing());
-    }
-    if !reasons.is_empty() {
-        reasons.extend(not_inherited.filter(|_| !groups.is_empty()));
-        reasons.extend(votes.ignored);
-        return Decision::Needs(Needs { reasons, groups, not_before_ms, expires_ms });
-    }
-    let rules = matched.allows().map(|rule| rule.id.clone()).collect();
-    let lines = details(intent, &request.transaction, version);
-    let outline = Outline {
-        transaction: request.transaction,
-        debits: request.debits,
-        rules,
-        approvers: votes.approvers,
-        lines: lines.into_details(),
-    };
-    Decision::Pass {
-        outline: Box::new(outline),
-        chain: request.wallet.chain,
-        path: request.path,
-        expires_ms,
-        metered,
-        raw_digest,
-        completed: match bytes {
-            Payload::Completed(message) => Some(message),
-            Payload::Unchanged | Payload::Open => None,
-        },
-        replaced: predecessor.map(|predecessor| predecessor.signed.digest()),
+        Ok(Some(Payload::Attempt(attempt))) => {
+            attempt::decide(evaluation, (signed, &attempt), request, first_seen, denials)
+        }
+        Err(error) => Decision::Denied(vec![Reason::new(Code::Undecodable, error.to_string())]),
     }
 }

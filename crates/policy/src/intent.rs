@@ -10,6 +10,7 @@ use crate::ed25519::verify_ed25519;
 use crate::initiator::{self, InitiatorKey, SignError};
 use crate::message::is_message;
 use crate::text::check_line;
+use crate::transfers::PayloadKind;
 
 /// The longest raw transaction, in bytes.
 pub const MAX_RAW_TX: usize = 1024 * 1024;
@@ -180,13 +181,15 @@ impl Intent {
 
     /// Returns the tagged hash of the chain and the raw transaction, which is equal for two intents
     /// with the same transaction. Intents for the same message get different hashes, because a
-    /// second signature on a message has no further effect.
+    /// second signature on a message has no further effect. So do transfers and their attempts.
     ///
     /// On Ethereum it does not cover the sender. Use
     /// [`LedgerView::duplicate`](crate::ledger::LedgerView::duplicate) to detect duplicates.
     #[must_use]
     pub fn raw_digest(&self) -> [u8; 32] {
-        if Chain::parse(&self.chain).is_ok_and(|chain| is_message(chain.family(), &self.raw_tx)) {
+        if PayloadKind::of(&self.raw_tx).is_some()
+            || Chain::parse(&self.chain).is_ok_and(|chain| is_message(chain.family(), &self.raw_tx))
+        {
             let (chain, raw) = (self.chain.as_bytes(), self.raw_tx.as_slice());
             digest::hash(Tag::RAW_TRANSACTION, &[chain, raw, &self.digest()])
         } else {

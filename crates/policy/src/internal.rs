@@ -3,6 +3,7 @@
 
 pub use crate::amount::units::Units;
 pub use crate::amount::written::{UnitError, WrittenAmount};
+pub use crate::chains::attempts::{AttemptView, TransferSupport};
 pub use crate::chains::calls::signature::{Leaf, Signature, SignatureError};
 pub use crate::chains::context::{DecodeContext, SummaryVersion};
 #[cfg(feature = "ethereum")]
@@ -26,8 +27,9 @@ pub use crate::chains::{
     token_address, token_at,
 };
 pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
-pub use crate::evaluate::replay::explain_as;
+pub use crate::evaluate::entry::explain_as;
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
+pub use crate::reading::units::{format_amount, network_unit};
 pub use crate::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
 pub use crate::time::instant::{InstantError, parse_instant};
 pub use crate::transaction::hash::{EcdsaHash, ecdsa_hash};
@@ -49,8 +51,33 @@ pub mod dry_run {
     pub use crate::evaluate::request::{Outflow, outflow_of};
 }
 
+/// Batch approvals, and transfers that a passkey initiates.
+pub mod passkeys {
+    pub use crate::passkey::batch::{
+        MAX_BATCH, batch_challenge, challenge_of, is_batched, sign_batch,
+    };
+    pub use crate::passkey::initiation::{
+        authorization, authorize, is_authorized, transfer_challenge,
+    };
+}
+
 /// Transfers, their attempts and their rounds.
 pub mod transfers {
+    #[cfg(feature = "ethereum")]
+    pub use crate::chains::evm::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS};
+    pub use crate::chains::solana::attempt::{
+        MAX_NUMBERED_ATTEMPTS, MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, solana_attempt,
+        solana_reclaim,
+    };
+    pub use crate::chains::solana::marker::{MARKER_LAMPORTS, Marker};
+    pub use crate::document::relayer::{
+        CancellationLimit, Relayer, observer_key, policy_needs_transfers, relayer_key, relayer_of,
+        relayers,
+    };
+    pub use crate::evaluate::attempt::FirstSeen;
+    pub use crate::evaluate::entry::{evaluate_with, explain_with, obligations};
+    pub use crate::evaluate::transfers::is_ready;
+    pub use crate::lint::transfers::lint_transfers;
     pub use crate::transfers::*;
 }
 

@@ -5,6 +5,7 @@ mod calls;
 mod credentials;
 mod limits;
 mod smart_accounts;
+pub(crate) mod transfers;
 mod units;
 
 use core::fmt;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 
 pub use self::credentials::{Advice, credentials};
 use crate::chain::{Asset, Chain, Family, Kind};
+use crate::document::relayer::{relayer_of, relayers};
 use crate::document::{
     AddressEntry, Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet,
 };
@@ -248,10 +250,13 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     if !kinds.iter().any(possible) {
         return Some("none of its wallets makes a transfer of these kinds and assets".to_owned());
     }
-    let mut askers = rule.matches.initiators.iter().flatten();
-    if rule.matches.initiators.is_some()
-        && askers.all(|id| document.initiator_keys(id.as_str()).is_empty())
-    {
+    // A person can also initiate a transfer with a passkey.
+    let has_relayer = wallets.iter().any(|it| relayer_of(document, it.id.as_str()).is_some());
+    let can_initiate = |id: &PrincipalId| {
+        !document.initiator_keys(id.as_str()).is_empty()
+            || (has_relayer && !document.passkeys(id.as_str()).is_empty())
+    };
+    if rule.matches.initiators.as_ref().is_some_and(|all| !all.iter().any(can_initiate)) {
         return Some("none of its initiators has an ed25519 key to sign a request with".to_owned());
     }
     // Sweeps match such a rule without any entry.
@@ -385,6 +390,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
             .iter()
             .flat_map(|rule| &rule.require)
             .chain(document.gate().into_iter().flat_map(Gate::ask))
+            .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
             .map(|one| &one.group),
     );
     let people = document.people().values().flat_map(|person| &person.groups);

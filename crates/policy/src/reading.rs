@@ -9,7 +9,7 @@ mod labels;
 mod signed;
 pub(crate) mod summary;
 mod tally;
-mod units;
+pub(crate) mod units;
 mod wording;
 
 use self::headlines::{HeadlineRenderer, Style};

@@ -18,7 +18,7 @@ use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef, single_signature};
 use crate::chains::refusal::DecodeError;
 use crate::conflict::ConflictKey;
-use crate::message;
+use crate::{message, transfers};
 
 pub use self::memory::{Memory, Remembering};
 pub(crate) use self::terms::Terms;
@@ -127,6 +127,10 @@ pub(crate) struct Remarks {
     /// Whether it is a single coin or token transfer without any other contract call. On chains with
     /// contracts, nothing else can be a sweep.
     pub(crate) is_plain_transfer: bool,
+    /// Whether its transfers name the owners of token accounts instead of the accounts.
+    pub(crate) names_owners: bool,
+    /// Whether it uses accounts that are reserved for the attempts of a relayer.
+    pub(crate) is_attempt_only: bool,
     /// The account that pays the fee, on a chain where it can differ from the sender.
     pub(crate) fee_payer: Option<Address>,
     /// Transfers, by [`Transfer::instruction`], that pay the rent of a new account of their
@@ -188,7 +192,7 @@ pub struct Transaction {
     pub conflicts: Vec<ConflictKey>,
     /// The transaction summary, in lines of printable ASCII.
     pub rendering: Vec<String>,
-    /// The signatures that it needs, in order; at least one.
+    /// The signatures that it needs, in order; none for a transfer that a relayer pays later.
     pub tasks: Vec<Task>,
     pub(crate) caveats: Caveats,
 }
@@ -317,6 +321,9 @@ pub(crate) fn decode_with_remarks(
     wallet: &WalletRef<'_>,
     raw: &[u8],
 ) -> Result<(Transaction, Remarks), DecodeError> {
+    if let Some(Decoded { transaction, remarks }) = transfers::decode(wallet, raw)? {
+        return Ok((transaction, remarks));
+    }
     memory::cached(wallet, raw, || {
         let family = wallet.chain.implementation();
         let Decoded { transaction, remarks } = match message::format_of(family, raw) {
@@ -342,9 +349,13 @@ pub fn assemble(
     path: &[u32],
     signatures: &[Vec<u8>],
 ) -> Result<Vec<u8>, AssembleError> {
-    let (wallet, _) =
+    let (wallet, transaction) =
         decode_without_policy(chain, raw, keys, path).map_err(|error| error.released())?;
-    let family = chain.implementation();
+    if transaction.tasks.is_empty() {
+        let why = "a transfer is never signed itself; its attempts are";
+        return Err(AssembleError::Signature { index: 0, why });
+    }
+    let (family, raw) = (chain.implementation(), transfers::transaction_of(raw));
     match message::format_of(family, raw) {
         Some(format) => format.encode_signature(&wallet, raw, single_signature(signatures)?),
         None => family.assemble(&wallet, raw, signatures),

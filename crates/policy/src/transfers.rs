@@ -12,16 +12,28 @@
 //! All attempts of one *round* use the same conflict key, so the chain confirms at most one.
 
 mod attempt;
+mod decode;
+mod initiator;
 mod intent;
 mod observation;
 mod report;
 mod retry;
+mod rounds;
+mod terms;
 
 pub use self::attempt::{Attempt, Claim, MAX_CLAIMS, MAX_ROUNDS, RoundEnd};
+pub(crate) use self::decode::{chain_conflict_keys, decode};
+pub(crate) use self::initiator::check_initiator;
+pub use self::initiator::{authenticate, embedded_intents};
 pub use self::intent::TransferIntent;
 pub use self::observation::{Observation, SignedObservation};
 pub use self::report::{is_report_signed_by, report_hash};
 pub use self::retry::{MAX_EARLIER_HASHES, RetryIntent};
+pub use self::rounds::{
+    Binding, Obligations, WaivedRound, acknowledgement_quorum, bindings, observations_end_round,
+};
+pub(crate) use self::terms::default_fee_cap;
+pub use self::terms::{PrepareError, Prepared, TransferError, fee_cap, prepare};
 use crate::codec::{CodecError, Reader};
 use crate::digest::{Hasher, Tag};
 use crate::intent::IntentError;
@@ -35,6 +47,10 @@ const MAX_EMBEDDED: usize = 32 * 1024;
 
 /// The contents of an intent that holds no raw transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    feature = "extension-chains",
+    expect(clippy::large_enum_variant, reason = "a payload is matched as soon as it is decoded")
+)]
 pub enum Payload {
     /// A transfer.
     Transfer(TransferIntent),

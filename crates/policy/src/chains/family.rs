@@ -2,6 +2,7 @@
 
 use core::panic::RefUnwindSafe;
 
+use super::attempts::TransferSupport;
 use super::context::DecodeContext;
 use super::hooks::{
     ContractCalls, FileFormats, LateBinding, MessageFormat, Syntax, TokenAccounts, Validity,
@@ -149,6 +150,11 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
 
     /// Returns the hook for tokens that are held in accounts derived from their owner.
     fn token_accounts(&self) -> Option<&dyn TokenAccounts> {
+        None
+    }
+
+    /// Returns the hook for transfers, which a relayer pays.
+    fn transfers(&self) -> Option<&dyn TransferSupport> {
         None
     }
 

@@ -5,7 +5,7 @@
 //!
 //! | program | instructions |
 //! |---|---|
-//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce, stake and wrapped SOL accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount`; `Allocate`, `AllocateWithSeed` and `Assign` for the destination of a stake split |
+//! | System | `Transfer`; `AdvanceNonceAccount` as the first; creation of nonce, stake and wrapped SOL accounts for the wallet (`CreateAccount`, `CreateAccountWithSeed`, `InitializeNonceAccount`); `WithdrawNonceAccount`; `Allocate`, `AllocateWithSeed` and `Assign` for the destination of a stake split; `CreateAccountWithSeed` and `TransferWithSeed` for a relayer's markers |
 //! | Token, Token-2022 | `TransferChecked`, `TransferCheckedWithFee`, `SyncNative`, `UnwrapLamports`, `CloseAccount` towards the wallet or, from a deposit address, the main address, `InitializeAccount` for wrapped SOL |
 //! | Associated Token Account | `Create`, `CreateIdempotent` |
 //! | Stake | `Initialize` of an account that the message creates, `DelegateStake`, `Deactivate`, `Withdraw`, `Split`, `Merge` |
@@ -37,12 +37,14 @@
 //! The destination of an SPL transfer is a *token account*, not its owner. A policy may name
 //! either; see [`associated_token_account`].
 
+pub(crate) mod attempt;
 pub mod build;
 mod derive;
 mod draft;
 mod error;
 pub(super) mod family;
 mod known;
+pub(crate) mod marker;
 mod message;
 mod names;
 mod nonce;
@@ -150,6 +152,9 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
     };
     let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
         decode_message(raw, wallet, &|_| false).map_err(|error| error.released())?;
+    if let Some(instruction) = effects.marker {
+        return Err(MessageError::ReservedSeed { instruction }.released());
+    }
     Ok(Transaction {
         version,
         transfers: effects.transfers,

@@ -4,6 +4,7 @@
 //! and the transaction's id. See `docs/reference/chains/tron.md`.
 
 mod address;
+mod attempt;
 mod call;
 mod contract;
 mod decoder;
@@ -14,6 +15,7 @@ mod message;
 mod protobuf;
 mod transaction;
 
+use super::attempts::TransferSupport;
 use super::extension::asset::TokenStandard;
 use super::extension::kind::KindInfo;
 use super::extension::{Extension, ExtensionId};
@@ -147,6 +149,10 @@ impl ChainFamily for Tron {
 
     fn file_formats(&self) -> Option<&dyn FileFormats> {
         Some(&formats::TronFormats)
+    }
+
+    fn transfers(&self) -> Option<&dyn TransferSupport> {
+        Some(&attempt::TronTransfers)
     }
 
     fn messages(&self) -> Option<&dyn MessageFormat> {

@@ -56,7 +56,16 @@ pub fn resolve_sender<'d>(
     document: &'d Document,
     intent: &Intent,
 ) -> Result<Sender<'d>, SenderError> {
-    let WalletSelector { wallet: id, child, to_child } = WalletSelector::parse(&intent.wallet)?;
+    resolve_selector(document, &intent.wallet, &intent.raw_tx)
+}
+
+/// Like [`resolve_sender`], for a request with this selector and payload.
+pub(crate) fn resolve_selector<'d>(
+    document: &'d Document,
+    selector: &str,
+    raw: &[u8],
+) -> Result<Sender<'d>, SenderError> {
+    let WalletSelector { wallet: id, child, to_child } = WalletSelector::parse(selector)?;
     let wallet = WalletId::parse(id).ok().and_then(|id| document.wallets().get(&id));
     let wallet = wallet.ok_or_else(|| SenderError::UnknownWallet(id.to_owned()))?;
     let mut sender = Sender { wallet, path: wallet.path.clone(), child, to_child, children: None };
@@ -76,7 +85,7 @@ pub fn resolve_sender<'d>(
     // A transaction whose inputs name their own keys is decoded for the whole wallet, so that its
     // change is recognised.
     let names_its_keys = wallet.chain.implementation().info().owns_child_keys
-        && !is_message(wallet.chain.family(), &intent.raw_tx);
+        && !is_message(wallet.chain.family(), raw);
     if let Some(path) = child.map(path_of).transpose()?
         && !names_its_keys
     {

@@ -58,13 +58,16 @@ pub(crate) fn mark(
     // A contract that names a recipient need not pay it: it may be a bridge or a staking contract.
     let is_direct =
         remarks.is_plain_transfer || wallet.chain.implementation().contracts().is_none();
+    let belongs_to = |owner, asset, account| {
+        if remarks.names_owners { account == owner } else { holds(owner, asset, account) }
+    };
     let transfers = transaction.transfers.iter().enumerate();
     let sweeps: BTreeMap<usize, OwnAddress> = transfers
-        .filter(|(_, transfer)| is_direct && is_payment_from(from, transfer))
+        .filter(|(_, it)| is_direct && is_payment(it.kind) && belongs_to(from, it.asset, it.from))
         .filter(|(_, transfer)| !remarks.rent_transfers.contains(&transfer.instruction))
         .filter_map(|(index, transfer)| {
             let mut own = recipients.iter();
-            own.find(|(_, owner)| holds(*owner, transfer.asset, transfer.to))
+            own.find(|(_, owner)| belongs_to(*owner, transfer.asset, transfer.to))
                 .map(|(recipient, _)| (index, *recipient))
         })
         .collect();
@@ -85,15 +88,14 @@ pub(crate) fn mark(
     Ok(())
 }
 
-/// Returns whether a transfer pays coins or tokens that `owner` holds itself.
-fn is_payment_from(owner: Address, transfer: &Transfer) -> bool {
-    matches!(transfer.kind.class(), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
-        && holds(owner, transfer.asset, transfer.from)
+/// Returns whether a kind is a plain payment of coins or tokens.
+pub(crate) const fn is_payment(kind: Kind) -> bool {
+    matches!(kind.class(), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
 }
 
 /// Returns whether `account` is where `owner` keeps an asset: its address, or on a chain with token
 /// accounts the one derived from it. Any other token account could belong to anybody.
-fn holds(owner: Address, asset: Asset, account: Address) -> bool {
+pub(crate) fn holds(owner: Address, asset: Asset, account: Address) -> bool {
     let accounts = token_address(asset).into_iter().flat_map(|mint| token_accounts(owner, mint));
     let mut accounts = accounts.peekable();
     if accounts.peek().is_none() { account == owner } else { accounts.any(|it| it == account) }

@@ -11,6 +11,7 @@ use super::defence::{Defence, check_gate};
 use super::group::GroupTable;
 use super::people::{Machine, Person};
 use super::problem::Problems;
+use super::relayer::{TransferTables, check_relayers};
 use super::rule::{Requirement, Rule};
 use super::target::{RuleTarget, check_definitions};
 use super::wallet::{AddressEntry, Wallet};
@@ -41,6 +42,7 @@ pub(super) struct Parts {
     pub(super) address_lists: Vec<Placed<AddressList>>,
     pub(super) rule_lists: Vec<Placed<(RuleId, ListId)>>,
     pub(super) defence: Defence,
+    pub(super) transfers: TransferTables,
 }
 
 /// Reports a problem if `key` was seen before.
@@ -70,6 +72,7 @@ pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_definitions(parts, problems);
     check_lists(parts, problems);
     check_gate(parts, problems);
+    check_relayers(parts, problems);
     check_groups(parts, problems);
     check_group_options(parts, problems);
     if let Some(authority) = &parts.authority {
@@ -109,7 +112,8 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
         let machine = &it.value;
         (machine.id.as_str(), machine.key, it.offset, it.path.as_str())
     });
-    for (id, key, offset, path) in machines.chain(parts.defence.keys()) {
+    let services = machines.chain(parts.defence.keys()).chain(parts.transfers.keys());
+    for (id, key, offset, path) in services {
         unique(problems, &mut names, id.to_owned(), offset, &format!("{path}.id"), |first| {
             format!("the name {id} is already taken by {first}")
         });

@@ -96,7 +96,7 @@ impl ChildRange {
             && other.indices.start() <= self.indices.end()
     }
 
-    fn contains(&self, path: &[u32]) -> bool {
+    pub(crate) fn contains(&self, path: &[u32]) -> bool {
         path.split_last()
             .is_some_and(|(index, parent)| parent == self.parent && self.indices.contains(index))
     }

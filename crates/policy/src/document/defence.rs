@@ -110,26 +110,27 @@ impl Document {
         self.gate.as_ref()
     }
 
-    /// Name and key of each guardian and of the gate.
-    pub(crate) fn defenders(&self) -> impl Iterator<Item = (&str, [u8; 32])> {
+    /// Name and key of each service that is not a voter: guardians, gate, relayers and observers.
+    pub(crate) fn service_keys(&self) -> impl Iterator<Item = (&str, [u8; 32])> {
         let guardians = self.guardians().map(|one| (one.id.as_str(), one.key));
-        guardians.chain(self.gate().map(|gate| (gate.id().as_str(), gate.key)))
+        let gate = self.gate().map(|gate| (gate.id().as_str(), gate.key));
+        guardians.chain(gate).chain(self.transfer_settings.keys())
     }
 
-    /// The names of the guardians and the gate whose keys are not suspended.
+    /// The names of the guardians, gate, relayers and observers whose keys are not suspended.
     pub fn active_defenders(&self) -> impl Iterator<Item = &str> {
-        self.defenders()
+        self.service_keys()
             .filter(|(_, key)| !self.is_suspended(&CredentialKey::Ed25519(*key)))
             .map(|(name, _)| name)
     }
 
     /// Returns the key that suspending this credential would affect: that of a person, a machine, a
-    /// guardian or the gate.
+    /// guardian, the gate, a relayer or an observer.
     #[must_use]
     pub fn suspendable(&self, holder: &str, credential: &str) -> Option<CredentialKey> {
         let of_voter = self.enrolled(holder, credential).map(|(_, key)| key);
         of_voter.or_else(|| {
-            self.defenders()
+            self.service_keys()
                 .find(|(name, _)| *name == holder && credential == MACHINE_CREDENTIAL)
                 .map(|(_, key)| CredentialKey::Ed25519(key))
         })
@@ -139,7 +140,7 @@ impl Document {
     /// reject such a document.
     #[must_use]
     pub fn needs_defence_support(&self) -> bool {
-        self.defenders().next().is_some() || !self.lifts.is_empty()
+        !self.guardians.is_empty() || self.gate.is_some() || !self.lifts.is_empty()
     }
 }
 
@@ -199,7 +200,7 @@ pub(super) fn check_gate(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-fn read_key(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<[u8; 32]> {
+pub(super) fn read_key(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<[u8; 32]> {
     let key = table.required("key", problems, |v, p| {
         v.parsed(p, |text| CredentialKey::parse("ed25519", text))
     });

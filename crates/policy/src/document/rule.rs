@@ -163,7 +163,7 @@ pub(super) fn read_rule(
     let transfers =
         table.optional("transfers", problems, |v, p| add_transfers(v, matches.as_mut()?, p));
     let denies = effect == Some(Effect::Deny);
-    for key in ["limits", "require", "delay", "expires"] {
+    for key in ["limits", "require", "delay", "expires", "acknowledgements"] {
         if denies && let Some(found) = table.take(key) {
             found.fault::<()>(
                 "a deny rule always denies; this key belongs to allow rules",
@@ -176,6 +176,8 @@ pub(super) fn read_rule(
     let require = table.optional("require", problems, read_requirements);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
+    // `relayer::read_acknowledgements` reads this key, because `Rule` cannot gain a field.
+    table.take("acknowledgements");
     table.finish(problems);
     let (matches, target) = transfers.and(matches)?;
     let rule = Rule {

@@ -144,12 +144,23 @@ fn check_window(
         let (one, max) = (Amount::from_u64(1), Amount::from_u64(count.into()));
         let metered = metered(Counted::Requests, one, max);
         note(&metered);
-        match facts.ledger.weigh(&metered, uses) {
-            Some(weighed) => reasons.extend(exceeds(weighed)),
-            None => reasons.extend(check_count(scope, &metered, start, facts)),
-        }
+        reasons.extend(check_requests(scope, &metered, request, facts));
     }
     reasons
+}
+
+/// Checks a limit on the number of transactions.
+pub(super) fn check_requests(
+    scope: &ScopeKey,
+    metered: &Metered,
+    request: &Request<'_>,
+    facts: &Facts<'_>,
+) -> Option<Reason> {
+    let start = window_start(facts.now_ms, metered.meter.window());
+    match facts.ledger.weigh(metered, &request.transaction.conflicts) {
+        Some(weighed) => exceeds(weighed),
+        None => check_count(scope, metered, start, facts),
+    }
 }
 
 fn exceeds(weighed: Weighed) -> Option<Reason> {

@@ -18,6 +18,7 @@ use crate::reading::summary::lines_v2;
 use crate::time::format_utc;
 use crate::transaction::request::decode_from;
 use crate::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
+use crate::transfers::check_initiator;
 
 /// A request's transaction and the amounts that limits count for it.
 #[derive(Clone, Debug)]
@@ -93,7 +94,13 @@ impl<'d> Request<'d> {
                 Reason::new(Code::FromTheFuture, message).remedy("set the initiator's clock"),
             );
         }
-        let initiator = check_initiator(document, signed, &mut reasons);
+        let initiator = match check_initiator(document, signed) {
+            Ok(()) => PrincipalId::parse(&intent.initiator).ok(),
+            Err(message) => {
+                reasons.push(Reason::new(Code::Initiator, message));
+                None
+            }
+        };
         let sender = match resolve_sender(document, intent) {
             Ok(sender) => sender,
             Err(error) => {
@@ -121,7 +128,7 @@ impl<'d> Request<'d> {
         });
         match (transaction, initiator) {
             (Some(transaction), Some(initiator)) if reasons.is_empty() => {
-                Self::add_up(document, sender, version, initiator, transaction)
+                Self::add_up(document, (wallet, sender.path), version, initiator, transaction)
                     .map_err(|reason| vec![reason])
             }
             _ => Err(reasons),
@@ -130,7 +137,7 @@ impl<'d> Request<'d> {
 
     fn add_up(
         document: &'d Document,
-        Sender { wallet, path, .. }: Sender<'d>,
+        (wallet, path): (&'d Wallet, Vec<u32>),
         version: SummaryVersion,
         initiator: PrincipalId,
         (transaction, remarks): (Transaction, Remarks),
@@ -186,6 +193,33 @@ impl<'d> Request<'d> {
         })
     }
 
+    /// Replaces the amount that is reserved for the fee and rent.
+    pub(super) fn reserve_for_fee(&mut self, amount: Amount) {
+        if let Some(fee) = self.debits.iter_mut().find(|debit| debit.destination.is_none()) {
+            fee.amount = amount;
+        }
+    }
+
+    /// Returns one payment of an attempt as a request of its transfer's initiator, with the
+    /// transfer's fee cap. It keeps the debits of the whole attempt, which windowed limits count.
+    pub(super) fn payment(&self, index: usize, transfer: &Self) -> Result<Self, Reason> {
+        let mut transaction = transfer.transaction.clone();
+        transaction.transfers = Vec::from_iter(self.transaction.transfers.get(index).cloned());
+        // The first key identifies the attempts that count once.
+        transaction.conflicts = Vec::from_iter(self.transaction.conflicts.first().cloned());
+        let sweep = self.transaction.caveats.deposit.sweeps.get(&index);
+        transaction.caveats.deposit.sweeps = sweep.map(|own| (0, *own)).into_iter().collect();
+        let remarks = Remarks {
+            calls: self.remarks.calls.clone(),
+            violation: transfer.remarks.violation.clone(),
+            ..Remarks::default()
+        };
+        let (sender, initiator) = ((self.wallet, self.path.clone()), transfer.initiator.clone());
+        let payment =
+            Self::add_up(self.document, sender, self.version, initiator, (transaction, remarks))?;
+        Ok(Self { debits: self.debits.clone(), ..payment })
+    }
+
     /// Returns whether one of the request's transfers moves nothing out of the wallet: it is empty
     /// or a sweep.
     pub(super) fn stays_in_wallet(&self, transfer: &Transfer) -> bool {
@@ -229,6 +263,10 @@ impl<'d> Request<'d> {
         if let Some(Violation { message, remedy }) = self.remarks.violation.clone() {
             denials.push(Reason::new(Code::KindNotAllowed, message).remedy(remedy));
         }
+        if self.remarks.is_attempt_only {
+            let message = "only a relayer's attempt may create or reclaim a marker";
+            denials.push(Reason::new(Code::KindNotAllowed, message).remedy("use another seed"));
+        }
         if self.transaction.fee_max > self.wallet.max_fee {
             let message = format!(
                 "the fee can reach {}, wallet {} pays at most {}",
@@ -242,29 +280,6 @@ impl<'d> Request<'d> {
             );
         }
     }
-}
-
-fn check_initiator(
-    document: &Document,
-    signed: &SignedIntent,
-    reasons: &mut Vec<Reason>,
-) -> Option<PrincipalId> {
-    let name = &signed.intent().initiator;
-    let keys = document.initiator_keys(name);
-    if keys.is_empty() {
-        let message =
-            format!("{name} is neither a machine of the policy nor a person with an ed25519 key");
-        reasons.push(Reason::new(Code::Initiator, message));
-        return None;
-    }
-    if keys.iter().all(|key| signed.verify(key).is_err()) {
-        reasons.push(Reason::new(
-            Code::Initiator,
-            format!("the request is not signed by a key of {name}"),
-        ));
-        return None;
-    }
-    PrincipalId::parse(name).ok()
 }
 
 fn decode(

@@ -170,10 +170,8 @@ impl<'d> Matched<'d> {
         }));
     }
 
-    /// Adds a denial for each kind that the wallet lacks, for each matching deny rule, and for each
-    /// transfer that no allow rule matches.
-    pub(super) fn check(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
-        self.check_kinds(request, denials);
+    /// Adds a denial for each matching deny rule.
+    pub(super) fn check_denies(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
         for found in &self.deny {
             let calls = found.transfers.first().map(|index| calls::describe(request, *index));
             let calls = calls.filter(|calls| !calls.is_empty());
@@ -185,6 +183,13 @@ impl<'d> Matched<'d> {
             };
             denials.push(Reason::new(Code::DeniedByRule, message).rule(&found.rule.id));
         }
+    }
+
+    /// Adds a denial for each kind that the wallet lacks, for each matching deny rule, and for each
+    /// transfer that no allow rule matches.
+    pub(super) fn check(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        self.check_kinds(request, denials);
+        self.check_denies(request, denials);
         let transfers = request.transaction.transfers.iter().enumerate();
         let unmatched = |(index, _): &(usize, &Transfer)| {
             let mut allow = self.allow.iter();

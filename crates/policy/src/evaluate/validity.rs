@@ -4,6 +4,7 @@ use super::MAX_SKEW_MS;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use crate::time::format_utc;
+use crate::transfers::transaction_of;
 
 /// Returns the time at which the transaction expires, or `u64::MAX`. Denies one that is dated ahead
 /// of `signing_ms`, the earliest time of signing: whoever holds it could execute it much later,
@@ -14,7 +15,7 @@ pub(super) fn check(
     signing_ms: u64,
     denials: &mut Vec<Reason>,
 ) -> u64 {
-    let Some(validity) = request.wallet.chain.implementation().validity(raw) else {
+    let Some(validity) = request.wallet.chain.implementation().validity(transaction_of(raw)) else {
         return u64::MAX;
     };
     if validity.from_ms > signing_ms.saturating_add(MAX_SKEW_MS) {

@@ -150,7 +150,7 @@ impl Votes {
         &self,
         document: &Document,
         matched: &Matched<'_>,
-        intent: &Intent,
+        initiators: [Option<&str>; 2],
         denials: &mut Vec<Reason>,
     ) -> Vec<Missing> {
         let mut strictest: BTreeMap<&GroupId, (u32, &RuleId)> = BTreeMap::new();
@@ -165,7 +165,7 @@ impl Votes {
         let mut missing = Vec::new();
         for (group, (min, rule)) in strictest {
             let members = document.members(group);
-            let able = || members.iter().filter(|id| id.as_str() != intent.initiator);
+            let able = || members.iter().filter(|id| !initiators.contains(&Some(id.as_str())));
             let counts = |id: &PrincipalId| {
                 self.assurances.iter().any(|(by, assurance)| {
                     by == id && document.objection(group, *assurance).is_none()

@@ -19,6 +19,8 @@
 //! * The smart accounts and the retired nodes are unchanged.
 //! * Guardians are unchanged and no restriction is lifted. A risk gate may be added or made
 //!   stricter.
+//! * Relayers and observers may be removed. A relayer may lose wallets or get stricter options.
+//!   While there is one, no quota holder is removed and no default fee cap rises.
 //! * No function gets a new definition, or loses its definition while a rule allows its calls.
 //! * Each new allow rule is contained in an old one.
 //! * Each old deny rule is contained in a new one.
@@ -36,6 +38,7 @@ mod allow_list;
 mod defence;
 mod definitions;
 mod matches;
+mod relayers;
 mod rules;
 mod tightening;
 mod wrapped;
@@ -48,8 +51,10 @@ use self::allow_list::compare_addresses;
 use self::defence::compare_defence;
 use self::matches::Nesting;
 pub(crate) use self::matches::rule_contains;
+use self::relayers::compare_relayers;
 use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
+use crate::document::relayer::relayers;
 use crate::document::{Clause, Document, Gate, Requirement};
 use crate::id::{GroupId, MachineId};
 
@@ -98,6 +103,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_assets(old, new, &mut loosened);
     compare_rules(old, new, Nesting::between(old, new), &mut loosened);
     compare_defence(old, new, &mut loosened);
+    compare_relayers(old, new, &mut loosened);
     let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };
     Classification { change, loosened }
 }
@@ -226,6 +232,7 @@ fn required_groups(document: &Document) -> BTreeSet<&GroupId> {
         .iter()
         .flat_map(|rule| &rule.require)
         .chain(document.gate().into_iter().flat_map(Gate::ask))
+        .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
         .map(|one| &one.group)
         .collect()
 }

@@ -25,7 +25,7 @@ pub struct Advice {
 }
 
 impl Advice {
-    fn new(level: Level, message: String, details: &[&str]) -> Self {
+    pub(super) fn new(level: Level, message: String, details: &[&str]) -> Self {
         let details = details.iter().copied().map(str::to_owned).collect();
         Self { level, rule: None, message, details }
     }

@@ -8,7 +8,7 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::signed::{HEADLINE, size};
-use super::units::{in_unit, unit};
+use super::units::{in_unit, network_unit, unit};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Kind};
 use crate::deposit::sweep::OwnAddress;
@@ -251,18 +251,11 @@ impl<'d> HeadlineRenderer<'d> {
         self.caveats.wordings.get(&index).is_none_or(|wording| wording.has_amount)
     }
 
-    /// Like [`unit`]. Version 2 also knows the coins of other networks, unless the policy gives
-    /// their symbol to a token.
     fn unit(&self, asset: Asset) -> Option<(&'d str, u8)> {
-        let (name, decimals) = unit(self.document, self.chain, asset)?;
-        if asset != Asset::Native || matches!(self.style, Style::V1) {
-            return Some((name, decimals));
+        match self.style {
+            Style::V1 => unit(self.document, self.chain, asset),
+            Style::V2 { .. } => network_unit(self.document, self.chain, asset),
         }
-        let symbol = self.chain.implementation().coin_symbol(self.chain);
-        let mut entries = self.document.assets().iter().filter(|entry| entry.chain == self.chain);
-        let keeps_name =
-            entries.any(|entry| entry.asset == asset || entry.name.eq_ignore_ascii_case(symbol));
-        Some((if keeps_name { name } else { symbol }, decimals))
     }
 
     fn is_unnamed(&self, asset: Asset) -> bool {

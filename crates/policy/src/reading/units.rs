@@ -18,6 +18,27 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
     }
 }
 
+/// Like [`unit`], but also knows the coins of other networks, unless the policy gives their symbol
+/// to a token. Version 2 of signed summaries uses it, so its results must not change.
+#[must_use]
+pub fn network_unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
+    let (name, decimals) = unit(document, chain, asset)?;
+    if asset != Asset::Native {
+        return Some((name, decimals));
+    }
+    let symbol = chain.implementation().coin_symbol(chain);
+    let mut entries = document.assets().iter().filter(|entry| entry.chain == chain);
+    let keeps_name =
+        entries.any(|entry| entry.asset == asset || entry.name.eq_ignore_ascii_case(symbol));
+    Some((if keeps_name { name } else { symbol }, decimals))
+}
+
+/// Like [`amount_in_words`], with the unit of [`network_unit`].
+#[must_use]
+pub fn format_amount(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
+    in_unit(network_unit(document, chain, asset), asset, amount)
+}
+
 /// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a
 /// token without a name.
 #[must_use]

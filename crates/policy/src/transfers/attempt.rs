@@ -44,6 +44,7 @@ pub struct Claim {
 
 /// The evidence that permits a round after this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "few transfers have an earlier round")]
 pub enum RoundEnd {
     /// A [retry](super::RetryIntent). Its approvals accompany the attempt.
     Retry(SignedIntent),

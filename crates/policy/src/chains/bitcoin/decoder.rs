@@ -1,6 +1,7 @@
 //! The PSBT decoder. The parent module lists what it accepts.
 
 mod anchor;
+pub(super) mod attempt;
 mod bip322;
 mod data;
 mod outputs;

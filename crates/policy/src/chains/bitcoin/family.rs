@@ -139,6 +139,11 @@ impl ChainFamily for Bitcoin {
         decoder::split_advice(raw)
     }
 
+    #[cfg(feature = "bitcoin")]
+    fn transfers(&self) -> Option<&dyn crate::chains::attempts::TransferSupport> {
+        Some(&decoder::attempt::BitcoinTransfers)
+    }
+
     fn messages(&self) -> Option<&dyn MessageFormat> {
         Some(&Bip322)
     }

@@ -1,5 +1,6 @@
 //! The transaction decoder. The parent module lists what it accepts.
 
+pub(crate) mod attempt;
 mod delegation;
 mod error;
 mod render;

@@ -138,6 +138,11 @@ impl ChainFamily for Evm {
         one == other
     }
 
+    #[cfg(feature = "ethereum")]
+    fn transfers(&self) -> Option<&dyn crate::chains::attempts::TransferSupport> {
+        Some(&decoder::attempt::EvmTransfers)
+    }
+
     fn messages(&self) -> Option<&dyn MessageFormat> {
         Some(&EvmMessages)
     }

@@ -11,6 +11,7 @@ use self::stake::{STAKE_RENT, SplitDestination};
 use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::error::MessageError;
 use super::known::Program;
+use super::marker::MARKER_LAMPORTS;
 use super::program::{AccountType, Action, DecodedInstruction, NewTokenAccount, Token};
 use super::wire::{Format, Message, v1};
 use super::{MAX_TRANSFERS, MainAddressCheck, OPEN, Refusal, render};
@@ -36,6 +37,8 @@ pub(super) struct MessageEffects {
     pub(super) memo: Option<String>,
     pub(super) references: BTreeSet<Address>,
     pub(super) nonce_account: Option<Address>,
+    /// An instruction that creates or reclaims a marker.
+    pub(super) marker: Option<usize>,
     pub(super) overfunded_nonce: Option<Address>,
     pub(super) decimals: BTreeSet<(Asset, u8)>,
 }
@@ -128,6 +131,18 @@ impl Draft<'_> {
             Action::Create { account, purpose, lamports, signs } => {
                 let created = Created { instruction, purpose, signs, is_owned: false };
                 self.create(account, created, lamports)?;
+            }
+            Action::CreateMarker(account) => {
+                let line = format!("create marker {account} with {MARKER_LAMPORTS} lamports");
+                self.effects.lines.push(line);
+                self.effects.rent = self.effects.rent.saturating_add(MARKER_LAMPORTS);
+                self.effects.marker = Some(instruction);
+            }
+            Action::ReclaimMarker(account) => {
+                let line = format!("reclaim {MARKER_LAMPORTS} lamports from marker {account}");
+                self.effects.lines.push(line);
+                self.native(Kind::OwnAccount, (account, self.wallet), 0, instruction)?;
+                self.effects.marker = Some(instruction);
             }
             Action::Deactivate(stake) => {
                 self.effects.lines.push(render::deactivate(&stake));

@@ -1,6 +1,7 @@
 //! Errors of the Solana decoder that the released [`Refusal`] cannot express.
 
 use super::Refusal;
+use super::marker::SEED_PREFIX;
 use super::names::InstructionName;
 use crate::chain::Address;
 use crate::chains::refusal::DecodeError;
@@ -69,6 +70,10 @@ pub(super) enum MessageError {
     SummaryTooLong { len: usize, max: usize },
     #[error("the transaction needs version 2 of the transaction summary; upgrade all parties")]
     SummaryVersion,
+    #[error(
+        "instruction {instruction} has a seed that starts with {SEED_PREFIX}, which is reserved for the markers of transfers; use another seed"
+    )]
+    ReservedSeed { instruction: usize },
 }
 
 impl MessageError {
@@ -86,6 +91,7 @@ impl MessageError {
                 Refusal::UnknownProgram { instruction, program: **program }
             }
             Self::SplitFunding { instruction, .. }
+            | Self::ReservedSeed { instruction }
             | Self::WalletAsNewAccount { instruction }
             | Self::NewStakeAccount { instruction, .. } => Refusal::NewAccount { instruction },
             Self::ConfigMask { .. } | Self::HeapSize { .. } | Self::TooMany { .. } => {

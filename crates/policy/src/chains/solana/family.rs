@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::attempt::SolanaTransfers;
 use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::derive::{TokenProgram, associated_token_account, is_possible_key};
 use super::draft::MessageEffects;
@@ -11,6 +12,7 @@ use super::message::OffchainMessages;
 use super::{DecodedMessage, OPEN, decode_message, signed};
 use crate::address::AddressError;
 use crate::amount::Amount;
+use crate::chains::attempts::TransferSupport;
 use crate::chains::context::SummaryVersion;
 use crate::chains::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
@@ -104,6 +106,7 @@ impl ChainFamily for Solana {
         });
         let mut remarks = Remarks {
             is_open: blockhash == OPEN,
+            is_attempt_only: effects.marker.is_some(),
             fee_payer: Some(fee_payer),
             rent_transfers: effects.rent_transfers,
             violation: effects.overfunded_nonce.map(overfunded_nonce),
@@ -156,6 +159,10 @@ impl ChainFamily for Solana {
 
     fn token_accounts(&self) -> Option<&dyn TokenAccounts> {
         Some(self)
+    }
+
+    fn transfers(&self) -> Option<&dyn TransferSupport> {
+        Some(&SolanaTransfers)
     }
 
     fn messages(&self) -> Option<&dyn MessageFormat> {

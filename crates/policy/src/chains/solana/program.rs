@@ -1,11 +1,14 @@
 //! Decodes the supported instructions, checking every data byte and account.
 
 mod budget;
+mod marker;
 mod stake;
 mod system;
 mod token;
 
 pub(super) use self::budget::{BudgetRequest, is_heap_size};
+pub(super) use self::marker::seed_of;
+pub(super) use self::token::TOKEN_2022_ACCOUNT;
 use super::error::MessageError;
 use super::known::Program;
 use super::names::InstructionName;
@@ -43,6 +46,8 @@ pub(super) enum Action {
         /// Whether the account has a key, which signs too.
         signs: bool,
     },
+    /// Creates the marker of a transfer's round.
+    CreateMarker(Address),
     /// Deactivates a stake from the next epoch on.
     Deactivate(Address),
     /// Delegates the whole balance of a stake account to a validator.
@@ -62,6 +67,8 @@ pub(super) enum Action {
         destination: Address,
     },
     OpenTokenAccount(NewTokenAccount),
+    /// Returns a marker's balance to the wallet.
+    ReclaimMarker(Address),
     /// Moves a part of a stake into an uninitialised stake account.
     Split {
         source: Address,
@@ -98,9 +105,10 @@ impl Action {
             | Self::Delegate { stake: account, .. }
             | Self::Initialize { account, .. }
             | Self::Sync(account) => [Some(*account), None],
-            Self::Create { account, .. } | Self::Unwrap { account, .. } => {
-                [Some(*wallet), Some(*account)]
-            }
+            Self::Create { account, .. }
+            | Self::CreateMarker(account)
+            | Self::ReclaimMarker(account)
+            | Self::Unwrap { account, .. } => [Some(*wallet), Some(*account)],
             Self::Budget(_) | Self::Memo(_) => [None, None],
             Self::Merge { source, destination } | Self::Split { source, destination, .. } => {
                 [Some(*source), Some(*destination)]
@@ -325,7 +333,10 @@ fn interpret(context: &Context<'_>) -> Result<Action, MessageError> {
         Program::ComputeBudget => budget::interpret(context)?,
         Program::MemoV1 | Program::MemoV2 | Program::MemoV4 => memo(context)?,
         Program::Stake => stake::interpret(context)?,
-        Program::System => system::interpret(context)?,
+        Program::System => match marker::interpret(context)? {
+            Some(action) => action,
+            None => system::interpret(context)?,
+        },
         Program::Token | Program::Token2022 => token::interpret(context)?,
     })
 }

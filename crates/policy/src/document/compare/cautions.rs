@@ -25,7 +25,7 @@ pub struct Cautions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewKey {
-    /// `person/credential`, or the name of a machine, a guardian or the gate.
+    /// `person/credential`, or the name of a machine or another service.
     pub name: String,
     /// See [`CredentialKey::check_code`].
     pub check_code: String,
@@ -63,8 +63,8 @@ fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {
             note(name.to_string(), &CredentialKey::Ed25519(machine.key));
         }
     }
-    for (name, key) in new.defenders() {
-        if old.is_none_or(|old| old.defenders().all(|before| before != (name, key))) {
+    for (name, key) in new.service_keys() {
+        if old.is_none_or(|old| old.service_keys().all(|before| before != (name, key))) {
             note(name.to_owned(), &CredentialKey::Ed25519(key));
         }
     }

@@ -8,6 +8,7 @@ use super::{FieldChange, Value};
 use crate::credential::CredentialKey;
 use crate::document::address_list::{AddressList, ListId};
 use crate::document::children::ChildRange;
+use crate::document::relayer::{Observer, Relayer};
 use crate::document::smart_account::SmartAccount;
 use crate::document::target::RuleTarget;
 use crate::document::{
@@ -61,6 +62,8 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&MACHINE);
     visitor.part(&GUARDIAN);
     visitor.part(&GATE);
+    visitor.part(&RELAYER);
+    visitor.part(&OBSERVER);
     visitor.part(&WALLET);
     visitor.part(&SMART_ACCOUNT);
     visitor.part(&TOKEN);
@@ -204,6 +207,30 @@ const GATE: Section<Gate> = Section {
     ],
 };
 
+const RELAYER: Section<Relayer> = Section {
+    name: "relayer",
+    entries: |document| by_id(&document.transfer_settings.relayers),
+    put: |document, name, entry| {
+        put_by_id(&mut document.transfer_settings.relayers, name.parse(), entry);
+    },
+    keys: keys![
+        "key": key => |key| text(&hex::encode(key)),
+        "match.wallet": wallets => texts,
+        "retry_approvals": retry_approvals => quorum,
+        "observers": observers => texts,
+        "cancellations": cancellations => |limit| texts(limit.map(|it| format!("{} / {}", it.count, it.window))),
+    ],
+};
+
+const OBSERVER: Section<Observer> = Section {
+    name: "observer",
+    entries: |document| by_id(&document.transfer_settings.observers),
+    put: |document, name, entry| {
+        put_by_id(&mut document.transfer_settings.observers, name.parse(), entry);
+    },
+    keys: keys!["key": key => |key| text(&hex::encode(key)),],
+};
+
 /// A wallet with the keys that the document keeps separately.
 #[derive(Clone, PartialEq)]
 struct WalletEntry {
@@ -287,12 +314,13 @@ const ADDRESS_LIST: Section<AddressList> = Section {
     ],
 };
 
-/// A rule with its whole `to` key and its target, which the document keeps separately.
+/// A rule with its whole `to` key and the other keys that the document keeps separately.
 #[derive(Clone, PartialEq)]
 struct RuleEntry {
     rule: Rule,
     to: (Destinations, Option<ListId>),
     target: RuleTarget,
+    is_strict: bool,
 }
 
 const RULE: Section<RuleEntry> = Section {
@@ -301,7 +329,8 @@ const RULE: Section<RuleEntry> = Section {
         let entry = |rule: &Rule| {
             let to = (rule.matches.to.clone(), document.list_id_of(rule).cloned());
             let target = document.target_of(rule).clone();
-            (rule_name(rule), RuleEntry { rule: rule.clone(), to, target })
+            let is_strict = document.is_strict(rule);
+            (rule_name(rule), RuleEntry { rule: rule.clone(), to, target, is_strict })
         };
         document.rules.iter().map(entry).collect()
     },
@@ -310,6 +339,9 @@ const RULE: Section<RuleEntry> = Section {
         put_by_id(&mut document.rule_lists, name.parse(), list);
         let target = entry.as_ref().map(|entry| entry.target.clone());
         put_by_id(&mut document.rule_targets, name.parse(), target);
+        let strict = &mut document.transfer_settings.strict_rules;
+        strict.retain(|id| id.as_str() != name);
+        strict.extend(entry.iter().filter(|it| it.is_strict).map(|it| it.rule.id.clone()));
         let rule = entry.map(|RuleEntry { mut rule, to: (to, _), .. }| {
             rule.matches.to = to;
             rule
@@ -336,6 +368,7 @@ const RULE: Section<RuleEntry> = Section {
         "require": rule.require => quorum,
         "delay": rule.delay => period,
         "expires": rule.expires => |after| Vec::from_iter(after.map(Value::Period)),
+        "acknowledgements": is_strict => |is_strict| texts(is_strict.then_some("strict")),
     ],
 };
 

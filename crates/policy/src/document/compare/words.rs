@@ -20,6 +20,8 @@ pub const PARTS: &[(&str, &str)] = &[
     ("machine", "machine"),
     ("guardian", "guardian"),
     ("gate", "risk gate"),
+    ("relayer", "relayer"),
+    ("observer", "observer"),
     ("wallet", "wallet"),
     ("smart_account", "smart account"),
     ("token", "token"),
@@ -56,6 +58,9 @@ pub const KEYS: &[(&str, &str)] = &[
     ("ask", "approvals required when it answers ask"),
     ("timeout", "response timeout"),
     ("silence", "default answer on timeout"),
+    ("retry_approvals", "approvals for retrying a transfer that may already be paid"),
+    ("observers", "observers who together can allow a retry without approvals"),
+    ("cancellations", "cancellations per wallet"),
     ("chain", "chain"),
     ("key_id", "signing key"),
     ("path", "derivation path"),
@@ -95,6 +100,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("require", "approvals"),
     ("delay", "signing delay"),
     ("expires", "expiry"),
+    ("acknowledgements", "acknowledgements of transfers (if none, a majority)"),
 ];
 
 fn english(table: &[(&str, &'static str)], name: &'static str) -> &'static str {

@@ -41,13 +41,14 @@ pub(super) fn compare_rules(
         };
         let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
         let selection = Selection::narrowed(old, allow, &reach);
-        let mut dropped = new_rules.dropped_conditions(allow, &selection, is_list_shorter);
+        let old_rule = (*allow, old.is_strict(allow));
+        let mut dropped = new_rules.dropped_conditions(old_rule, &selection, is_list_shorter);
         if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
             // Only entries of other chains or assets were lost, so this rule is not reported. The
             // change is still a loosening: nodes classify their stored history again at each start,
             // and every build must reach the same result.
             is_unproven = true;
-            dropped = new_rules.dropped_conditions(allow, &selection, false);
+            dropped = new_rules.dropped_conditions(old_rule, &selection, false);
         }
         if dropped.is_empty() && new_rules.drops_wrapped_limit(allow, &selection) {
             dropped.push("a limit that also bounds wrapped coins is raised or removed".to_owned());
@@ -67,6 +68,7 @@ type Selected<'d> = (&'d Rule, Selection<'d>);
 
 /// The rules of one document by effect.
 struct Rules<'d> {
+    document: &'d Document,
     allow: Vec<Selected<'d>>,
     deny: Vec<Selected<'d>>,
     nesting: Nesting,
@@ -78,7 +80,7 @@ impl<'d> Rules<'d> {
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
-        Self { allow, deny, nesting }
+        Self { document, allow, deny, nesting }
     }
 
     /// Returns whether these rules allow wrapped coins without an old rule's limits on the coin. A
@@ -102,10 +104,17 @@ impl<'d> Rules<'d> {
     /// list. That is harmless only if no other rule allows it.
     fn dropped_conditions(
         &self,
-        old: &Rule,
+        (old, was_strict): (&Rule, bool),
         reach: &Selection<'_>,
         is_list_shorter: bool,
     ) -> Vec<String> {
+        let missing = |covering: &[&Rule]| {
+            let mut missing = missing_conditions(old, covering);
+            if was_strict && !covering.iter().any(|rule| self.document.is_strict(rule)) {
+                missing.push("strict acknowledgements are no longer required".to_owned());
+            }
+            missing
+        };
         let overlapping = || {
             let allow = self.allow.iter();
             allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
@@ -117,14 +126,14 @@ impl<'d> Rules<'d> {
         };
         // Fast path: most rules are unchanged, so their own new version covers them.
         let successor = same_name(&self.allow, old).filter(covers);
-        if successor.is_some_and(|(rule, _)| missing_conditions(old, &[rule]).is_empty())
+        if successor.is_some_and(|(rule, _)| missing(&[rule]).is_empty())
             || has_container(&self.deny, old, reach)
             || overlapping().next().is_none()
         {
             return Vec::new();
         }
         let covering = self.allow.iter().filter(covers).map(|(rule, _)| *rule);
-        missing_conditions(old, &covering.collect::<Vec<_>>())
+        missing(&covering.collect::<Vec<_>>())
     }
 }
 

@@ -81,7 +81,7 @@ fn create(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     Ok(Action::Create { account, purpose: purpose(context, space, owner)?, lamports, signs: true })
 }
 
-fn read_seed<'d>(data: &mut Reader<'d>) -> Result<&'d [u8], CodecError> {
+pub(super) fn read_seed<'d>(data: &mut Reader<'d>) -> Result<&'d [u8], CodecError> {
     let len = usize::try_from(number(data)?).unwrap_or(usize::MAX);
     if len > MAX_SEED {
         return Err(CodecError::TooLong { field: "seed", len, max: MAX_SEED });

@@ -13,7 +13,7 @@ use crate::transaction::Transfer;
 pub(super) const TOKEN_ACCOUNT: u64 = 165;
 /// An upper bound on the initial size of a Token-2022 account. With all extensions that a mint can
 /// require, it has 195 bytes.
-const TOKEN_2022_ACCOUNT: u64 = 256;
+pub(in crate::chains::solana) const TOKEN_2022_ACCOUNT: u64 = 256;
 
 pub(super) const TRANSFER_CHECKED: u8 = 12;
 const CLOSE_ACCOUNT: u8 = 9;

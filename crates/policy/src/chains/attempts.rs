@@ -1,0 +1,66 @@
+//! The hook by which a chain family supports transfers.
+
+use super::family::WalletRef;
+use super::types::Chain;
+use crate::amount::Amount;
+use crate::transaction::{Remarks, Transaction};
+use crate::transfers::{Claim, TransferIntent, chain_conflict_keys};
+
+/// The chain-specific rules for transfers and their attempts.
+///
+/// Evaluation compares the decoded payments, memo and fee with the transfers. An implementation
+/// must refuse every other effect, and ensure that two attempts with one conflict key cannot both
+/// pay.
+pub trait TransferSupport {
+    /// Checks that the chain can pay a transfer, and returns the most rent that an attempt
+    /// deposits.
+    ///
+    /// # Errors
+    /// The reason, with what to change.
+    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str>;
+
+    /// Returns whether one attempt may pay several transfers.
+    fn has_batches(&self) -> bool {
+        false
+    }
+
+    /// Returns the most attempts of a round, on a chain where each of them may be charged a fee.
+    fn numbered_attempts(&self) -> Option<u8> {
+        None
+    }
+
+    /// Adds the payments of an attempt with this many claims that the decoder does not report,
+    /// because they go to the wallet itself.
+    fn add_own_payments(&self, _: Chain, _raw: &[u8], _claims: usize, _: &mut Transaction) {}
+
+    /// Returns the digests that the claims of an attempt may name as their conflict key.
+    fn conflict_keys(&self, attempt: &AttemptView<'_>) -> Vec<[u8; 32]> {
+        chain_conflict_keys(attempt.transaction).collect()
+    }
+
+    /// Checks an attempt whose decoded payments equal its transfers. One without transfers must be
+    /// a transaction that costs the wallet only its fee.
+    ///
+    /// # Errors
+    /// The reason, with what to change.
+    fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String>;
+}
+
+/// An attempt's transaction with the transfers that it claims to pay.
+#[derive(Clone, Copy, Debug)]
+pub struct AttemptView<'a> {
+    pub(crate) wallet: WalletRef<'a>,
+    /// The unsigned transaction.
+    pub(crate) raw: &'a [u8],
+    pub(crate) transaction: &'a Transaction,
+    pub(crate) remarks: &'a Remarks,
+    pub(crate) claims: &'a [(&'a Claim, TransferIntent)],
+    /// The time that has certainly been reached, in Unix milliseconds.
+    pub(crate) reached_ms: u64,
+}
+
+/// Returns the message of the first requirement that is not met.
+pub(super) fn require<const N: usize>(requirements: [(bool, &str); N]) -> Result<(), String> {
+    let unmet = requirements.into_iter().find(|(is_met, _)| !is_met);
+    unmet.map_or(Ok(()), |(_, message)| Err(message.to_owned()))
+}

@@ -1,0 +1,91 @@
+//! Transfers on Bitcoin. The conflict key is one output that every attempt of the round spends.
+
+use bitcoin::TxOut;
+
+use super::outputs::transfer;
+use super::psbt::Psbt;
+use crate::amount::Amount;
+use crate::chain::{Address, BitcoinAddress, BitcoinScript, Chain};
+use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::chains::family::WalletRef;
+use crate::transaction::{Transaction, Transfer};
+use crate::transfers::TransferIntent;
+
+/// The number of unused addresses that wallet software scans (BIP 44).
+const GAP_LIMIT: u32 = 20;
+
+pub(in crate::chains::bitcoin) struct BitcoinTransfers;
+
+impl TransferSupport for BitcoinTransfers {
+    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str> {
+        let satoshi = transfer.amount.to_u64().map(bitcoin::Amount::from_sat);
+        match (satoshi.filter(|it| *it <= bitcoin::Amount::MAX_MONEY), transfer.recipient) {
+            (Some(amount), Address::Bitcoin(to))
+                if amount >= to.script().to_script().minimal_non_dust() =>
+            {
+                Ok(Amount::ZERO)
+            }
+            (Some(_), _) => Err("the amount is below the dust limit; raise it"),
+            (None, _) => Err("the amount is above 21 million BTC; check its unit"),
+        }
+    }
+
+    fn has_batches(&self) -> bool {
+        true
+    }
+
+    /// The decoder takes a sweep to the main address for change. If the first outputs include every
+    /// payment to others, all of them are payments.
+    fn add_own_payments(&self, chain: Chain, raw: &[u8], claims: usize, decoded: &mut Transaction) {
+        let payments = || decoded.transfers.iter().filter(|it| !it.is_empty());
+        if payments().count() >= claims || payments().any(|it| it.instruction >= claims) {
+            return;
+        }
+        let (Chain::Bitcoin(network), Ok(psbt), Some(from)) =
+            (chain, Psbt::parse(raw), decoded.transfers.first().map(|it| it.from))
+        else {
+            return;
+        };
+        let payment = |(index, output): (usize, &TxOut)| {
+            let to = BitcoinAddress::new(network, BitcoinScript::read(&output.script_pubkey)?);
+            Some(transfer(from, (Address::Bitcoin(to), output.value.to_sat()), index))
+        };
+        if let Some(all) = psbt.tx.output.iter().take(claims).enumerate().map(payment).collect() {
+            decoded.transfers = all;
+        }
+    }
+
+    fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {
+        let tx = Psbt::parse(attempt.raw).map_err(|error| error.to_string())?.tx;
+        let terms = &attempt.remarks.terms;
+        let has_address = |output: &TxOut| BitcoinScript::read(&output.script_pubkey).is_some();
+        let pays_only_claims = !attempt.claims.is_empty()
+            || attempt.transaction.transfers.iter().all(Transfer::is_empty);
+        require([
+            (
+                pays_only_claims
+                    && tx.output.len() <= attempt.claims.len().saturating_add(1)
+                    && tx.output.iter().all(has_address),
+                "it may have only one output for each transfer and one for change",
+            ),
+            (
+                terms.change_paths.iter().all(|path| is_change_path(&attempt.wallet, path)),
+                "its change must go to the main address or to 1/0 to 1/19 below it, and not to a deposit address",
+            ),
+            (
+                tx.input.len() == attempt.transaction.tasks.len(),
+                "it may spend only the wallet's own outputs",
+            ),
+            (terms.version == 2, "it must have version 2"),
+            (terms.lock_time == 0 && terms.relative_locks.is_empty(), "remove its lock times"),
+        ])
+    }
+}
+
+/// Returns whether a relayer may send change to this path. Change at a high index would be hard to
+/// find, and change at a deposit address would be credited to a customer.
+fn is_change_path(wallet: &WalletRef<'_>, path: &[u32]) -> bool {
+    let deposits = wallet.context.policy.and_then(|(policy, it)| policy.children_of(&it.id));
+    matches!(path.strip_prefix(wallet.path), Some([] | [1, ..GAP_LIMIT]))
+        && !deposits.is_some_and(|range| range.contains(path))
+}

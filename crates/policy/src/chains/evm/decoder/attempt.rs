@@ -1,0 +1,46 @@
+//! Transfers on EVM chains. The conflict key is the account's nonce.
+
+use super::{Unsigned, token};
+use crate::amount::Amount;
+use crate::chain::Asset;
+use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::transaction::Transfer;
+use crate::transfers::TransferIntent;
+
+/// The lowest gas limit of a coin transfer or a cancellation: the intrinsic gas of a transaction.
+pub const MIN_COIN_GAS: u64 = 21_000;
+/// The lowest gas limit of a token transfer. A call that runs out of gas uses up the nonce without
+/// paying.
+pub const MIN_TOKEN_GAS: u64 = 65_000;
+
+pub(crate) struct EvmTransfers;
+
+impl TransferSupport for EvmTransfers {
+    fn check_transfer(&self, _: &TransferIntent) -> Result<Amount, &'static str> {
+        Ok(Amount::ZERO)
+    }
+
+    fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {
+        let unsigned = Unsigned::parse(attempt.raw).map_err(|error| error.to_string())?;
+        let tx = unsigned.fields();
+        let (is_plain, min_gas) = match attempt.claims {
+            [] => {
+                let pays_nobody = attempt.transaction.transfers.iter().all(Transfer::is_empty);
+                (pays_nobody && tx.input().is_empty(), MIN_COIN_GAS)
+            }
+            [(_, TransferIntent { asset: Asset::Erc20(contract), .. })] => {
+                let calls_token = tx.to().is_some_and(|to| to.into_array() == *contract);
+                (calls_token && token::is_transfer(tx.input()), MIN_TOKEN_GAS)
+            }
+            _ => (tx.input().is_empty(), MIN_COIN_GAS),
+        };
+        require([
+            (
+                is_plain && attempt.remarks.is_plain_transfer,
+                "it must be a plain coin payment, a token's `transfer`, or a cancellation that sends nothing to itself",
+            ),
+            (tx.access_list().is_none_or(|list| list.is_empty()), "remove its access list"),
+            (tx.gas_limit() >= min_gas, &format!("its gas limit must be at least {min_gas}")),
+        ])
+    }
+}

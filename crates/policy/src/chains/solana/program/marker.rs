@@ -1,0 +1,50 @@
+//! The System instructions that create and reclaim a marker.
+
+use super::system::read_seed;
+use super::{Action, Context, address, number};
+use crate::chains::solana::attempt::{create_marker, reclaim_marker};
+use crate::chains::solana::error::MessageError;
+use crate::chains::solana::marker::{Marker, SEED_PREFIX};
+use crate::codec::Reader;
+
+const CREATE_WITH_SEED: u32 = 3;
+const ALLOCATE_WITH_SEED: u32 = 9;
+const TRANSFER_WITH_SEED: u32 = 11;
+
+/// Decodes a System instruction whose seed has the reserved prefix. Returns `None` for any other.
+pub(super) fn interpret(context: &Context<'_>) -> Result<Option<Action>, MessageError> {
+    let Some((code, seed)) = seed_of(context.data) else {
+        return Ok(None);
+    };
+    if !seed.starts_with(SEED_PREFIX.as_bytes()) {
+        return Ok(None);
+    }
+    let wallet = *context.wallet;
+    let action = Marker::from_seed(seed).and_then(|marker| {
+        let account = marker.address(wallet)?;
+        let (expected, action) = match code {
+            CREATE_WITH_SEED if context.instruction == 0 => {
+                (create_marker(wallet, &marker)?, Action::CreateMarker(account))
+            }
+            TRANSFER_WITH_SEED => {
+                (reclaim_marker(wallet, &marker)?, Action::ReclaimMarker(account))
+            }
+            _ => return None,
+        };
+        let accounts = expected.accounts.iter().map(|account| &account.address);
+        (expected.data == context.data && accounts.eq(&context.accounts)).then_some(action)
+    });
+    action.map(Some).ok_or(MessageError::ReservedSeed { instruction: context.instruction })
+}
+
+/// Returns the discriminator and the seed in the data of a System instruction that has one.
+pub(in crate::chains::solana) fn seed_of(data: &[u8]) -> Option<(u32, &[u8])> {
+    let mut reader = Reader::new(data);
+    let code = u32::from_le_bytes(reader.array("code").ok()?);
+    match code {
+        CREATE_WITH_SEED | ALLOCATE_WITH_SEED => address(&mut reader).map(drop).ok()?,
+        TRANSFER_WITH_SEED => number(&mut reader).map(drop).ok()?,
+        _ => return None,
+    }
+    Some((code, read_seed(&mut reader).ok()?))
+}

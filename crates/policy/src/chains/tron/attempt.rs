@@ -1,0 +1,36 @@
+//! Transfers on Tron. No two transactions conflict, so the conflict key is the transaction's id and
+//! a round has one attempt.
+
+use sha2::{Digest as _, Sha256};
+
+use crate::amount::Amount;
+use crate::chain::Asset;
+use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::transfers::TransferIntent;
+
+pub(super) struct TronTransfers;
+
+impl TransferSupport for TronTransfers {
+    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str> {
+        let fits = transfer.amount.to_u64().is_some_and(|sun| i64::try_from(sun).is_ok());
+        if fits || transfer.asset != Asset::Native {
+            Ok(Amount::ZERO)
+        } else {
+            Err("the amount does not fit 63 bits; check its unit")
+        }
+    }
+
+    fn conflict_keys(&self, attempt: &AttemptView<'_>) -> Vec<[u8; 32]> {
+        vec![Sha256::digest(attempt.raw).into()]
+    }
+
+    fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {
+        require([
+            (!attempt.claims.is_empty(), "Tron transactions cannot be cancelled"),
+            (
+                attempt.remarks.is_plain_transfer,
+                "it must be a TransferContract or a token's `transfer`",
+            ),
+        ])
+    }
+}

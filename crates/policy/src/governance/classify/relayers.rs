@@ -1,0 +1,63 @@
+//! Compares the relayers and observers of two documents.
+
+use crate::document::Document;
+use crate::document::relayer::{Relayer, relayers};
+use crate::ledger::bucket_ms;
+use crate::transfers::default_fee_cap;
+
+pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let (before, after) = (old.transfer_settings(), new.transfer_settings());
+    for (id, _) in after.observers.iter().filter(|(id, it)| before.observers.get(id) != Some(it)) {
+        loosened.push(format!("observer {id} is new or has a different key"));
+    }
+    for relayer in relayers(new) {
+        let id = &relayer.id;
+        let Some(earlier) = before.relayers.get(id).filter(|it| it.key == relayer.key) else {
+            loosened.push(format!("relayer {id} is new or has a different key"));
+            continue;
+        };
+        loosened.extend(gains(earlier, relayer).map(|gain| format!("relayer {id}: {gain}")));
+        for wallet in &relayer.wallets {
+            let cap = |document: &Document| document.wallets().get(wallet).map(default_fee_cap);
+            if !earlier.wallets.contains(wallet) {
+                loosened.push(format!("relayer {id} gains wallet {wallet}"));
+            } else if cap(new) > cap(old) {
+                loosened.push(format!("the default fee cap of wallet {wallet} is raised"));
+            }
+        }
+    }
+    let keeps_holders = match (old.keepers(), new.keepers()) {
+        (_, None) => true,
+        (Some(before), Some(after)) => before.is_subset(after),
+        (None, Some(_)) => false,
+    };
+    if !keeps_holders && !after.relayers.is_empty() {
+        loosened.push(
+            "a quota holder may be removed, so fewer nodes acknowledge each transfer".to_owned(),
+        );
+    }
+}
+
+/// Lists the ways in which a relayer's options allow more than before.
+fn gains(before: &Relayer, after: &Relayer) -> impl Iterator<Item = &'static str> {
+    let asks_as_many = before.retry_approvals.iter().all(|one| {
+        after.retry_approvals.iter().any(|new| new.group == one.group && new.min >= one.min)
+    });
+    let keeps_retries =
+        after.retry_approvals.is_empty() || (!before.retry_approvals.is_empty() && asks_as_many);
+    let keeps_observers =
+        after.observers.is_none_or(|new| before.observers.is_some_and(|old| new >= old));
+    let keeps_cancellations = after.cancellations.is_none_or(|new| {
+        before.cancellations.is_some_and(|old| {
+            // Rounding could make a window that is longer by less than one step start later.
+            let longer_ms = old.window.as_ms().saturating_add(bucket_ms(old.window));
+            new.count <= old.count && (new.window == old.window || new.window.as_ms() >= longer_ms)
+        })
+    });
+    let checks = [
+        (keeps_retries, "retries are newly allowed or need fewer approvals"),
+        (keeps_observers, "observers can newly end a round, or fewer of them are needed"),
+        (keeps_cancellations, "more cancellations are allowed"),
+    ];
+    checks.into_iter().filter_map(|(is_kept, gain)| (!is_kept).then_some(gain))
+}

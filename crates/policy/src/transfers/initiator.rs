@@ -1,0 +1,57 @@
+//! Authenticates the initiator of any intent.
+
+use super::{Payload, PayloadKind, RoundEnd, TransferIntent};
+use crate::document::Document;
+use crate::document::relayer::{relayer_key, relayer_of};
+use crate::intent::{Intent, SignedIntent};
+use crate::passkey::initiation::is_authorized;
+
+/// Returns whether an intent, and every intent embedded in it, is signed by an initiator that may
+/// make such a request.
+#[must_use]
+pub fn authenticate(document: &Document, signed: &SignedIntent) -> bool {
+    check_initiator(document, signed).is_ok()
+        && embedded_intents(signed.intent()).iter().all(|it| check_initiator(document, it).is_ok())
+}
+
+/// Returns the transfers and retries of an attempt, or the transfer of a retry.
+#[must_use]
+pub fn embedded_intents(intent: &Intent) -> Vec<SignedIntent> {
+    let claims = match Payload::decode(&intent.raw_tx) {
+        Ok(Some(Payload::Attempt(attempt))) => attempt.claims,
+        Ok(Some(Payload::Retry(retry))) => return vec![retry.transfer],
+        _ => return Vec::new(),
+    };
+    let each = claims.into_iter().flat_map(|claim| {
+        let retries = claim.ended.into_iter().filter_map(|end| match end {
+            RoundEnd::Retry(retry) => Some(retry),
+            RoundEnd::Observed(_) | RoundEnd::Waived(_) => None,
+        });
+        [claim.transfer].into_iter().chain(retries)
+    });
+    each.collect()
+}
+
+/// Authenticates an intent without those embedded in it. The error is a message.
+pub(crate) fn check_initiator(document: &Document, signed: &SignedIntent) -> Result<(), String> {
+    let Intent { initiator: name, wallet, raw_tx, .. } = signed.intent();
+    let keys = if PayloadKind::of(raw_tx) == Some(PayloadKind::Attempt) {
+        if relayer_of(document, wallet).is_none_or(|relayer| relayer.id.as_str() != name) {
+            return Err(format!("{name} is not the relayer of wallet {wallet}"));
+        }
+        let key = relayer_key(document, name);
+        vec![key.ok_or_else(|| format!("the key of relayer {name} is suspended"))?]
+    } else if TransferIntent::decode(raw_tx).is_ok_and(|it| !it.authorization.is_empty()) {
+        let unauthorized = || format!("the transfer is not authorised by a passkey of {name}");
+        return is_authorized(document, signed).then_some(()).ok_or_else(unauthorized);
+    } else {
+        document.initiator_keys(name)
+    };
+    if keys.is_empty() {
+        Err(format!("{name} is neither a machine of the policy nor a person with an ed25519 key"))
+    } else if keys.iter().all(|key| signed.verify(key).is_err()) {
+        Err(format!("the request is not signed by a key of {name}"))
+    } else {
+        Ok(())
+    }
+}
