@@ -4,6 +4,7 @@ global:
   evaluation_interval: 15s
 rule_files:
   - alerts.yml
+  - relayer-alerts.yml
 scrape_configs:
   - job_name: quorate
     file_sd_configs:

@@ -2,6 +2,7 @@
 
 mod http;
 mod refresh;
+mod transfers;
 
 use std::{
     collections::BTreeMap,
@@ -55,7 +56,7 @@ const SCRAPE_PAUSE: Duration = Duration::from_secs(1);
 const SINK: [u8; 32] = [0xbe; 32];
 
 /// Raises the coordinator's per-client limits so that they do not affect the measurement.
-const HIGH_LIMITS: &str =
+pub(crate) const HIGH_LIMITS: &str =
     "[limits]\nrequests_per_second = 100000\nburst = 100000\nlive_requests = 1000000\n";
 
 const NO_LOG: &str = "[audit]\nenabled = false\n";
@@ -104,7 +105,7 @@ pub(crate) async fn run_with(
     args: &BenchArgs,
     flags: &BenchFlags,
 ) -> Result<Reply, Fail> {
-    if !args.local && !flags.http {
+    if !args.local && !flags.http && !flags.transfers {
         let client = context.connect("client").await?;
         let load = remote(client, args).await?;
         return measure(context, args, load).await;
@@ -115,6 +116,9 @@ pub(crate) async fn run_with(
         .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))?;
     let executable = std::env::current_exe()
         .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
+    if flags.transfers {
+        return transfers::measure(context, args, &executable, &dir.path().join("cluster")).await;
+    }
     let progress = context.output.spinner("starting a cluster");
     let mut cluster = LocalCluster::create(&executable, &dir.path().join("cluster"), false)?;
     cluster.configure_coordinator(HIGH_LIMITS)?;
@@ -310,8 +314,18 @@ impl Load {
 }
 
 async fn measure(context: &Context, args: &BenchArgs, load: Load) -> Result<Reply, Fail> {
-    let bar = Arc::new(context.output.bar(u64::from(args.requests), "signing"));
     let load = Arc::new(load);
+    let (all, elapsed) = run_workers(context, args, &load).await?;
+    let transport = load.http.as_ref().map_or("grpc", Http::name);
+    Ok(summarize(args, transport, all, elapsed))
+}
+
+async fn run_workers(
+    context: &Context,
+    args: &BenchArgs,
+    load: &Arc<Load>,
+) -> Result<(Measurements, Duration), Fail> {
+    let bar = Arc::new(context.output.bar(u64::from(args.requests), "signing"));
     let started = Instant::now();
     let workers: Vec<_> = (0..args.concurrency)
         .map(|_| {
@@ -332,9 +346,7 @@ async fn measure(context: &Context, args: &BenchArgs, load: Load) -> Result<Repl
             *total = total.saturating_add(count);
         }
     }
-    drop(bar);
-    let transport = load.http.as_ref().map_or("grpc", Http::name);
-    Ok(summarize(args, transport, all, started.elapsed()))
+    Ok((all, started.elapsed()))
 }
 
 fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: Duration) -> Reply {

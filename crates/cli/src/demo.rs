@@ -1,5 +1,6 @@
 //! `quorate demo`: runs a local cluster and shows which payments it signs and which it refuses.
 
+pub(crate) mod chain;
 pub(crate) mod console;
 mod coordinators;
 mod lifecycle;
@@ -13,7 +14,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use self::report::Report;
+use self::{chain::ChainServices, report::Report};
 use crate::{
     args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs},
     fail::Fail,
@@ -63,7 +64,7 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     };
     let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
     if let (Some(web), Ok(())) = (web, &end) {
-        leave_running(cluster, place, &web, args, &report)?;
+        leave_running(cluster, None, place, &web, args, &report)?;
     }
     Ok(report.finish(nodes, threshold, &end))
 }
@@ -97,6 +98,7 @@ impl WebListener {
 /// Detaches the cluster from this process and prints how to reach and stop it.
 fn leave_running(
     cluster: LocalCluster,
+    chain: Option<ChainServices>,
     place: DemoDir,
     web: &WebListener,
     args: &DemoArgs,
@@ -109,15 +111,19 @@ fn leave_running(
     report.say(&format!("HTTP API: {}/v1/openapi.json", web.origin()));
     let targets = dir.join(TARGETS);
     report.say(&format!("metrics, for Prometheus: {}", targets.display()));
-    let ids: Vec<String> = cluster.process_ids().iter().map(ToString::to_string).collect();
+    let more = chain.as_ref().map(ChainServices::connection).unwrap_or_default();
+    let mut ids = cluster.process_ids();
+    ids.extend(chain.iter().flat_map(ChainServices::process_ids));
+    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     report.say(&format!("stop it: kill {}", ids.join(" ")));
-    let connection = connection(&dir, &ids.join(" "), cluster.id(), web)?;
+    let connection = connection(&dir, &ids.join(" "), cluster.id(), web, more)?;
     std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
     report.say(&format!(
             "the examples read {}: cargo run -p quorate-client --all-features --example ethereum_withdrawal",
             args.connection.display()
         ));
     cluster.release();
+    chain.into_iter().for_each(ChainServices::release);
     Ok(())
 }
 
@@ -155,7 +161,13 @@ async fn run_with_coordinators(
 }
 
 /// Renders the connection file for a wallet backend. It has paths and names, but no secrets.
-fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &WebListener) -> Result<String, Fail> {
+fn connection(
+    dir: &Path,
+    pids: &str,
+    cluster_id: &str,
+    web: &WebListener,
+    more: Vec<(&str, String)>,
+) -> Result<String, Fail> {
     let dir = std::path::absolute(dir)
         .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
@@ -174,6 +186,7 @@ fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &WebListener) -> Re
     ];
     lines.extend(story::chains::destinations());
     lines.extend(story::settlement::destinations());
+    lines.extend(more);
     let mut text =
         String::from("# Connection details of a running demo cluster, read by the examples.\n");
     for (key, value) in lines {

@@ -1,11 +1,13 @@
 //! A cluster on this machine: one process per service, connected over loopback, in one directory.
 
+pub(crate) mod anvil;
 mod coordinators;
 mod life;
 mod metrics;
 mod ports;
 pub mod postgres;
 mod process;
+pub(crate) mod relayer;
 
 use std::{
     collections::BTreeMap,

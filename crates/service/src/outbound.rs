@@ -5,6 +5,7 @@
 //! and a response size limit.
 
 mod dial;
+pub(crate) mod large;
 pub(crate) mod pem;
 mod target;
 
@@ -89,6 +90,7 @@ struct Shared {
     target: Target,
     dialer: Dialer,
     timeout: Duration,
+    max_answer: usize,
     idle: Mutex<Vec<Connection>>,
 }
 
@@ -112,8 +114,7 @@ impl Caller {
     /// # Errors
     /// [`TargetError::Certificates`].
     pub fn new(target: Target, timeout: Duration) -> Result<Self, TargetError> {
-        let dialer = Dialer::new(target.host().clone(), None)?;
-        Ok(Self(Arc::new(Shared { target, dialer, timeout, idle: Mutex::default() })))
+        large::caller_with_limit(target, timeout, MAX_ANSWER)
     }
 
     /// Posts a body, as JSON unless the headers set another type. If a reused connection turns out
@@ -122,15 +123,23 @@ impl Caller {
     /// # Errors
     /// [`CallError`] if there is no complete response.
     pub async fn post(&self, headers: &[(&str, &str)], body: Vec<u8>) -> Result<Answer, CallError> {
-        let body = Bytes::from_owner(Zeroizing::new(body));
+        self.post_to(&self.0.target, headers, body).await
+    }
+
+    async fn post_to(
+        &self,
+        target: &Target,
+        headers: &[(&str, &str)],
+        body: Vec<u8>,
+    ) -> Result<Answer, CallError> {
+        let request = Self::request(target, headers, Bytes::from_owner(Zeroizing::new(body)))?;
         let timeout = self.0.timeout;
-        tokio::time::timeout(timeout, self.exchange(headers, body))
+        tokio::time::timeout(timeout, self.exchange(request))
             .await
             .map_err(|_| CallError::TimedOut(timeout))?
     }
 
-    async fn exchange(&self, headers: &[(&str, &str)], body: Bytes) -> Result<Answer, CallError> {
-        let request = self.request(headers, body)?;
+    async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<Answer, CallError> {
         let idle = self.idle().pop();
         if let Some(mut connection) = idle
             && let Ok(response) = connection.send(request.clone()).await
@@ -143,11 +152,10 @@ impl Caller {
     }
 
     fn request(
-        &self,
+        target: &Target,
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>, CallError> {
-        let target = &self.0.target;
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = hyper::Method::POST;
         *request.uri_mut() = target.path().clone().into();
@@ -179,11 +187,11 @@ impl Caller {
         response: Response<Incoming>,
     ) -> Result<Answer, CallError> {
         let (head, mut incoming) = response.into_parts();
-        // Allocate the full size, because reallocation would leave copies of secrets behind.
+        // Allocate the default limit, because reallocation would leave copies of secrets behind.
         let mut body = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
         while let Some(frame) = incoming.frame().await {
             let data = frame?.into_data().unwrap_or_default();
-            if body.len().saturating_add(data.len()) > MAX_ANSWER {
+            if body.len().saturating_add(data.len()) > self.0.max_answer {
                 return Err(CallError::TooLarge);
             }
             body.extend_from_slice(&data);

@@ -30,11 +30,15 @@ pub(crate) struct BenchFlags {
     /// Run the temporary cluster without audit logs and metrics, to measure their cost
     #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "targets")]
     pub(crate) bare: bool,
+    /// Pay --requests transfers from one wallet through a relayer on a local chain, and compare
+    /// with raw requests; needs anvil and implies --local
+    #[arg(long, conflicts_with_all = REMOTE, conflicts_with_all = ["refresh", "http", "targets", "bare", "scheme"])]
+    pub(crate) transfers: bool,
 }
 
 /// `quorate bench`.
 #[derive(Debug, Args)]
-#[command(mut_args = optional_with_http)]
+#[command(mut_args = optional_when_local)]
 pub(crate) struct FullBenchArgs {
     #[command(flatten)]
     pub(crate) args: BenchArgs,
@@ -42,7 +46,8 @@ pub(crate) struct FullBenchArgs {
     pub(crate) flags: BenchFlags,
 }
 
-/// `--http` starts a temporary cluster, so it needs no wallet on a running one.
-fn optional_with_http(arg: Arg) -> Arg {
-    if REMOTE.contains(&arg.get_id().as_str()) { arg.required_unless_present("http") } else { arg }
+/// `--http` and `--transfers` start a temporary cluster, so they need no wallet on a running one.
+fn optional_when_local(arg: Arg) -> Arg {
+    let is_remote = REMOTE.contains(&arg.get_id().as_str());
+    if is_remote { arg.required_unless_present_any(["http", "transfers"]) } else { arg }
 }

@@ -10,11 +10,13 @@ use quorate_policy::credential::CredentialKey;
 use serde_json::json;
 
 use self::colleague::SimulatedApprover;
-use super::{DemoDir, WebListener, executable, leave_running, report::Report, story};
+use super::{
+    DemoDir, WebListener, chain::ChainServices, executable, leave_running, report::Report, story,
+};
 use crate::{
     args::DemoArgs,
     fail::Fail,
-    local::{Key, LocalCluster},
+    local::{Key, LocalCluster, anvil::require_anvil},
     output::{Output, Reply},
     sample,
 };
@@ -24,22 +26,27 @@ const USER: &str = "carol";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
-pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
+/// `has_chain` adds a local chain and a relayer.
+pub(crate) async fn run(args: &DemoArgs, has_chain: bool, output: Output) -> Result<Reply, Fail> {
+    let anvil = has_chain.then(require_anvil).transpose()?;
     let place = DemoDir::new(args)?;
     let mut report = Report::new(output);
     report.title("Three nodes and a coordinator with its console");
     let mut cluster = LocalCluster::create(&executable()?, &place.dir(), args.keep_running)?;
     let web = WebListener::configure(&cluster)?;
     cluster.start().await?;
-    let keys = [
-        cluster.create_key(story::WALLET).await?,
-        cluster.create_key_of("ecdsa", "ecdsa").await?,
-        cluster.create_key_of("taproot", "bip340").await?,
-    ];
+    let keys = story::create_keys(&cluster).await?;
     report.check("dkg", true, "keys for Solana, Ethereum and Bitcoin");
     let mut colleagues =
         [SimulatedApprover::new("alice", &web)?, SimulatedApprover::new("bob", &web)?];
-    install(&cluster, &keys, if args.keep_running { &[] } else { &colleagues }).await?;
+    let sample = policy(&cluster, &keys, if args.keep_running { &[] } else { &colleagues });
+    let [_, ecdsa, _] = &keys;
+    let chain = match anvil {
+        Some(anvil) => {
+            Some(ChainServices::start(&executable()?, &anvil, &cluster, sample, ecdsa).await?)
+        }
+        None => story::install(&cluster, &sample).await.map(|_| None)?,
+    };
     let waiting = payments::make(&cluster, &keys).await?;
     report.check(
         "payments",
@@ -61,7 +68,7 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
              Without --keep-running, the demo does this for you."
         );
         let reply = Reply::new(human, told(&origin));
-        leave_running(cluster, place, &web, args, &report)?;
+        leave_running(cluster, chain, place, &web, args, &report)?;
         return Ok(reply);
     }
     let [alice, _] = &mut colleagues;
@@ -74,12 +81,12 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     play(&mut cluster, &mut colleagues, &waiting, output).await
 }
 
-/// Installs the main demo's policy, with passkeys added for the simulated approvers.
-async fn install(
+/// Returns the main demo's policy, with passkeys added for the simulated approvers.
+fn policy(
     cluster: &LocalCluster,
     keys: &[Key; 3],
     colleagues: &[SimulatedApprover],
-) -> Result<(), Fail> {
+) -> sample::Sample {
     let mut sample = story::policy(cluster, keys.each_ref(), None);
     for colleague in colleagues {
         for person in sample.people.iter_mut().filter(|person| person.id == colleague.name) {
@@ -91,7 +98,7 @@ async fn install(
     for wallet in sample.wallets.iter_mut().filter(|wallet| wallet.id == story::chains::ETHEREUM) {
         wallet.addresses.iter_mut().for_each(|(label, _)| label.push_str("-eth"));
     }
-    story::install(cluster, &sample).await.map(drop)
+    sample
 }
 
 async fn play(

@@ -140,11 +140,24 @@ pub(super) fn policy(
     sample
 }
 
-/// Installs a demo policy, adding display names for its assets.
+/// Creates the keys that [`policy`] takes.
+pub(super) async fn create_keys(cluster: &LocalCluster) -> Result<[Key; 3], Fail> {
+    Ok([
+        cluster.create_key(WALLET).await?,
+        cluster.create_key_of("ecdsa", "ecdsa").await?,
+        cluster.create_key_of("taproot", "bip340").await?,
+    ])
+}
+
 pub(super) async fn install(
     cluster: &LocalCluster,
     sample: &sample::Sample,
 ) -> Result<PolicyHash, Fail> {
+    cluster.install_text(sample, &policy_text(sample)).await
+}
+
+/// Renders a demo policy, adding display names for its assets.
+pub(super) fn policy_text(sample: &sample::Sample) -> String {
     let ethereum = format!("ethereum:{}", chains::CHAIN_ID);
     let assets = [
         (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
@@ -159,8 +172,7 @@ pub(super) async fn install(
             "\n[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
         )
     };
-    let text = sample.render() + assets.map(table).collect::<String>().as_str();
-    cluster.install_text(sample, &text).await
+    sample.render() + assets.map(table).collect::<String>().as_str()
 }
 
 impl Story<'_> {

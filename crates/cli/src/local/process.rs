@@ -41,13 +41,24 @@ impl Process {
         log: &Path,
         may_outlive: bool,
     ) -> Result<Self, Fail> {
+        Self::spawn(executable, [role, "run"], config, log, may_outlive)
+    }
+
+    /// Like [`Self::start`], with another subcommand in place of `run`.
+    pub(super) fn spawn(
+        executable: &Path,
+        [role, subcommand]: [&str; 2],
+        config: &Path,
+        log: &Path,
+        may_outlive: bool,
+    ) -> Result<Self, Fail> {
         let file = File::options()
             .create(true)
             .append(true)
             .open(log)
             .map_err(|e| Fail::write(log, &e))?;
         let mut command = Command::new(executable);
-        command.args([role, "run", "--config"]).arg(config).stdout(Stdio::null()).stderr(file);
+        command.args([role, subcommand, "--config"]).arg(config).stdout(Stdio::null()).stderr(file);
         if may_outlive {
             command.stdin(Stdio::null());
         } else {
@@ -55,17 +66,20 @@ impl Process {
         }
         #[cfg(debug_assertions)]
         quorate_proto::clock::ahead::hand_on(&mut command);
+        Self::of_command(&mut command, format!("{role} {}", config.display()), log)
+    }
+
+    /// Starts any command that writes its errors to `log`.
+    pub(super) fn of_command(
+        command: &mut Command,
+        name: String,
+        log: &Path,
+    ) -> Result<Self, Fail> {
         let mut child = command.spawn().map_err(|e| {
-            Fail::failed(format_args!("cannot start {}: {e}", executable.display()))
+            Fail::failed(format_args!("cannot start {}: {e}", command.get_program().display()))
         })?;
         let lifeline = child.stdin.take();
-        Ok(Self {
-            name: format!("{role} {}", config.display()),
-            child,
-            lifeline,
-            log: log.to_owned(),
-            released: false,
-        })
+        Ok(Self { name, child, lifeline, log: log.to_owned(), released: false })
     }
 
     /// The process id.

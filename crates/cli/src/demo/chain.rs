@@ -1,0 +1,274 @@
+//! `quorate demo --chain`: a cluster, a relayer and a local EVM chain.
+
+mod policy;
+mod story;
+
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use ed25519_dalek::SigningKey;
+use quorate_client::{Client, RequestId, Transfer, TransferState, TransferStatus};
+use quorate_policy::{approval::Decision, chain::Address};
+
+use super::{
+    DemoDir, TARGETS, WebListener, executable, leave_running,
+    report::Report,
+    story::chains::{CHAIN_ID, ETHEREUM, EXCHANGE, TOKEN, TOKEN_UNIT},
+};
+use crate::{
+    args::DemoArgs,
+    bench::HIGH_LIMITS,
+    fail::{Exit, Fail},
+    local::{
+        Key, LocalCluster,
+        anvil::{Anvil, require_anvil},
+        relayer::LocalRelayer,
+    },
+    output::{Output, Reply},
+    people,
+    sample::{self, Sample},
+};
+
+/// The wallet with deposit addresses.
+const DEPOSITS: &str = "deposits";
+const RELAYER: &str = "relayer-1";
+const GAS_STATION: &str = "gas-station";
+const ETHER: u128 = 1_000_000_000_000_000_000;
+/// The hot wallet's first balance of the token, in base units.
+const HOT_TOKENS: u64 = 10_000_000 * TOKEN_UNIT;
+/// The number of allow-listed customers of a [`ChainCluster`].
+const CUSTOMERS: u8 = 210;
+/// The longest wait for a transfer to reach a state.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Runs the demo, or with `--keep-running` only starts its services.
+pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
+    let (executable, anvil, place) = (executable()?, require_anvil()?, DemoDir::new(args)?);
+    let mut report = Report::new(output);
+    report.title("Starting three nodes, a coordinator, a relayer and a local Ethereum chain");
+    let started =
+        "the policy names the relayer; it holds no key share and cannot choose a recipient";
+    if !args.keep_running {
+        let mut chain = ChainCluster::start(&executable, &anvil, &place.dir()).await?;
+        report.check("chain-up", true, started);
+        let end = story::run(&mut chain, &mut report).await;
+        let made = &chain.cluster.made().cluster;
+        return Ok(report.finish(made.nodes.len(), made.threshold, &end));
+    }
+    let mut cluster = LocalCluster::create(&executable, &place.dir(), true)?;
+    let web = WebListener::configure(&cluster)?;
+    cluster.serve_metrics()?.write_targets(&place.dir().join(TARGETS))?;
+    cluster.start().await?;
+    let [solana, ecdsa, taproot] = &super::story::create_keys(&cluster).await?;
+    let sample = super::story::policy(&cluster, [solana, ecdsa, taproot], None);
+    let services = ChainServices::start(&executable, &anvil, &cluster, sample, ecdsa).await?;
+    report.check("chain-up", true, started);
+    let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
+    leave_running(cluster, Some(services), place, &web, args, &report)?;
+    Ok(report.finish(nodes, threshold, &Ok(())))
+}
+
+fn token() -> String {
+    Address::Ethereum(TOKEN).to_string()
+}
+
+/// A chain and a relayer for a cluster.
+#[derive(Debug)]
+pub(super) struct ChainServices {
+    anvil: Anvil,
+    relayer: LocalRelayer,
+}
+
+impl ChainServices {
+    /// Starts both, installs the sample policy with the chain's wallets, and funds them.
+    pub(super) async fn start(
+        executable: &Path,
+        anvil: &Path,
+        cluster: &LocalCluster,
+        sample: Sample,
+        key: &Key,
+    ) -> Result<Self, Fail> {
+        Self::start_with(executable, anvil, cluster, (sample, key), |text| text).await
+    }
+
+    async fn start_with(
+        executable: &Path,
+        anvil: &Path,
+        cluster: &LocalCluster,
+        (mut sample, key): (Sample, &Key),
+        edit_policy: impl FnOnce(String) -> String,
+    ) -> Result<Self, Fail> {
+        let anvil = Anvil::start(anvil, &cluster.layout().root().join("anvil.log")).await?;
+        let mut relayer = LocalRelayer::create(executable, cluster, RELAYER)?;
+        let gas_key = people::generate_key()?;
+        people::write_key(&relayer.dir().join("gas.key"), &gas_key)?;
+        sample.wallets.retain(|wallet| wallet.id != ETHEREUM);
+        let keys = (relayer.public_key(), hex::encode(gas_key.verifying_key().to_bytes()));
+        let text = super::story::policy_text(&sample) + &policy::tables(&sample, key, &keys)?;
+        cluster.install_text(&sample, &edit_policy(text)).await?;
+
+        let (client, token) = (cluster.client("client").await?, token());
+        let hot = client.wallet(ETHEREUM).await?.address;
+        anvil.install_token(&token).await?;
+        anvil.set_tokens(&token, &hot, HOT_TOKENS).await?;
+        anvil.set_coins(&hot, 1_000 * ETHER).await?;
+        anvil.set_coins(&client.wallet(DEPOSITS).await?.address, 100 * ETHER).await?;
+        relayer.configure(&format!(
+            "[top_up]\ninitiator = \"{GAS_STATION}\"\nkey = \"gas.key\"\n\n\
+             [chain.local]\nid = \"ethereum:{CHAIN_ID}\"\n\
+             poll_interval = \"200ms\"\nreplace_after = \"2s\"\ncancel_after = \"1m\"\n\n\
+             [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n",
+            anvil.url()
+        ))?;
+        relayer.start()?;
+        Ok(Self { anvil, relayer })
+    }
+
+    /// Returns the lines that the connection file gains.
+    pub(super) fn connection(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("rpc_url", self.anvil.url().to_owned()),
+            ("deposit_wallet", DEPOSITS.to_owned()),
+            ("ethereum_payee", Address::Ethereum(EXCHANGE).to_string()),
+        ]
+    }
+
+    pub(super) fn process_ids(&self) -> Vec<u32> {
+        self.relayer.process_id().into_iter().chain([self.anvil.process_id()]).collect()
+    }
+
+    /// Detaches both, so that they keep running after this process exits.
+    pub(super) fn release(self) {
+        self.relayer.release();
+        self.anvil.release();
+    }
+}
+
+/// A cluster with the wallets `eth-hot` and `deposits`, a relayer and a chain. Dropping it kills
+/// them.
+#[derive(Debug)]
+pub struct ChainCluster {
+    /// The relayer.
+    pub relayer: LocalRelayer,
+    /// The cluster.
+    pub cluster: LocalCluster,
+    /// The chain.
+    pub anvil: Anvil,
+    /// The address of the token that the policy calls USDC.
+    pub token: String,
+    /// A backend's connection.
+    pub client: Client,
+    /// The backend's key.
+    pub initiator: SigningKey,
+}
+
+impl ChainCluster {
+    /// Creates the cluster under `dir` and starts everything.
+    ///
+    /// # Errors
+    /// A service does not start.
+    pub async fn start(executable: &Path, anvil: &Path, dir: &Path) -> Result<Self, Fail> {
+        let cluster = LocalCluster::create(executable, dir, false)?;
+        Self::start_with(executable, anvil, cluster, |text| text).await
+    }
+
+    /// Like [`Self::start`], with a cluster that is created but not started, and a change to the
+    /// policy.
+    ///
+    /// # Errors
+    /// A service does not start.
+    pub async fn start_with(
+        executable: &Path,
+        anvil: &Path,
+        mut cluster: LocalCluster,
+        edit_policy: impl FnOnce(String) -> String,
+    ) -> Result<Self, Fail> {
+        cluster.configure_coordinator(HIGH_LIMITS)?;
+        cluster.start().await?;
+        let key = cluster.create_key_of("ecdsa", "ecdsa").await?;
+        let sample = cluster.made().sample.clone();
+        let customers = policy::customers(&sample, (0..CUSTOMERS).map(Self::customer));
+        let edit = |text: String| edit_policy(text + &customers);
+        let services = ChainServices::start_with(executable, anvil, &cluster, (sample, &key), edit);
+        let ChainServices { anvil, relayer } = services.await?;
+        let client = cluster.client("client").await?;
+        let initiator = people::read_key(&cluster.layout().initiator_key())?;
+        Ok(Self { relayer, cluster, anvil, token: token(), client, initiator })
+    }
+
+    /// Returns the address of a customer. Numbers below 210 are on the allow-list.
+    #[must_use]
+    pub fn customer(number: u8) -> String {
+        let mut address = [0xc5; 20];
+        let [.., last] = &mut address;
+        *last = number;
+        Address::Ethereum(address).to_string()
+    }
+
+    /// Describes a transfer from the hot wallet to a customer.
+    #[must_use]
+    pub fn withdrawal(amount: &str, customer: u8, idempotency_key: &str) -> Transfer {
+        Transfer::new(
+            ETHEREUM,
+            amount,
+            Self::customer(customer),
+            idempotency_key,
+            sample::INITIATOR,
+        )
+    }
+
+    /// Submits a transfer as the backend.
+    ///
+    /// # Errors
+    /// The coordinator refuses it.
+    pub async fn send(&self, transfer: &Transfer) -> Result<RequestId, Fail> {
+        Ok(self.client.send_transfer(transfer, &self.initiator).await?.id)
+    }
+
+    /// Approves a transfer or retry as one of the sample's people.
+    ///
+    /// # Errors
+    /// The coordinator refuses the approval.
+    pub async fn approve(&self, id: RequestId, person: &str) -> Result<(), Fail> {
+        let review = self.client.review_with_readings(id).await?;
+        let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
+        let approval = self.cluster.sign(person, &review.statement(common, Decision::Approve))?;
+        self.client.decide(id, &approval).await?;
+        Ok(())
+    }
+
+    /// Waits until a transfer's status meets a condition.
+    ///
+    /// # Errors
+    /// It ends otherwise, or the wait times out.
+    pub async fn wait_until(
+        &self,
+        id: RequestId,
+        condition: impl Fn(&TransferStatus) -> bool + Send + Sync,
+    ) -> Result<TransferStatus, Fail> {
+        let started = Instant::now();
+        let status = self.client.watch_transfer(id, TIMEOUT, &condition).await?;
+        if condition(&status) {
+            return Ok(status);
+        }
+        let (key, seconds) = (&status.idempotency_key, started.elapsed().as_secs());
+        let message =
+            format!("transfer {key} is {} after {seconds} s: {}", status.state, status.detail);
+        Err(Fail::new(Exit::Unavailable, message)
+            .hint(format_args!("read {}", self.relayer.log().display())))
+    }
+
+    /// Waits until a transfer has this state.
+    ///
+    /// # Errors
+    /// As for [`Self::wait_until`].
+    pub async fn wait_for(
+        &self,
+        id: RequestId,
+        state: TransferState,
+    ) -> Result<TransferStatus, Fail> {
+        self.wait_until(id, |status| status.state == state).await
+    }
+}

@@ -1,0 +1,188 @@
+//! The steps of the chain demo. Each transfer pays a customer of its own, so that the balances on
+//! the chain show whether it was paid exactly once.
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+use quorate_client::{RequestId, TransferState, TransferStatus};
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use super::{ChainCluster, ETHEREUM, HOT_TOKENS, TOKEN_UNIT};
+use crate::{demo::report::Report, fail::Fail};
+
+const WITHDRAWALS: u8 = 200;
+/// The withdrawal that needs approvals, and its amount in USDC.
+const WAITING: (u8, u64) = (100, 25_000);
+/// The withdrawal that goes to an address that is not on the allow-list, and that customer.
+const DENIED: (u8, u8) = (150, 255);
+/// The base fee during the spike, in wei: 40 gwei.
+const SPIKE: u64 = 40_000_000_000;
+
+struct Story<'a> {
+    chain: &'a mut ChainCluster,
+    report: &'a mut Report,
+    /// The id and the amount in USDC of each customer's transfer.
+    transfers: BTreeMap<u8, (RequestId, u64)>,
+}
+
+pub(super) async fn run(chain: &mut ChainCluster, report: &mut Report) -> Result<(), Fail> {
+    report.wallet(&chain.client.wallet(ETHEREUM).await?);
+    let mut story = Story { chain, report, transfers: BTreeMap::new() };
+    story.withdrawals().await?;
+    story.fee_spike().await?;
+    story.reorg().await?;
+    story.killed_relayer().await?;
+    story.balances().await
+}
+
+fn is_mined(status: &TransferStatus) -> bool {
+    matches!(status.state, TransferState::Included | TransferState::Final)
+}
+
+impl Story<'_> {
+    /// Submits these withdrawals concurrently.
+    async fn send(&mut self, numbers: Range<u8>) -> Result<(), Fail> {
+        let key = Arc::new(self.chain.initiator.clone());
+        let mut calls = JoinSet::new();
+        for number in numbers {
+            let usdc =
+                if number == WAITING.0 { WAITING.1 } else { u64::from(number).saturating_add(1) };
+            let customer = if number == DENIED.0 { DENIED.1 } else { number };
+            let name = format!("withdrawal-{number}");
+            let transfer = ChainCluster::withdrawal(&format!("{usdc} USDC"), customer, &name);
+            let (client, key) = (self.chain.client.clone(), Arc::clone(&key));
+            calls.spawn(async move {
+                client.send_transfer(&transfer, &*key).await.map(|it| (customer, (it.id, usdc)))
+            });
+        }
+        for sent in calls.join_all().await {
+            self.transfers.extend([sent?]);
+        }
+        Ok(())
+    }
+
+    fn id(&self, customer: u8) -> Result<RequestId, Fail> {
+        let found = self.transfers.get(&customer).map(|(id, _)| *id);
+        found.ok_or_else(|| Fail::failed(format_args!("customer {customer} has no transfer")))
+    }
+
+    async fn wait_for(&self, customer: u8, state: TransferState) -> Result<TransferStatus, Fail> {
+        self.chain.wait_for(self.id(customer)?, state).await
+    }
+
+    async fn withdrawals(&mut self) -> Result<(), Fail> {
+        self.report.title("200 withdrawals of USDC at once; one needs approvals and one is denied");
+        self.send(0..WITHDRAWALS).await?;
+        for number in (0..WITHDRAWALS).filter(|it| ![WAITING.0, DENIED.0].contains(it)) {
+            self.chain.wait_until(self.id(number)?, is_mined).await?;
+        }
+        let mined = self.mined().await?;
+        let detail = format!("{mined} are mined without waiting for the other two");
+        self.report.check("withdrawals-mined", mined == 198, detail);
+        for (name, customer, state) in [
+            ("withdrawal-denied", DENIED.1, TransferState::Void),
+            ("withdrawal-waiting", WAITING.0, TransferState::Waiting),
+        ] {
+            let status = self.chain.client.transfer(self.id(customer)?).await?;
+            let detail = format!("{} is {}: {}", status.amount_text, status.state, status.detail);
+            self.report.check(name, status.state == state, detail);
+        }
+        for person in ["alice", "bob"] {
+            self.chain.approve(self.id(WAITING.0)?, person).await?;
+        }
+        let hash = self.wait_for(WAITING.0, TransferState::Final).await?.transaction_hash;
+        self.report.check(
+            "withdrawal-approved",
+            true,
+            format!("alice and bob approved; paid by {hash}"),
+        );
+        Ok(())
+    }
+
+    /// Returns the number of the hot wallet's transactions on the chain.
+    async fn mined(&self) -> Result<usize, Fail> {
+        let hot = self.chain.client.wallet(ETHEREUM).await?.address;
+        let count = self.chain.anvil.number("eth_getTransactionCount", json!([hot, "latest"]));
+        Ok(count.await?.saturating_to())
+    }
+
+    /// Stops mining, and submits a withdrawal that then waits in the mempool.
+    async fn send_unmined(&mut self, number: u8) -> Result<TransferStatus, Fail> {
+        self.chain.anvil.set_mining(false).await?;
+        self.send(number..number.saturating_add(1)).await?;
+        self.wait_for(number, TransferState::Sent).await
+    }
+
+    async fn fee_spike(&mut self) -> Result<(), Fail> {
+        const CUSTOMER: u8 = WITHDRAWALS;
+        self.report.title("The base fee jumps to 40 gwei while a withdrawal waits in the mempool");
+        let first = self.send_unmined(CUSTOMER).await?.transaction_hash;
+        let spike = json!([format!("{SPIKE:#x}")]);
+        self.chain.anvil.call("anvil_setNextBlockBaseFeePerGas", spike).await?;
+        self.chain.anvil.set_mining(true).await?;
+        let paid = self.wait_for(CUSTOMER, TransferState::Final).await?.transaction_hash;
+        let detail =
+            format!("replaced with the same nonce and a higher fee, within the cap: {paid}");
+        self.report.check("fee-spike", paid != first, detail);
+        Ok(())
+    }
+
+    async fn reorg(&mut self) -> Result<(), Fail> {
+        const CUSTOMER: u8 = WITHDRAWALS + 1;
+        self.report.title("A reorg removes the block that holds a withdrawal");
+        self.send_unmined(CUSTOMER).await?;
+        self.chain.anvil.call("evm_mine", json!([])).await?;
+        let before = self.wait_for(CUSTOMER, TransferState::Included).await?.block;
+        self.chain.anvil.call("anvil_reorg", json!([1, []])).await?;
+        self.wait_for(CUSTOMER, TransferState::Sent).await?;
+        self.chain.anvil.set_mining(true).await?;
+        let after = self.wait_for(CUSTOMER, TransferState::Final).await?.block;
+        let [before, after] = [before, after].map(Option::unwrap_or_default);
+        let detail =
+            format!("included in block {before}, then sent again, and final in block {after}");
+        self.report.check("reorg", after > before, detail);
+        Ok(())
+    }
+
+    async fn killed_relayer(&mut self) -> Result<(), Fail> {
+        const CUSTOMERS: Range<u8> = WITHDRAWALS + 2..super::CUSTOMERS;
+        self.report.title("The relayer is killed with SIGKILL in the middle of 8 withdrawals");
+        self.chain.anvil.set_mining(false).await?;
+        self.send(CUSTOMERS).await?;
+        let has_attempt = |status: &TransferStatus| !status.attempts.is_empty();
+        self.chain.wait_until(self.id(CUSTOMERS.start)?, has_attempt).await?;
+        self.chain.relayer.crash()?;
+        self.chain.anvil.set_mining(true).await?;
+        self.chain.relayer.start()?;
+        for customer in CUSTOMERS {
+            self.wait_for(customer, TransferState::Final).await?;
+        }
+        self.report.check("relayer-killed", true, "it resumed from its journal; all 8 are final");
+        Ok(())
+    }
+
+    async fn balances(&mut self) -> Result<(), Fail> {
+        self.report.title("Comparing the chain with the transfers");
+        let (anvil, token) = (&self.chain.anvil, &self.chain.token);
+        let (mut wrong, mut paid, mut total) = (0_usize, 0_usize, 0_u64);
+        for (customer, (id, usdc)) in &self.transfers {
+            let mut expected = 0;
+            if *customer != DENIED.1 {
+                self.chain.wait_for(*id, TransferState::Final).await?;
+                (expected, paid) = (usdc.saturating_mul(TOKEN_UNIT), paid.saturating_add(1));
+            }
+            total = total.saturating_add(expected);
+            let balance = anvil.tokens(token, &ChainCluster::customer(*customer)).await?;
+            wrong = wrong.saturating_add((balance != expected).into());
+        }
+        let hot = self.chain.client.wallet(ETHEREUM).await?.address;
+        let spent = HOT_TOKENS.saturating_sub(anvil.tokens(token, &hot).await?);
+        let mined = self.mined().await?;
+        let detail = format!(
+            "{paid} transfers, {mined} transactions, {} USDC paid; {wrong} balances differ",
+            spent / TOKEN_UNIT
+        );
+        self.report.check("paid-once", wrong == 0 && spent == total && mined == paid, detail);
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! `quorate relayer`: runs or checks a relayer or an observer.
+
+use std::path::Path;
+
+use quorate_node_cli::{config::ConfigFile, service};
+use quorate_policy::initiator::InitiatorKey;
+use quorate_relayer::internal::{self as relayer, Config, RunError};
+use quorate_service::systemd::Supervision;
+use serde_json::json;
+
+use crate::{
+    args::relayer::RelayerCommand,
+    device_key,
+    fail::{Exit, Fail},
+    output::{self, Reply},
+};
+
+const CHECK_HINT: &str = "`quorate relayer check --config FILE` checks the configuration";
+
+type Key = Box<dyn InitiatorKey>;
+
+pub(crate) async fn run(command: RelayerCommand) -> Result<Reply, Fail> {
+    let (args, is_observer) = match command {
+        RelayerCommand::Run(args) => (args, false),
+        RelayerCommand::Observe(args) => (args, true),
+        RelayerCommand::Check { config } => return check(&config).await,
+    };
+    let (config, key, top_up_key) = load(&args.config)?;
+    service::start_logging(&config.log).map_err(Fail::from_shared)?;
+    let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
+    let stop = stop.map_err(Fail::from_shared)?;
+    let _supervision = Supervision::begin();
+    let ended = if is_observer {
+        relayer::observe(config, key, stop).await
+    } else {
+        relayer::run(config, key, top_up_key, stop).await
+    };
+    ended.map_err(|error| failure(&error))?;
+    output::from_shared(Ok(service::stopped()))
+}
+
+fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
+    device_key::forbid_core_files()?;
+    let config = ConfigFile::trusted(path).and_then(|file| file.strict(Config::examine_text));
+    let config = config.map_err(|fail| Fail::from_shared(fail).hint("correct the file"))?;
+    service::log_filter(&config.log).map_err(Fail::from_shared)?;
+    let key = device_key::initiator(&config.key)?;
+    let top_up_key = config.top_up.as_ref().map(|(_, key)| device_key::initiator(key));
+    let top_up_key = top_up_key.transpose()?;
+    Ok((config, key, top_up_key))
+}
+
+/// The systemd unit restarts the service after every exit code except `usage` and `invalid`.
+fn failure(error: &RunError) -> Fail {
+    let fail = if error.is_permanent() { Fail::invalid(error) } else { Fail::failed(error) };
+    fail.hint(CHECK_HINT)
+}
+
+async fn check(path: &Path) -> Result<Reply, Fail> {
+    let (config, key, top_up_key) = load(path)?;
+    let top_up_key = top_up_key.map(|key| key.public_key());
+    let checks = relayer::check(&config, key.public_key(), top_up_key).await;
+    let checks = checks.map_err(Fail::invalid)?;
+    let line = |check: &relayer::Check| {
+        let word = if check.ok { "ok    " } else { "FAILED" };
+        output::printable(&format!("{word}  {}: {}", check.name, check.detail))
+    };
+    let human = checks.iter().map(line).collect::<Vec<_>>().join("\n");
+    let exit = if checks.iter().all(|check| check.ok) { Exit::Done } else { Exit::CheckFailed };
+    Ok(Reply::new(human, json!({"checks": checks})).exit(exit))
+}

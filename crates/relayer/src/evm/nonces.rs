@@ -1,0 +1,120 @@
+//! The unmined nonces of an account: who holds each, which are free, and which block others.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use alloy_primitives::U256;
+
+use super::{
+    fees::Fees,
+    transaction::{Sender, UnsignedTransaction},
+};
+use crate::driver::{AttemptRecord, AttemptState, Job, Workload};
+
+/// The attempts that use one unmined nonce.
+#[derive(Debug, Default)]
+pub(super) struct Slot<'a> {
+    pub(super) job: Option<&'a Job>,
+    /// The attempts of the job and the cancellations.
+    pub(super) attempts: Vec<(&'a Arc<AttemptRecord>, UnsignedTransaction)>,
+}
+
+impl Slot<'_> {
+    fn signed(&self) -> impl Iterator<Item = (&AttemptRecord, &UnsignedTransaction)> {
+        let all = self.attempts.iter().map(|(record, transaction)| (&***record, transaction));
+        all.filter(|(record, _)| record.signed().is_some())
+    }
+
+    /// Returns the fees that a replacement must exceed.
+    pub(super) fn signed_fees(&self) -> Option<Fees> {
+        self.signed().map(|(_, transaction)| transaction.fees).reduce(Fees::highest)
+    }
+
+    /// Returns the creation time of the newest signed attempt.
+    pub(super) fn signed_ms(&self) -> Option<u64> {
+        self.signed().map(|(record, _)| record.created_ms).max()
+    }
+
+    pub(super) fn cancellations(&self) -> impl Iterator<Item = &AttemptRecord> {
+        self.attempts.iter().map(|(record, _)| &***record).filter(|it| it.claims.is_empty())
+    }
+
+    /// Returns whether a cancellation is signed or being signed.
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cancellations().any(|it| !matches!(it.state, AttemptState::Refused { .. }))
+    }
+
+    /// Returns the most of the coin that its transaction can spend.
+    pub(super) fn max_cost(&self) -> U256 {
+        let costs = self.attempts.iter().map(|(_, it)| it.max_fee().saturating_add(it.call.value));
+        costs.max().unwrap_or_default()
+    }
+}
+
+/// Returns the held nonces from `mined` on.
+pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64, Slot<'_>> {
+    let mut slots: BTreeMap<u64, Slot<'_>> = BTreeMap::new();
+    let jobs = work.jobs.iter().filter(|job| sender.nonce_of(job).is_some());
+    let attempts = jobs.flat_map(|job| job.attempts.iter().map(move |it| (Some(job), it)));
+    for (job, record) in attempts.chain(work.cancellations.iter().map(|it| (None, it))) {
+        let transaction = UnsignedTransaction::decode(&record.transaction);
+        if let Some(transaction) = transaction.filter(|it| it.nonce >= mined) {
+            let slot = slots.entry(transaction.nonce).or_default();
+            slot.job = slot.job.or(job);
+            slot.attempts.push((record, transaction));
+        }
+    }
+    slots
+}
+
+/// Remembers the nonces that other requests hold, and for how long a gap has existed.
+#[derive(Debug, Default)]
+pub(super) struct NonceHistory {
+    /// The time at which the cluster refused each nonce because another request holds it.
+    taken: BTreeMap<u64, u64>,
+    gaps: BTreeMap<u64, u64>,
+}
+
+impl NonceHistory {
+    /// Notes new refusals, and forgets those that are older than `memory_ms`.
+    pub(super) fn note_refusals(
+        &mut self,
+        slots: &BTreeMap<u64, Slot<'_>>,
+        now_ms: u64,
+        memory_ms: u64,
+    ) {
+        self.taken.retain(|_, since_ms| now_ms.saturating_sub(*since_ms) < memory_ms);
+        let conflict = AttemptState::Refused { is_conflict: true };
+        for (nonce, slot) in slots {
+            if slot.attempts.iter().any(|(record, _)| record.state == conflict) {
+                self.taken.entry(*nonce).or_insert(now_ms);
+            }
+        }
+    }
+
+    /// Returns the free nonces in a range, lowest first.
+    pub(super) fn free(
+        &self,
+        slots: &BTreeMap<u64, Slot<'_>>,
+        range: std::ops::Range<u64>,
+    ) -> Vec<u64> {
+        range.filter(|it| !slots.contains_key(it) && !self.taken.contains_key(it)).collect()
+    }
+
+    /// Returns the nonces in a range that have no signed transaction although a higher one has, each
+    /// with the time since which that is so.
+    pub(super) fn gaps(
+        &mut self,
+        slots: &BTreeMap<u64, Slot<'_>>,
+        range: std::ops::Range<u64>,
+        now_ms: u64,
+    ) -> &BTreeMap<u64, u64> {
+        let is_signed = |slot: &Slot<'_>| slot.signed_ms().is_some();
+        let highest =
+            slots.iter().rfind(|(_, slot)| is_signed(slot)).map_or(0, |(nonce, _)| *nonce);
+        let gaps = (range.start..range.end.min(highest))
+            .filter(|nonce| !slots.get(nonce).is_some_and(is_signed))
+            .map(|nonce| (nonce, self.gaps.get(&nonce).copied().unwrap_or(now_ms)));
+        self.gaps = gaps.collect();
+        &self.gaps
+    }
+}

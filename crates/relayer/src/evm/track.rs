@@ -1,0 +1,292 @@
+//! Finds the transaction that used a round's nonce, and decides whether it paid the transfer.
+//!
+//! A receipt is fetched once. After that, one call per step detects a reorg and one call per block
+//! confirms finality, however many transfers wait.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolEvent as _;
+use futures_util::future::join_all;
+use quorate_policy::{
+    chain::{Address as ChainAddress, Asset},
+    internal::transfers::TransferIntent,
+};
+
+use super::{
+    chain::{AccountHead, ChainReader, MinedTransaction, Receipt},
+    transaction::{Call, Sender, Transfer, to_amount},
+};
+use crate::{
+    driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
+    rpc::RpcError,
+};
+
+/// The effect of the transaction that used a round's nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Paid,
+    Unpaid(Problem),
+    /// It made the same payment but is no known attempt. It may be an attempt that the coordinator
+    /// has hidden, or another request.
+    Ambiguous,
+}
+
+#[derive(Debug)]
+struct Mined {
+    receipt: Receipt,
+    effect: Effect,
+    /// The number of the job's signed attempts at the time.
+    known_attempts: usize,
+}
+
+/// The receipts of an account's open rounds.
+#[derive(Debug)]
+pub(super) struct Tracker {
+    sender: Sender,
+    mined: HashMap<(Digest, u8), Mined>,
+    /// The rounds whose nonce is used by an unknown transaction, and the height of the last search.
+    unresolved: HashMap<(Digest, u8), (u64, Blocked)>,
+    /// The height at which the endpoints first disagreed about a round's receipt.
+    disputed: HashMap<(Digest, u8), u64>,
+}
+
+fn hashes(job: &Job) -> Vec<B256> {
+    job.attempts.iter().rev().filter_map(|attempt| attempt.signed()?.hash.parse().ok()).collect()
+}
+
+impl Tracker {
+    pub(super) fn new(sender: Sender) -> Self {
+        Self { sender, mined: HashMap::new(), unresolved: HashMap::new(), disputed: HashMap::new() }
+    }
+
+    pub(super) fn unresolved(&self) -> impl Iterator<Item = &Blocked> {
+        self.unresolved.values().map(|(_, blocked)| blocked)
+    }
+
+    pub(super) async fn inspect(
+        &mut self,
+        reader: &ChainReader,
+        head: AccountHead,
+        jobs: &[Job],
+    ) -> Result<Vec<Progress>, RpcError> {
+        let sender = self.sender;
+        let used = jobs.iter().filter_map(|job| {
+            let nonce = sender.nonce_of(job).filter(|nonce| *nonce < head.mined)?;
+            Some(((job.id, job.round), (job, nonce)))
+        });
+        let used: HashMap<(Digest, u8), (&Job, u64)> = used.collect();
+        self.unresolved.retain(|round, _| used.contains_key(round));
+        self.disputed.retain(|round, _| used.contains_key(round));
+        self.mined.retain(|round, mined| {
+            let job =
+                used.get(round).filter(|_| mined.receipt.block_number.to::<u64>() <= head.height);
+            job.is_some_and(|(job, _)| hashes(job).len() == mined.known_attempts)
+        });
+        // A block's hash covers its ancestors, so the newest receipt stands for all.
+        let newest = self.mined.values().map(|it| (it.receipt.block_number, it.receipt.block_hash));
+        if let Some((height, hash)) = newest.max()
+            && reader.block_hash(height.to()).await? != hash
+        {
+            self.mined.clear();
+        }
+        self.find_receipts(reader, head.height, &used).await;
+        let final_blocks = self.final_blocks(reader).await?;
+        let progress = |job: &Job| match self.mined.get(&(job.id, job.round)) {
+            Some(mined) => mined.progress(final_blocks.contains(&mined.receipt.block_hash)),
+            None if used.contains_key(&(job.id, job.round)) => Progress::Used,
+            None => Progress::Pending,
+        };
+        Ok(jobs.iter().map(progress).collect())
+    }
+
+    async fn find_receipts(
+        &mut self,
+        reader: &ChainReader,
+        height: u64,
+        used: &HashMap<(Digest, u8), (&Job, u64)>,
+    ) {
+        let mut searches = Vec::new();
+        for (round, (job, nonce)) in used {
+            let is_searched = self.unresolved.get(round).is_some_and(|(at, _)| *at == height);
+            if !self.mined.contains_key(round) && !is_searched {
+                searches.push(async move { (*round, find(reader, job, *nonce, height).await) });
+            }
+        }
+        for (round, found) in join_all(searches).await {
+            self.unresolved.remove(&round);
+            let (problem, detail) = match found {
+                Ok(Some(mined)) if mined.effect != Effect::Ambiguous => {
+                    self.mined.insert(round, mined);
+                    continue;
+                }
+                Ok(Some(Mined { receipt, .. })) => (
+                    Problem::ConflictKeyUsed,
+                    format!(
+                        "{} used the nonce for an equal payment, but is no known attempt; look it up",
+                        receipt.transaction_hash
+                    ),
+                ),
+                Ok(None) => {
+                    (Problem::ConflictKeyUsed, "the nonce is used by an unknown transaction".into())
+                }
+                Err(RpcError::Disagreement(detail)) => {
+                    // Honest endpoints may be a moment apart.
+                    if *self.disputed.entry(round).or_insert(height) == height {
+                        continue;
+                    }
+                    (Problem::RpcDisagree, detail)
+                }
+                Err(error) => (
+                    Problem::RpcUnavailable,
+                    format!(
+                        "cannot find what used the nonce; it may need an archive node: {error}"
+                    ),
+                ),
+            };
+            self.unresolved.insert(round, (height, Blocked { id: round.0, problem, detail }));
+        }
+    }
+
+    /// Returns the hashes of the receipts' blocks that are final, and forgets the receipts in blocks
+    /// that turn out to be replaced.
+    async fn final_blocks(&mut self, reader: &ChainReader) -> Result<BTreeSet<B256>, RpcError> {
+        if self.mined.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let finality = &reader.finality().await?;
+        let heights = self.mined.values().map(|mined| mined.receipt.block_number.to::<u64>());
+        let heights: BTreeSet<u64> = heights.filter(|height| *height <= finality.height).collect();
+        let mut calls = Vec::new();
+        for height in heights {
+            calls.push(async move { Ok((height, reader.final_hash(finality, height).await?)) });
+        }
+        let hashes: BTreeMap<u64, B256> =
+            join_all(calls).await.into_iter().collect::<Result<_, RpcError>>()?;
+        self.mined.retain(|_, Mined { receipt, .. }| {
+            hashes.get(&receipt.block_number.to()).is_none_or(|hash| *hash == receipt.block_hash)
+        });
+        Ok(hashes.into_values().collect())
+    }
+
+    /// Proves from the chain alone that a round is unpaid. The job's hashes only shorten the search.
+    pub(super) async fn observe(
+        &self,
+        reader: &ChainReader,
+        job: &Job,
+    ) -> Result<Option<u64>, RpcError> {
+        let head = reader.head().await?;
+        let nonce = self.sender.nonce_of(job).filter(|nonce| *nonce < head.mined);
+        let Some(nonce) = nonce else { return Ok(None) };
+        let mut found = None;
+        for hash in hashes(job) {
+            let transaction = reader.transaction(hash).await?;
+            let is_own = |it: &MinedTransaction| {
+                it.from == reader.address && it.nonce == Some(U256::from(nonce))
+            };
+            if let Some(transaction) = transaction.filter(is_own) {
+                found = reader.receipt(hash).await?.map(|receipt| (transaction, receipt));
+            }
+            if found.is_some() {
+                break;
+            }
+        }
+        if found.is_none() {
+            found = search(reader, nonce, head.height).await?;
+        }
+        let Some((transaction, receipt)) = found else { return Ok(None) };
+        let (finality, height) = (reader.finality().await?, receipt.block_number.to());
+        let is_unpaid = is_provably_unpaid(&job.payment, &transaction, &receipt)
+            && height <= finality.height
+            && reader.final_hash(&finality, height).await? == receipt.block_hash;
+        Ok(is_unpaid.then_some(height))
+    }
+}
+
+impl Mined {
+    fn progress(&self, is_final: bool) -> Progress {
+        let inclusion = Inclusion {
+            hash: self.receipt.transaction_hash.to_string(),
+            block: self.receipt.block_number.to(),
+            fee: to_amount(self.receipt.fee()),
+        };
+        match (self.effect, is_final) {
+            (Effect::Paid, true) => Progress::Final(inclusion),
+            (Effect::Paid, false) => Progress::Included(inclusion),
+            (Effect::Unpaid(problem), true) => Progress::Unpaid(problem, inclusion),
+            (Effect::Unpaid(_), false) | (Effect::Ambiguous, _) => Progress::Used,
+        }
+    }
+}
+
+/// Finds the receipt for a used nonce: that of an attempt, or else of whatever used it.
+async fn find(
+    reader: &ChainReader,
+    job: &Job,
+    nonce: u64,
+    height: u64,
+) -> Result<Option<Mined>, RpcError> {
+    let hashes = hashes(job);
+    let mined = |receipt: Receipt, is_same_call: bool| {
+        let is_attempt = hashes.contains(&receipt.transaction_hash);
+        let effect = match effect_of(reader.address, &job.payment, &receipt) {
+            effect if is_attempt => effect,
+            _ if is_same_call && !receipt.status.is_zero() => Effect::Ambiguous,
+            _ => Effect::Unpaid(Problem::ConflictKeyUsed),
+        };
+        Mined { receipt, effect, known_attempts: hashes.len() }
+    };
+    for hash in &hashes {
+        if let Some(receipt) = reader.receipt(*hash).await? {
+            return Ok(Some(mined(receipt, true)));
+        }
+    }
+    let found = search(reader, nonce, height).await?;
+    Ok(found.map(|(transaction, receipt)| mined(receipt, makes_call(&job.payment, &transaction))))
+}
+
+async fn search(
+    reader: &ChainReader,
+    nonce: u64,
+    height: u64,
+) -> Result<Option<(MinedTransaction, Receipt)>, RpcError> {
+    let Some(transaction) = reader.find_by_nonce(nonce, height).await? else { return Ok(None) };
+    Ok(reader.receipt(transaction.hash).await?.map(|receipt| (transaction, receipt)))
+}
+
+fn makes_call(payment: &TransferIntent, transaction: &MinedTransaction) -> bool {
+    let MinedTransaction { to, value, input, .. } = transaction.clone();
+    to.map(|to| Call { to, value, input }) == Call::paying(payment)
+}
+
+/// Returns the effect of an attempt. A token pays only if it emits `Transfer` to the recipient; the
+/// amount may be lower, because some tokens take a fee.
+pub(super) fn effect_of(sender: Address, payment: &TransferIntent, receipt: &Receipt) -> Effect {
+    if receipt.status.is_zero() {
+        return Effect::Unpaid(Problem::Reverted);
+    }
+    let (Asset::Erc20(token), ChainAddress::Ethereum(to)) = (payment.asset, payment.recipient)
+    else {
+        return Effect::Paid;
+    };
+    let logs = receipt.logs.iter().filter(|log| log.address == Address::from(token));
+    let mut events = logs.filter_map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok());
+    if events.any(|it| it.from == sender && it.to == Address::from(to) && !it.amount.is_zero()) {
+        Effect::Paid
+    } else {
+        Effect::Unpaid(Problem::NoTokenTransfer)
+    }
+}
+
+/// Returns whether the transaction that used the nonce cannot have paid. A token that emitted any
+/// event may have paid in a way of its own.
+pub(super) fn is_provably_unpaid(
+    payment: &TransferIntent,
+    transaction: &MinedTransaction,
+    receipt: &Receipt,
+) -> bool {
+    let is_silent = |token: Address| receipt.logs.iter().all(|log| log.address != token);
+    receipt.status.is_zero()
+        || (Call::paying(payment).is_some() && !makes_call(payment, transaction))
+        || matches!(payment.asset, Asset::Erc20(token) if is_silent(token.into()))
+}

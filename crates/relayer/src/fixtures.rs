@@ -1,0 +1,52 @@
+//! Transfers and attempts for unit tests.
+
+use ed25519_dalek::SigningKey;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::{Intent, SignedIntent},
+    internal::transfers::{Attempt, Claim, RoundEnd, TransferIntent},
+};
+
+use crate::journal::SignedAttempt;
+
+pub(crate) const EXPIRES_MS: u64 = 1_000_000;
+
+pub(crate) fn payment(asset: Asset) -> TransferIntent {
+    TransferIntent {
+        asset,
+        amount: Amount::from_u64(25),
+        stated_amount: String::new(),
+        recipient: Address::Ethereum([0xee; 20]),
+        memo: String::new(),
+        fee_cap: None,
+        authorization: Vec::new(),
+    }
+}
+
+fn signed(raw_tx: Vec<u8>) -> SignedIntent {
+    let intent = Intent {
+        cluster_id: "c-01".to_owned(),
+        key_id: [1; 32],
+        wallet: "hot".to_owned(),
+        chain: "ethereum:1".to_owned(),
+        raw_tx,
+        initiator: "backend".to_owned(),
+        idempotency_key: "key".to_owned(),
+        created_ms: 1,
+        expires_ms: EXPIRES_MS,
+        note: String::new(),
+    };
+    SignedIntent::sign(intent, &SigningKey::from_bytes(&[2; 32])).expect("a valid intent")
+}
+
+pub(crate) fn transfer() -> SignedIntent {
+    signed(payment(Asset::Native).encode())
+}
+
+/// Returns an attempt of [`transfer`] whose conflict key repeats this byte.
+pub(crate) fn attempt(ended: Vec<RoundEnd>, key: u8) -> SignedAttempt {
+    let claims = vec![Claim { transfer: transfer(), conflict_key: [key; 32], ended }];
+    let payload = Attempt { transaction: vec![2, key], number: 0, claims };
+    SignedAttempt { intent: signed(payload.encode()), payload }
+}

@@ -1,0 +1,44 @@
+use quorate_policy::internal::transfers::RoundEnd;
+
+use super::*;
+use crate::fixtures::{EXPIRES_MS, attempt, transfer};
+
+async fn accepts(journal: &Journal, attempt: SignedAttempt) -> bool {
+    !journal.record("hot", vec![attempt]).await.expect("written").is_empty()
+}
+
+#[tokio::test]
+async fn a_round_keeps_its_first_conflict_key_across_restarts() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("journal.db");
+    let journal = Journal::open(&path, "relayer").expect("a journal");
+    let both = vec![attempt(Vec::new(), 1), attempt(Vec::new(), 2)];
+    assert_eq!(journal.record("hot", both).await.expect("written").len(), 1);
+    assert!(matches!(Journal::open(&path, "relayer"), Err(JournalError::InUse)));
+    let instance = journal.instance().to_owned();
+    drop(journal);
+
+    assert!(matches!(Journal::open(&path, "other"), Err(JournalError::OtherOwner(_))));
+    let journal = Journal::open(&path, "relayer").expect("the journal");
+    assert_eq!(journal.instance(), instance);
+    journal.adopt("hot", vec![attempt(Vec::new(), 2)]).await.expect("written");
+    assert!(!accepts(&journal, attempt(Vec::new(), 2)).await);
+    assert!(accepts(&journal, attempt(Vec::new(), 1)).await);
+    assert!(accepts(&journal, attempt(vec![RoundEnd::Waived(Vec::new())], 2)).await);
+}
+
+#[tokio::test]
+async fn a_closed_round_takes_no_attempt_and_outlives_its_transfer() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let journal = Journal::open(&dir.path().join("journal.db"), "relayer").expect("a journal");
+    let (id, first) = (transfer().digest(), attempt(Vec::new(), 1));
+    assert!(accepts(&journal, first.clone()).await);
+    journal.prune(u64::MAX).await.expect("pruned");
+    let outcome = v1::ChainReport { transfer_id: id.to_vec().into(), ..Default::default() };
+    journal.close(vec![outcome], vec![first.intent.digest()]).await.expect("written");
+    assert!(journal.accounts(0).await.expect("read").is_empty());
+    journal.prune(EXPIRES_MS + RETENTION_MS).await.expect("pruned");
+    assert!(!accepts(&journal, first).await);
+    journal.prune(EXPIRES_MS + RETENTION_MS + 1).await.expect("pruned");
+    assert!(journal.rounds(vec![id]).await.expect("read").is_empty());
+}

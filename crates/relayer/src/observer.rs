@@ -1,0 +1,150 @@
+//! The observer: states, from its own RPC endpoints, that a round can no longer pay its transfer.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use quorate_client::internal;
+use quorate_policy::{
+    initiator::InitiatorKey,
+    internal::transfers::{Observation, SignedObservation},
+};
+use quorate_proto::v1;
+
+use crate::{
+    cluster::{Cluster, now_ms},
+    driver::{AttemptRecord, AttemptState, Digest, Job, Progress, SignedTransaction},
+    feed::{Feed, TransferUpdate},
+    metrics::{Event, Metrics},
+    service::{self, Chains, RunError},
+    settings::Config,
+    worker::record_of,
+};
+
+/// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
+const STALE_MS: u64 = 600_000;
+const FIRST_PAUSE_MS: u64 = 2_000;
+const MAX_PAUSE_MS: u64 = 300_000;
+
+/// A round to check.
+struct Candidate {
+    account: String,
+    job: Job,
+    /// The time of the next check; `None` once the observation is delivered.
+    due_ms: Option<u64>,
+    pause_ms: u64,
+}
+
+/// Runs an observer until `stop` completes.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn observe(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), RunError> {
+    let (chains, metrics) = (Arc::new(Chains::new(&config)?), Arc::new(Metrics::default()));
+    let watch = async {
+        let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
+        tracing::info!(id = config.id, "observer started");
+        let (mut feed, mut candidates) = (Feed::new(&config.id, ""), BTreeMap::new());
+        loop {
+            for update in feed.next(&cluster).await.updates {
+                track(&mut candidates, &update);
+            }
+            for candidate in candidates.values_mut() {
+                check_if_due(&cluster, &chains, candidate).await;
+            }
+        }
+    };
+    let work = async {
+        tokio::select! {
+            end = watch => end,
+            () = stop => Ok(()),
+        }
+    };
+    service::supervise(&config, Arc::clone(&chains), Arc::clone(&metrics), Box::pin(work)).await
+}
+
+fn track(candidates: &mut BTreeMap<Digest, Candidate>, update: &TransferUpdate) {
+    let id = update.transfer.digest();
+    let earlier = candidates.remove(&id);
+    let Some(job) = job_of(update).filter(|_| !update.is_closed()) else { return };
+    let earlier = earlier.filter(|it| it.job.round == job.round);
+    let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
+    let due_ms = if update.state == "unknown" { 0 } else { newest_ms.saturating_add(STALE_MS) };
+    let (due_ms, pause_ms) = match earlier {
+        Some(earlier) if earlier.pause_ms > 0 => (earlier.due_ms, earlier.pause_ms),
+        _ => (Some(due_ms), 0),
+    };
+    candidates.insert(id, Candidate { account: update.account(), job, due_ms, pause_ms });
+}
+
+/// Returns the current round, if it has an attempt.
+fn job_of(update: &TransferUpdate) -> Option<Job> {
+    let (id, round) = (update.transfer.digest(), u8::try_from(update.ended.len()).ok()?);
+    let mut conflict_key = None;
+    let mut attempts: Vec<Arc<AttemptRecord>> = Vec::new();
+    for (attempt, hash) in &update.attempts {
+        let mut claims = attempt.payload.claims.iter();
+        let claim = claims.find(|claim| claim.transfer.digest() == id && claim.round() == round);
+        if claim.is_some_and(|it| *conflict_key.get_or_insert(it.conflict_key) == it.conflict_key) {
+            let signed = hash.clone().map(|hash| SignedTransaction { bytes: Vec::new(), hash });
+            let state = signed.map_or(AttemptState::Signing, AttemptState::Signed);
+            attempts.push(Arc::new(record_of(attempt, state)));
+        }
+    }
+    let intent = update.transfer.intent();
+    Some(Job {
+        id,
+        round,
+        transfer: Arc::new(update.transfer.clone()),
+        payment: Arc::clone(&update.payment),
+        created_ms: intent.created_ms,
+        expires_ms: intent.expires_ms,
+        fee_cap: update.fee_cap,
+        may_attempt: false,
+        is_abandoned: false,
+        conflict_key: Some(conflict_key?),
+        attempts,
+        progress: Progress::Pending,
+    })
+}
+
+async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candidate) {
+    if candidate.due_ms.is_none_or(|due_ms| now_ms() < due_ms) {
+        return;
+    }
+    candidate.pause_ms = candidate.pause_ms.saturating_mul(2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+    candidate.due_ms = Some(now_ms().saturating_add(candidate.pause_ms));
+    let (transfer, round) = (hex::encode(candidate.job.id), candidate.job.round);
+    match check(cluster, chains, candidate).await {
+        Ok(Some(block)) => {
+            candidate.due_ms = None;
+            cluster.metrics.count(Event::Observed);
+            tracing::info!(transfer, round, block, "observed a round as unpaid");
+        }
+        Ok(None) => {}
+        Err(error) => tracing::warn!(transfer, round, error, "failed to check a round; will retry"),
+    }
+}
+
+/// Signs and submits an observation if the chain proves it, and returns its block.
+async fn check(
+    cluster: &Cluster,
+    chains: &Chains,
+    Candidate { account, job, .. }: &Candidate,
+) -> Result<Option<u64>, String> {
+    let mut driver = chains.open(&cluster.client, account).await?.driver;
+    let block = driver.observe(job).await.map_err(|error| error.to_string())?;
+    let Some((block, conflict_key)) = block.zip(job.conflict_key) else { return Ok(None) };
+    let observer = cluster.id.clone();
+    let observation =
+        Observation { observer, transfer: job.id, round: job.round, conflict_key, block };
+    let signature = cluster.sign_hash(observation.signed_hash()).await;
+    let signature = signature.map_err(|error| error.to_string())?;
+    let signed_observation = SignedObservation { observation, signature }.encode().into();
+    let mut service = internal::transfers(&cluster.client);
+    let call = service.submit_observation(v1::ObservationRequest { signed_observation });
+    let sent = internal::call(&cluster.client, Duration::ZERO, call).await;
+    sent.map(|_| Some(block)).map_err(|error| error.to_string())
+}

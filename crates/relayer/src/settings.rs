@@ -1,0 +1,242 @@
+//! The configuration file of a relayer or observer.
+
+mod endpoint;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use quorate_policy::{chain::Chain, id::MachineId, internal::transfers::MAX_CLAIMS};
+use quorate_proto::{
+    channel::config::Files,
+    settings::{Problem, Reader},
+};
+use quorate_service::metrics;
+
+pub(crate) use self::endpoint::{Credentials, EndpointSettings};
+use crate::families;
+
+const MAX_CHAINS: usize = 64;
+const MAX_ENDPOINTS: usize = 256;
+const MAX_ENDPOINTS_PER_CHAIN: usize = 16;
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const MINUTE_MS: u64 = 60_000;
+const DAY_MS: u64 = 86_400_000;
+
+/// The configuration of a relayer or observer.
+#[derive(Debug)]
+pub struct Config {
+    /// Its id in the policy.
+    pub id: String,
+    /// The file of its signing key.
+    pub key: PathBuf,
+    /// The cluster file.
+    pub cluster: PathBuf,
+    /// The journal. An observer has none.
+    pub journal: PathBuf,
+    /// The log filter.
+    pub log: String,
+    /// The client certificate.
+    pub tls: Files,
+    /// The machine that pays gas to deposit addresses, and the file of its key.
+    pub top_up: Option<(String, PathBuf)>,
+    pub(crate) metrics: metrics::Settings,
+    pub(crate) chains: Vec<Arc<ChainSettings>>,
+}
+
+/// The settings of one chain.
+#[derive(Debug)]
+pub(crate) struct ChainSettings {
+    pub(crate) chain: Chain,
+    pub(crate) rpc: RpcSettings,
+    pub(crate) poll_interval: Duration,
+    /// The wait before an attempt is replaced with a higher fee.
+    pub(crate) replace_after: Duration,
+    /// The wait before a nonce that blocks others is cancelled.
+    pub(crate) cancel_after: Duration,
+    pub(crate) max_in_flight: usize,
+    /// The depth at which a block is final, counting the block itself; `None` for the chain's own
+    /// finality.
+    pub(crate) confirmations: Option<u64>,
+    pub(crate) min_fee_rate: u64,
+    pub(crate) max_batch: usize,
+    pub(crate) batch_wait: Duration,
+}
+
+/// The endpoints of one chain.
+#[derive(Debug)]
+pub(crate) struct RpcSettings {
+    pub(crate) endpoints: Vec<EndpointSettings>,
+    /// The number that must agree.
+    pub(crate) quorum: usize,
+    pub(crate) timeout: Duration,
+}
+
+impl RpcSettings {
+    /// Returns the default settings for these URLs.
+    pub(crate) fn from_urls(urls: &[String]) -> Result<Self, String> {
+        let named = (1_u32..).zip(urls);
+        let endpoints = named.map(|(n, url)| EndpointSettings::from_url(format!("rpc-{n}"), url));
+        Ok(Self {
+            endpoints: endpoints.collect::<Result<_, _>>()?,
+            quorum: majority(urls.len()),
+            timeout: Duration::from_millis(DEFAULT_TIMEOUT_MS),
+        })
+    }
+}
+
+impl Config {
+    /// Parses a configuration and reads its endpoints' secret files. Returns all problems.
+    #[must_use]
+    pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
+        let mut reader = Reader::new(text);
+        let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
+        let mut problems = reader.finish();
+        problems.extend(config.as_ref().and_then(|config| config.metrics.check_files()));
+        (config, problems)
+    }
+
+    fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
+        let mut path = |table, key, default| reader.text(table, key, default).map(|p| base.join(p));
+        let (key, cluster) = (path("", "key", None), path("", "cluster", None));
+        let journal = path("", "journal", Some("journal.db"));
+        let [ca, crl, cert, tls_key] = ["ca", "crl", "cert", "key"].map(|it| path("tls", it, None));
+        let id = identifier(reader, "", "id");
+        let log = reader.text("", "log", Some("info"));
+        let top_up = reader.has_table("top_up").then(|| {
+            let key = reader.text("top_up", "key", None).map(|key| base.join(key));
+            identifier(reader, "top_up", "initiator").zip(key)
+        });
+        let metrics = metrics::Settings::read(reader, base);
+        let chains = read_chains(reader, base);
+        Some(Self {
+            id: id?,
+            key: key?,
+            cluster: cluster?,
+            journal: journal?,
+            log: log?,
+            tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
+            top_up: top_up.flatten(),
+            metrics,
+            chains,
+        })
+    }
+}
+
+fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
+    let text = reader.text(table, key, None)?;
+    if MachineId::parse(&text).is_err() {
+        reader.complain(table, key, format!("{key} must be 1 to 64 characters of a-z 0-9 . _ : -"));
+        return None;
+    }
+    Some(text)
+}
+
+fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
+    let names = reader.tables_below("chain", MAX_CHAINS);
+    if names.is_empty() {
+        reader.complain("", "chain", "no chain is configured; add a [chain.NAME] table");
+    }
+    let mut endpoints = Vec::new();
+    for name in reader.tables_below("endpoint", MAX_ENDPOINTS) {
+        let table = format!("endpoint.{name}");
+        let chain = reader.text(&table, "chain", None);
+        if chain.as_ref().is_some_and(|chain| !names.contains(chain)) {
+            let message = format!("{table}.chain must be the NAME of a [chain.NAME] table");
+            reader.complain(&table, "chain", message);
+        }
+        endpoints.extend(chain.map(|chain| (chain, EndpointSettings::read(reader, name, base))));
+    }
+    let (mut chains, mut seen) = (Vec::new(), BTreeSet::new());
+    for name in names {
+        let own = endpoints.extract_if(.., |(chain, _)| *chain == name);
+        let own = own.map(|(_, endpoint)| endpoint).collect();
+        let table = format!("chain.{name}");
+        let Some(settings) = read_chain(reader, &table, own) else { continue };
+        if !seen.insert(settings.chain) {
+            reader.complain(&table, "id", format!("{} is configured twice", settings.chain));
+        }
+        chains.push(Arc::new(settings));
+    }
+    chains
+}
+
+fn read_chain(
+    reader: &mut Reader<'_>,
+    table: &str,
+    endpoints: Vec<Option<EndpointSettings>>,
+) -> Option<ChainSettings> {
+    let chain = reader.text(table, "id", None).and_then(|id| {
+        let chain = Chain::parse(&id).ok().filter(|chain| families::factory(*chain).is_some());
+        if chain.is_none() {
+            let message = format!("{table}.id must be a supported chain, such as \"ethereum:1\"");
+            reader.complain(table, "id", message);
+        }
+        chain
+    });
+    let rpc = read_rpc(reader, table, endpoints);
+    let (poll_ms, replace_ms) = chain.map(families::default_intervals_ms).unwrap_or_default();
+    let mut duration = |key, default: u64, min, max| {
+        reader.duration(table, key, default.max(min), min, max).map(Duration::from_millis)
+    };
+    let poll_interval = duration("poll_interval", poll_ms, 10, MINUTE_MS);
+    let replace_after = duration("replace_after", replace_ms, 100, DAY_MS);
+    let cancel_after = duration("cancel_after", MINUTE_MS.saturating_mul(10), 100, DAY_MS);
+    let batch_wait = duration("batch_wait", 0, 0, DAY_MS);
+    let mut integer = |key, default, min, max| reader.integer(table, key, Some(default), min, max);
+    let max_in_flight = integer("max_in_flight", 64, 1, 1024);
+    let max_batch = integer("max_batch", MAX_CLAIMS.into(), 1, MAX_CLAIMS.into());
+    let confirmations = integer("confirmations", 0, 1, 100_000);
+    let min_fee_rate = integer("min_fee_rate", 0, 0, 1_000_000_000_000_000);
+    Some(ChainSettings {
+        chain: chain?,
+        rpc: rpc?,
+        poll_interval: poll_interval?,
+        replace_after: replace_after?,
+        cancel_after: cancel_after?,
+        max_in_flight: usize::try_from(max_in_flight?).ok()?,
+        confirmations: Some(confirmations?).filter(|depth| *depth > 0),
+        min_fee_rate: min_fee_rate?,
+        max_batch: usize::try_from(max_batch?).ok()?,
+        batch_wait: batch_wait?,
+    })
+}
+
+fn read_rpc(
+    reader: &mut Reader<'_>,
+    table: &str,
+    endpoints: Vec<Option<EndpointSettings>>,
+) -> Option<RpcSettings> {
+    let count = endpoints.len();
+    if !(1..=MAX_ENDPOINTS_PER_CHAIN).contains(&count) {
+        let message = format!(
+            "[{table}] needs 1 to {MAX_ENDPOINTS_PER_CHAIN} [endpoint.NAME] tables that name it"
+        );
+        reader.complain(table, "id", message);
+    }
+    let [default, most] = [majority(count), count.max(1)].map(|it| u64::try_from(it).unwrap_or(1));
+    let quorum = reader.integer(table, "quorum", Some(default), 1, most);
+    let timeout = reader.duration(table, "timeout", DEFAULT_TIMEOUT_MS, 100, 300_000);
+    let endpoints: Vec<EndpointSettings> = endpoints.into_iter().collect::<Option<_>>()?;
+    for (index, endpoint) in endpoints.iter().enumerate() {
+        if let Some(twin) = endpoints.iter().take(index).find(|it| it.target == endpoint.target) {
+            let (name, twin) = (&endpoint.name, &twin.name);
+            let message = format!("endpoints {twin} and {name} have the same URL; remove one");
+            reader.complain(&format!("endpoint.{name}"), "url", message);
+        }
+    }
+    Some(RpcSettings {
+        endpoints,
+        quorum: usize::try_from(quorum?).ok()?,
+        timeout: Duration::from_millis(timeout?),
+    })
+}
+
+const fn majority(count: usize) -> usize {
+    (count / 2).saturating_add(1)
+}

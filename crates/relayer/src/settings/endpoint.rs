@@ -1,0 +1,108 @@
+//! The table `[endpoint.NAME]`. Its URL and header are secrets, so logs show only the name.
+
+use std::{path::Path, sync::Arc};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use quorate_proto::{internal::bounded, settings::Reader};
+use quorate_service::{
+    internal::{SecretOwner, check_secret},
+    outbound::Target,
+};
+use zeroize::Zeroizing;
+
+/// A part of a URL or header with this many characters is assumed to be a key.
+const MIN_KEY_LENGTH: usize = 12;
+
+/// The address and credentials of an RPC endpoint.
+pub(crate) struct EndpointSettings {
+    pub(crate) name: String,
+    pub(crate) target: Target,
+    pub(crate) credentials: Arc<Credentials>,
+}
+
+/// The secrets of an endpoint.
+pub(crate) struct Credentials {
+    url: Zeroizing<String>,
+    header: Option<(String, Zeroizing<String>)>,
+}
+
+impl std::fmt::Debug for EndpointSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "EndpointSettings({})", self.name)
+    }
+}
+
+impl EndpointSettings {
+    pub(super) fn from_url(name: String, url: &str) -> Result<Self, String> {
+        Self::new(name, Credentials { url: Zeroizing::new(url.to_owned()), header: None }, None)
+    }
+
+    fn new(name: String, credentials: Credentials, ca: Option<&Path>) -> Result<Self, String> {
+        let target = Target::new(&credentials.url, ca).map_err(|error| error.to_string())?;
+        Ok(Self { name, target, credentials: Arc::new(credentials) })
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>, name: String, base: &Path) -> Option<Self> {
+        let table = format!("endpoint.{name}");
+        let [url, url_file, ca, basic_auth_file, header, header_file] =
+            ["url", "url_file", "ca", "basic_auth_file", "header", "header_file"]
+                .map(|key| reader.text(&table, key, Some("")).filter(|text| !text.is_empty()));
+        let secret = |file: String| read_secret(&base.join(file));
+        let read = || {
+            let url = match (url, url_file) {
+                (Some(url), None) => Zeroizing::new(url),
+                (None, Some(file)) => secret(file)?,
+                _ => return Err("set either url or url_file".to_owned()),
+            };
+            let header = match (basic_auth_file, header, header_file) {
+                (None, None, None) => None,
+                (Some(file), None, None) => Some(basic_auth(&secret(file)?)?),
+                (None, Some(name), Some(file)) => Some((header_name(name)?, secret(file)?)),
+                _ => return Err("set either basic_auth_file, or header and header_file".to_owned()),
+            };
+            Self::new(name, Credentials { url, header }, ca.map(|ca| base.join(ca)).as_deref())
+        };
+        read().map_err(|error| reader.complain(&table, "url", format!("{table}: {error}"))).ok()
+    }
+}
+
+impl Credentials {
+    pub(crate) fn header(&self) -> Option<(&str, &str)> {
+        self.header.as_ref().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Removes everything that looks like one of these secrets from a text.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let secrets = [self.url.as_str()].into_iter().chain(self.header().map(|(_, value)| value));
+        let parts = secrets.flat_map(|secret| secret.split(['/', '.', ':', '?', '&', '=', ' ']));
+        let keys = parts.filter(|part| part.len() >= MIN_KEY_LENGTH);
+        keys.fold(text.to_owned(), |text, key| text.replace(key, "(withheld)"))
+    }
+}
+
+/// Reads one line of printable ASCII from a private file.
+fn read_secret(path: &Path) -> Result<Zeroizing<String>, String> {
+    check_secret(path, SecretOwner::Any)?;
+    let text = bounded::read_text(path, bounded::KEY_FILE).map(Zeroizing::new);
+    let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
+    let line = text.trim_start_matches('\u{feff}').trim();
+    if line.is_empty() || !line.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()) {
+        return Err(format!("{} must hold one line of printable ASCII", path.display()));
+    }
+    Ok(Zeroizing::new(line.to_owned()))
+}
+
+fn basic_auth(pair: &str) -> Result<(String, Zeroizing<String>), String> {
+    if !pair.contains(':') {
+        return Err("basic_auth_file must hold USER:PASSWORD".to_owned());
+    }
+    let encoded = Zeroizing::new(STANDARD.encode(pair));
+    Ok(("authorization".to_owned(), Zeroizing::new(["Basic ", encoded.as_str()].concat())))
+}
+
+fn header_name(name: String) -> Result<String, String> {
+    let is_valid = hyper::header::HeaderName::try_from(name.as_str()).is_ok();
+    is_valid
+        .then_some(name)
+        .ok_or_else(|| "header must be a header name, such as \"x-api-key\"".into())
+}

@@ -1,0 +1,57 @@
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::*;
+
+const HEAD: &str = r#"id = "relayer-1"
+key = "k"
+cluster = "c"
+tls = { ca = "a", crl = "b", cert = "c", key = "d" }
+[chain.main]
+id = "ethereum:1"
+"#;
+const KEY: &str = "0123456789abcdef";
+
+fn endpoint(name: &str, rest: &str) -> String {
+    format!("[endpoint.{name}]\nchain = \"main\"\n{rest}\n")
+}
+
+#[test]
+fn mistakes_are_named_without_quoting_a_url() {
+    let url = format!("url = \"https://rpc.example/{KEY}\"");
+    let one = endpoint("a", &url);
+    for (text, expected) in [
+        (String::new(), "needs 1 to 16 [endpoint.NAME]"),
+        (format!("quorum = 2\n{one}"), "from 1 to 1"),
+        (format!("quorom = 1\n{one}"), "unknown key chain.main.quorom"),
+        (format!("{one}{}", endpoint("b", &url)), "have the same URL"),
+        (one.replace("https", "http"), "for this machine only"),
+        (one.replace("\"main\"", "\"other\""), "must be the NAME of a [chain.NAME]"),
+        (format!("{one}header = \"x-key\""), "header and header_file"),
+        (format!("{one}url_file = \"f\""), "either url or url_file"),
+        (format!("{one}[chain.x]\nid = \"dogecoin:1\""), "a supported chain"),
+    ] {
+        let (_, problems) = Config::examine_text(Path::new("r.toml"), &format!("{HEAD}{text}"));
+        let said = format!("{problems:?}");
+        assert!(said.contains(expected) && !said.contains(KEY), "{expected}: {said}");
+    }
+}
+
+#[test]
+fn secret_files_must_be_private_and_stay_out_of_messages() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, file) = (dir.path().join("r.toml"), dir.path().join("url"));
+    std::fs::write(&file, format!("https://rpc.example/v2/{KEY}\n")).expect("written");
+    let others = ["b", "c"].map(|it| endpoint(it, &format!("url = \"https://{it}.example\"")));
+    let text = format!("{HEAD}{}{}", endpoint("a", "url_file = \"url\""), others.concat());
+    let examine = |mode| {
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(mode)).expect("a mode");
+        Config::examine_text(&path, &text)
+    };
+    assert!(format!("{:?}", examine(0o644).1).contains("chmod 600"));
+    let config = examine(0o600).0.expect("a configuration");
+    assert!(!format!("{config:?}").contains(KEY));
+    let rpc = &config.chains.first().expect("a chain").rpc;
+    assert_eq!(rpc.quorum, 2);
+    let credentials = &rpc.endpoints.first().expect("an endpoint").credentials;
+    assert_eq!(credentials.redact(&format!("bad key {KEY}")), "bad key (withheld)");
+}

@@ -1,0 +1,109 @@
+//! Turns the state of a round into a report for the coordinator.
+
+use quorate_proto::v1;
+
+use super::state::{Delivery, MAX_ATTEMPTS};
+use crate::{
+    driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
+    text::printable,
+};
+
+pub(super) const FINAL: &str = "final";
+pub(super) const UNPAID: &str = "unpaid";
+
+fn report(id: Digest, round: u8, outcome: &str) -> v1::ChainReport {
+    v1::ChainReport {
+        transfer_id: id.to_vec().into(),
+        round: round.into(),
+        outcome: outcome.to_owned(),
+        ..Default::default()
+    }
+}
+
+fn in_block(job: &Job, outcome: &str, inclusion: &Inclusion) -> v1::ChainReport {
+    v1::ChainReport {
+        transaction_hash: inclusion.hash.clone(),
+        block: inclusion.block,
+        fee: inclusion.fee.to_string(),
+        ..report(job.id, job.round, outcome)
+    }
+}
+
+/// Returns the journal's entry for a round in which nothing was signed. It is never sent.
+pub(super) fn waived(id: Digest, round: u8) -> v1::ChainReport {
+    report(id, round, "")
+}
+
+pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::ChainReport {
+    v1::ChainReport {
+        problem: problem.map_or("", Problem::as_str).to_owned(),
+        detail: printable(detail),
+        ..report(job.id, job.round, "blocked")
+    }
+}
+
+/// Returns the last report of a round that the chain has settled.
+pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
+    match &job.progress {
+        Progress::Final(inclusion) => Some(in_block(job, FINAL, inclusion)),
+        Progress::Unpaid(problem, inclusion) => Some(v1::ChainReport {
+            problem: problem.as_str().to_owned(),
+            ..in_block(job, UNPAID, inclusion)
+        }),
+        Progress::Pending | Progress::Used | Progress::Included(_) => None,
+    }
+}
+
+/// Returns the obstacle of an open round.
+pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) -> Option<Blocked> {
+    let (problem, detail) = match (&job.progress, delivery) {
+        (Progress::Included(_), _) => return None,
+        _ if known.is_some() => return known.cloned(),
+        (Progress::Pending, Delivery::Failed(error)) => {
+            (Problem::RpcUnavailable, format!("no endpoint accepts the transaction: {error}"))
+        }
+        (Progress::Pending, _) if job.attempts.len() >= MAX_ATTEMPTS => {
+            (Problem::AttemptsExhausted, "this round has used all its attempts".to_owned())
+        }
+        _ => return None,
+    };
+    Some(Blocked { id: job.id, problem, detail })
+}
+
+/// Returns the report of an open round, if there is anything to say. `last` is the previous one.
+pub(super) fn open(
+    job: &Job,
+    delivery: &Delivery,
+    obstacle: Option<&Blocked>,
+    last: Option<&v1::ChainReport>,
+) -> Option<v1::ChainReport> {
+    if let Progress::Included(inclusion) = &job.progress {
+        return Some(in_block(job, "included", inclusion));
+    }
+    // `blocked` does not change a transfer's state, so a reorg must be reported first.
+    let is_reorg = last.is_some_and(|last| last.outcome == "included")
+        && obstacle
+            .is_none_or(|it| !matches!(it.problem, Problem::RpcUnavailable | Problem::RpcDisagree));
+    if let Some(Blocked { problem, detail, .. }) = obstacle.filter(|_| !is_reorg) {
+        return Some(blocked(job, Some(*problem), detail));
+    }
+    let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed())?;
+    (*delivery == Delivery::Sent || job.progress == Progress::Used).then(|| v1::ChainReport {
+        transaction_hash: newest.hash.clone(),
+        ..report(job.id, job.round, "sent")
+    })
+}
+
+/// Returns whether two reports differ in more than their wording.
+pub(super) fn is_news(report: &v1::ChainReport, last: Option<&v1::ChainReport>) -> bool {
+    last.is_none_or(|last| {
+        (last.round, &last.outcome, &last.transaction_hash, last.block, &last.problem)
+            != (
+                report.round,
+                &report.outcome,
+                &report.transaction_hash,
+                report.block,
+                &report.problem,
+            )
+    })
+}

@@ -1,0 +1,34 @@
+//! Calls to chain nodes, whose responses are large and whose APIs have several paths.
+
+use core::time::Duration;
+use std::sync::{Arc, Mutex};
+
+use super::{Answer, CallError, Caller, Dialer, Shared, Target, TargetError};
+
+/// Like [`Caller::new`], for responses of up to `max_answer` bytes. Only the first
+/// [`MAX_ANSWER`](super::MAX_ANSWER) bytes are reliably wiped.
+///
+/// # Errors
+/// [`TargetError::Certificates`].
+pub fn caller_with_limit(
+    target: Target,
+    timeout: Duration,
+    max_answer: usize,
+) -> Result<Caller, TargetError> {
+    let dialer = Dialer::new(target.host().clone(), None)?;
+    Ok(Caller(Arc::new(Shared { target, dialer, timeout, max_answer, idle: Mutex::default() })))
+}
+
+/// Like [`Caller::post`], to a path below the caller's target.
+///
+/// # Errors
+/// [`CallError`], also for a path that [`Target::below`] refuses.
+pub async fn post_below(
+    caller: &Caller,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> Result<Answer, CallError> {
+    let target = caller.0.target.below(path).map_err(|_| CallError::Header(":path".to_owned()))?;
+    caller.post_to(&target, headers, body).await
+}
