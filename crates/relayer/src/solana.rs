@@ -1,0 +1,102 @@
+//! The Solana driver.
+//!
+//! Every attempt of a round first creates the same marker account, so at most one succeeds. A new
+//! attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
+
+mod message;
+mod node;
+mod planner;
+mod progress;
+mod reclaim;
+
+use std::collections::BTreeMap;
+
+use futures_util::future::BoxFuture;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    internal::transfers::Marker,
+};
+
+use self::node::Node;
+use crate::{
+    driver::{Account, Digest, Driver, DriverFactory, Job, Plan, Progress, Workload},
+    rpc::RpcError,
+};
+
+pub(crate) const FACTORY: DriverFactory = DriverFactory {
+    identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
+    broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
+    create: |account| Ok(Box::new(SolanaDriver::new(account)?)),
+};
+
+struct SolanaDriver {
+    account: Account,
+    sender: Address,
+    node: Node,
+    /// For each attempt, a slot that is later than its blockhash.
+    first_slots: BTreeMap<Digest, u64>,
+    /// The time of the next check for markers to reclaim.
+    next_reclaim_ms: u64,
+}
+
+impl SolanaDriver {
+    fn new(account: Account) -> Result<Self, String> {
+        let key = account.wallet.ed25519();
+        let key =
+            key.ok_or_else(|| format!("wallet {} has no active Solana key", account.wallet.id))?;
+        Ok(Self {
+            sender: Address::from_bytes(key),
+            node: Node::new(account.endpoints.clone()),
+            first_slots: BTreeMap::new(),
+            next_reclaim_ms: 0,
+            account,
+        })
+    }
+}
+
+impl Driver for SolanaDriver {
+    fn inspect<'a>(
+        &'a mut self,
+        jobs: &'a [Job],
+    ) -> BoxFuture<'a, Result<Vec<Progress>, RpcError>> {
+        Box::pin(self.read_progress(jobs))
+    }
+
+    fn plan<'a>(&'a mut self, work: &'a Workload) -> BoxFuture<'a, Result<Plan, RpcError>> {
+        Box::pin(async move {
+            let mut plan = self.plan_attempts(work).await?;
+            if let Err(error) = self.plan_reclaim(work, &mut plan).await {
+                tracing::warn!(wallet = self.account.wallet.id, %error, "failed to reclaim markers");
+            }
+            Ok(plan)
+        })
+    }
+
+    /// The chain proves nothing that an observer could sign. Without a marker, a later or hidden
+    /// attempt can still pay. With one, only the transaction history tells a payment from a third
+    /// party's deposit, and nodes prune it.
+    fn observe<'a>(&'a mut self, _: &'a Job) -> BoxFuture<'a, Result<Option<u64>, RpcError>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn balance<'a>(
+        &'a mut self,
+        asset: &'a Asset,
+    ) -> BoxFuture<'a, Result<(Amount, u64), RpcError>> {
+        Box::pin(async move {
+            let (amount, slot) = match asset {
+                Asset::SplMint(mint) => match self.node.mint(Address::from_bytes(*mint)).await? {
+                    Some(mint) => self.node.tokens(self.sender, mint).await?,
+                    None => (0, self.node.slot().await?),
+                },
+                _ => self.node.lamports(self.sender).await?,
+            };
+            Ok((Amount::from_u64(amount), slot))
+        })
+    }
+}
+
+fn marker_of(job: &Job) -> Marker {
+    Marker::of(&job.transfer, job.round)
+}
