@@ -1,0 +1,1 @@
+module.exports = { networks: { quorate: { url: process.env.RPC_URL, accounts: "remote" } } };
