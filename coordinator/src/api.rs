@@ -46,6 +46,7 @@ mod quorate;
 mod readings;
 mod restrictions;
 mod signatures;
+mod transfers;
 
 /// Maximum bytes of a list, leaving space for the rest of the response.
 pub(crate) const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;

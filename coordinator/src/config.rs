@@ -4,6 +4,7 @@
 //! paths are relative to the file that names them.
 
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     path::{Path, PathBuf},
     time::Duration,
@@ -22,6 +23,7 @@ pub(crate) use self::http::is_this_machine;
 pub use self::http::{Http, HttpTls, Origin, Proxies};
 use crate::store::postgres::Address;
 
+mod explorers;
 mod http;
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
@@ -192,6 +194,8 @@ pub struct Config {
     pub metrics: quorate_service::metrics::Settings,
     /// The endpoint of the policy's risk gate.
     pub(crate) gate: Option<quorate_service::outbound::Target>,
+    /// The URL templates of block explorers, by chain.
+    pub(crate) explorers: BTreeMap<String, String>,
 }
 
 impl Default for Limits {
@@ -370,6 +374,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let gate = reader
         .has_table("gate")
         .then(|| quorate_service::outbound::Target::read(reader, "gate", base));
+    let explorers = explorers::read(reader);
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -390,6 +395,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         http,
         metrics,
         gate: gate.flatten(),
+        explorers,
     })
 }
 

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`Supervisor`] | startup, shutdown, node and peer events, readiness, metrics |
 //! | [`Queries`] | lists, search, retention |
-//! | [`Requests`] | a request from submission to signature |
+//! | [`Requests`] | a request from submission to signature; transfers and their rounds |
 //! | [`KeyLifecycle`] | key ceremonies and key operations, evidence against nodes |
 //! | [`Governance`] | the policy in force, freezes, replication of governance records |
 //! | [`Audit`] | the audit log and cosigning |
@@ -27,8 +27,20 @@ use self::{
     requests::Requests,
     resources::Resources,
 };
-pub(crate) use self::{governance::Governance, key_lifecycle::is_final, supervisor::Supervisor};
-use crate::{clock, config::Config, error::RunError, links::Links, signing::Signing, store::Store};
+pub(crate) use self::{
+    governance::Governance,
+    key_lifecycle::is_final,
+    queries::{Poll, Spending},
+    supervisor::Supervisor,
+};
+use crate::{
+    clock,
+    config::Config,
+    error::RunError,
+    links::Links,
+    signing::Signing,
+    store::{Store, transfers::TransferStore},
+};
 
 mod audit;
 mod conflicts;
@@ -69,7 +81,7 @@ impl Engine {
         config: Config,
         cluster: ClusterFile,
         links: Arc<Links>,
-        store: Arc<dyn Store>,
+        (store, transfers): (Arc<dyn Store>, TransferStore),
         tasks: TaskTracker,
         stopping: CancellationToken,
     ) -> Result<Arc<Self>, RunError> {
@@ -81,6 +93,7 @@ impl Engine {
             cluster: Arc::new(cluster),
             config: Arc::new(config),
             store,
+            transfers,
             links,
             signing: Arc::new(signing),
             deadlines: Arc::default(),

@@ -5,14 +5,19 @@ use std::sync::Arc;
 use prost::bytes::Bytes;
 use quorate_policy::{
     conflict::{ConflictKey, exclusive_keys},
-    document::Document,
-    evaluate::{Code, Facts, Fraction, Reason, Verdict, evaluate},
+    document::{Document, Wallet},
+    evaluate::{Code, Facts, Fraction, Reason, Verdict},
     governance::Installed,
+    id::WalletId,
     intent::{MAX_SIGNED, SignedIntent},
     internal::{
         SummaryVersion,
         deposit::{resolve_sender, wallet_id},
         summary::{Summaries, decode_intent, details},
+        transfers::{
+            FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
+            obligations,
+        },
     },
     statement::SignedStatement,
     time::Period,
@@ -25,7 +30,7 @@ use quorate_proto::{
 use crate::{
     division::{Nodes, Weigher},
     keys::{Key, Keys},
-    store::{Case, Decision, Judge, Judgement, NewRequest, RequestId},
+    store::{Case, Decision, Judge, Judgement, NewRequest, Record, RequestId},
 };
 
 pub(crate) mod limit;
@@ -47,6 +52,18 @@ pub(crate) struct Intake {
     pub(crate) lines: Vec<String>,
     /// Digests of the nonce or the outpoints that the transaction uses.
     pub(crate) conflict_keys: Vec<[u8; 32]>,
+    /// Whether it is a transfer, attempt or retry; `None` for a raw request.
+    pub(crate) kind: Option<PayloadKind>,
+    /// The stored transfers and retries of an attempt, once they are loaded.
+    pub(crate) embedded: Vec<Arc<Record>>,
+}
+
+/// Reason code for an attempt that too few connected quota holders could acknowledge.
+pub(crate) const TOO_FEW_HOLDERS: &str = "too_few_holders";
+
+/// Returns a wallet of the policy by its id.
+pub(crate) fn wallet<'d>(document: &'d Document, id: &str) -> Option<&'d Wallet> {
+    document.wallets().get(&WalletId::parse(id).ok()?)
 }
 
 /// The hint for bytes that are not a signed intent.
@@ -85,8 +102,7 @@ pub(crate) fn read(
         ));
     }
     let document = policy.document();
-    let known = document.initiator_keys(&intent.initiator);
-    if !known.iter().any(|key| signed.verify(key).is_ok()) {
+    if !authenticate(document, &signed) {
         let message = "the intent is not signed by a key enrolled in the policy for its initiator";
         return Err(refuse(
             FailureCode::NotAuthorised,
@@ -94,8 +110,7 @@ pub(crate) fn read(
             "check the initiator's name and key",
         ));
     }
-    let id = wallet_id(&intent.wallet);
-    let wallet = document.wallets().values().find(|wallet| wallet.id.as_str() == id);
+    let wallet = wallet(document, wallet_id(&intent.wallet));
     let key = wallet.and_then(|wallet| keys.get(&wallet.key_id)).ok_or_else(|| {
         let message = "the policy has no such wallet, or its key is not ready";
         refuse(FailureCode::Unknown, message, "list the wallets")
@@ -125,6 +140,8 @@ pub(crate) fn read(
     Ok(Intake {
         id: RequestId::from_bytes(signed.digest()),
         bytes,
+        kind: PayloadKind::of(&intent.raw_tx),
+        embedded: Vec::new(),
         signed: Arc::new(signed),
         key,
         lines,
@@ -153,10 +170,14 @@ pub(crate) fn judge(
 ) -> Judge {
     let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
     let conflict_keys = intake.conflict_keys.clone();
+    let embedded = intake.embedded.clone();
+    let first_seen: FirstSeen =
+        embedded.iter().map(|record| (*record.id.as_bytes(), record.status.created_ms)).collect();
     Arc::new(move |case: &Case<'_>| {
         case.books.report_conflict_keys(&conflict_keys);
+        let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
         let approvals: Vec<_> =
-            case.approvals.iter().filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
+            approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
         let weigher = Weigher::new(case, &nodes);
         let facts = Facts {
             now_ms: case.now_ms,
@@ -181,8 +202,15 @@ pub(crate) fn judge(
             }
             told
         };
-        match evaluate(&policy, &PackageKeys(&key.package), &signed, &approvals, &facts) {
+        let keys = PackageKeys(&key.package);
+        match evaluate_with(&policy, &keys, &signed, &approvals, &facts, &first_seen) {
             Verdict::Approved(approved) => {
+                let strictness = obligations(&approved).filter(|_| stage == Stage::New);
+                let lacking =
+                    strictness.and_then(|it| too_few_holders(&nodes, it.is_strict, case.now_ms));
+                if let Some(reason) = lacking {
+                    return refuse(vec![reason], true);
+                }
                 let Some(plan) = weigher.divide(approved.metered(), approved.conflicts()) else {
                     return refuse(vec![no_division()], true);
                 };
@@ -226,6 +254,21 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
         (Stage::Waiting, _) => "; then this request continues automatically",
     };
     format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
+}
+
+/// Returns a reason if too few quota holders are connected to acknowledge an attempt.
+fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Reason> {
+    let holders = nodes.keepers.at(now_ms)?;
+    let needed = acknowledgement_quorum(holders.len(), nodes.highest, is_strict);
+    let connected = holders.intersection(&nodes.up).count();
+    (connected < needed).then(|| v1::Reason {
+        code: TOO_FEW_HOLDERS.to_owned(),
+        rule: String::new(),
+        message: format!(
+            "{needed} quota holders must acknowledge the attempt, and {connected} are connected"
+        ),
+        remedy: "submit it again when more nodes are connected".to_owned(),
+    })
 }
 
 /// The reason given when each limit has enough quota at some nodes, but not all at the same ones.

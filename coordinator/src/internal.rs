@@ -6,3 +6,7 @@ pub use crate::address_book::{
     import::{Import, ImportError, LineNote, read_entries, write_entries},
     table::{Row, Table, TableError},
 };
+pub use crate::store::transfers::{
+    NewReport, PageBounds, TransferFilter, TransferPage, TransferRecord, TransferState,
+    TransferStore,
+};

@@ -19,7 +19,7 @@ use quorate_proto::{
         node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
         proposals_server::ProposalsServer, quorate_server::QuorateServer,
         readiness_server::ReadinessServer, readings_server::ReadingsServer,
-        restrictions_server::RestrictionsServer,
+        restrictions_server::RestrictionsServer, transfers_server::TransfersServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -37,7 +37,7 @@ use crate::{
     http,
     intake::unread::{Counted, Unread},
     links::{LinkService, Links},
-    store::{Postgres, Sqlite, Store},
+    store::{Postgres, Sqlite, Store, transfers::TransferStore},
 };
 
 /// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
@@ -173,6 +173,11 @@ async fn serve(
                 .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(
+            TransfersServer::new(api.clone())
+                .max_decoding_message_size(limits::REQUEST)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
             OperatorServer::new(api)
                 .max_decoding_message_size(limits::RECORDS)
                 .max_encoding_message_size(limits::ANSWER),
@@ -218,10 +223,10 @@ async fn serve(
     }
 }
 
-fn open_store(config: &Config) -> Result<Arc<dyn Store>, RunError> {
+fn open_store(config: &Config) -> Result<(Arc<dyn Store>, TransferStore), RunError> {
     match config.database().map_err(crate::store::StoreError::Unavailable)? {
-        Some(address) => Ok(Arc::new(Postgres::open(&address)?)),
-        None => Ok(Arc::new(Sqlite::open(&config.store)?)),
+        Some(address) => Ok(TransferStore::with_store(Postgres::open(&address)?)),
+        None => Ok(TransferStore::with_store(Sqlite::open(&config.store)?)),
     }
 }
 

@@ -33,6 +33,7 @@ pub mod search;
 mod sql;
 mod sqlite;
 mod steps;
+pub(crate) mod transfers;
 pub mod versions;
 mod writer;
 

@@ -26,6 +26,8 @@ mod server;
 mod sign_counts;
 #[path = "../../.ci/skip.rs"]
 mod skip;
+#[path = "store/transfers.rs"]
+mod transfers;
 #[path = "store/votes.rs"]
 mod votes;
 
@@ -36,6 +38,7 @@ use std::{
 };
 
 use coordinator::{
+    internal::TransferStore,
     state::{Event, State},
     store::{
         Case, Decision, EvidenceRow, FailedSet, Filter, Judge, Judgement, KeyRow, KeyStage,
@@ -77,7 +80,11 @@ use search::{
 
 /// A store that can be closed and opened again.
 trait Backend {
-    fn open(&self) -> Arc<dyn Store>;
+    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore);
+
+    fn open(&self) -> Arc<dyn Store> {
+        self.open_with_transfers().0
+    }
 }
 
 struct SqliteBackend(tempfile::TempDir);
@@ -93,9 +100,9 @@ impl SqliteBackend {
 }
 
 impl Backend for SqliteBackend {
-    fn open(&self) -> Arc<dyn Store> {
+    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore) {
         lock::until_released(&self.path());
-        Arc::new(Sqlite::open(&self.path()).expect("opens"))
+        TransferStore::with_store(Sqlite::open(&self.path()).expect("opens"))
     }
 }
 
@@ -110,9 +117,9 @@ impl PostgresBackend {
 }
 
 impl Backend for PostgresBackend {
-    fn open(&self) -> Arc<dyn Store> {
+    fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore) {
         let address = self.0.as_ref().expect("a server");
-        Arc::new(Postgres::open(address).expect("opens"))
+        TransferStore::with_store(Postgres::open(address).expect("opens"))
     }
 }
 
@@ -137,9 +144,24 @@ macro_rules! suite {
 }
 
 use sign_counts::a_sign_counter_only_rises;
+use transfers::{
+    a_retry_opens_a_round_but_proves_nothing, a_transfer_fails_only_when_it_can_no_longer_be_paid,
+    a_transfer_is_listed_once_and_archived_only_when_ended,
+    a_transfer_that_may_be_signed_never_invites_a_refund,
+    only_a_reserved_attempt_fixes_the_conflict_key,
+    polls_miss_no_change_and_one_instance_has_the_lease,
+    reports_may_come_late_twice_and_out_of_order,
+};
 use votes::one_approver_cannot_crowd_out_a_rejection;
 
 suite! {
+    only_a_reserved_attempt_fixes_the_conflict_key
+    a_transfer_that_may_be_signed_never_invites_a_refund
+    reports_may_come_late_twice_and_out_of_order
+    a_transfer_fails_only_when_it_can_no_longer_be_paid
+    a_retry_opens_a_round_but_proves_nothing
+    polls_miss_no_change_and_one_instance_has_the_lease
+    a_transfer_is_listed_once_and_archived_only_when_ended
     proposals_are_bounded_and_expire
     a96_a_conflict_key_is_held_until_its_request_expires
     a_sign_counter_only_rises

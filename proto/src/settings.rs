@@ -187,6 +187,13 @@ impl<'t> Reader<'t> {
         names
     }
 
+    /// Returns the sorted keys of a table whose keys the user chooses.
+    pub fn keys(&mut self, table: &str) -> Vec<String> {
+        self.requested_fields.insert((table.to_owned(), String::new()));
+        let keys = self.fields.keys().filter(|(above, _)| above == table);
+        keys.map(|(_, key)| key.clone()).collect()
+    }
+
     /// Returns all problems, including keys and tables that were never read.
     #[must_use]
     pub fn finish(mut self) -> Vec<Problem> {

@@ -78,7 +78,10 @@ impl Calls {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.submit(intent).await };
         match self.api.run_to_completion(call).await {
-            Ok(status) => self.present(status).await,
+            Ok(status) => {
+                self.log_refused_attempt(&status);
+                self.present(status).await
+            }
             Err(failure) => match holder_of_key(&failure) {
                 Some(id) => self.answer(RequestId::from_bytes(id), Err(failure)).await,
                 None => Err(failure),

@@ -3,7 +3,14 @@
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
 //! of a request and operators receive it.
 
-use quorate_policy::{document::Document, intent::SignedIntent, internal::implementation};
+use quorate_policy::{
+    document::Document,
+    intent::SignedIntent,
+    internal::{
+        implementation,
+        transfers::{observer_key, relayers},
+    },
+};
 use quorate_proto::v1;
 
 use crate::store::search::Payment;
@@ -30,7 +37,9 @@ impl SignatureAccess {
             return Self::Denied;
         };
         let is_gate = document.gate().is_some_and(|gate| gate.id().as_str() == name);
-        if is_gate || document.voter(&name).is_some() || document.guardian(&name).is_some() {
+        let is_relayer = relayers(document).any(|relayer| relayer.id.as_str() == name);
+        let is_service = is_gate || is_relayer || observer_key(document, &name).is_some();
+        if is_service || document.voter(&name).is_some() || document.guardian(&name).is_some() {
             Self::Initiator(name)
         } else {
             Self::All
@@ -48,7 +57,7 @@ impl SignatureAccess {
 
     /// Removes the signatures from a request unless the caller receives them.
     pub(super) fn redact(&self, status: &mut v1::RequestStatus) {
-        if *self == Self::All || status.state() != v1::RequestState::Released {
+        if *self == Self::All || status.signatures.is_empty() && status.signature.is_empty() {
             return;
         }
         let signed = SignedIntent::decode(&status.signed_intent).ok();

@@ -15,6 +15,7 @@ use crate::{
     store::{
         EventRow, Store,
         lists::{Page, Query},
+        transfers::TransferStore,
     },
 };
 
@@ -22,11 +23,16 @@ mod conflict_warnings;
 mod limits;
 mod retention;
 mod search;
+mod spending;
+mod transfers;
+
+pub(crate) use self::{spending::Spending, transfers::Poll};
 
 /// Answers queries over the store, and maintains its search index and archive.
 pub(crate) struct Queries {
     config: Arc<Config>,
     store: Arc<dyn Store>,
+    transfers: TransferStore,
     stopping: CancellationToken,
     audit: Arc<Audit>,
     governance: Arc<Governance>,
@@ -47,6 +53,7 @@ impl Queries {
         Self {
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
+            transfers: resources.transfers.clone(),
             stopping: resources.stopping.clone(),
             audit,
             governance,

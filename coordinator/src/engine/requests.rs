@@ -31,7 +31,10 @@ use crate::{
     links::{Link, Links, SummaryStreams},
     signing::Signing,
     state::State,
-    store::{Record, RequestId, Store, StoreError},
+    store::{
+        Record, RequestId, Store, StoreError,
+        transfers::{TransferStore, is_ready, payload_of},
+    },
 };
 
 mod announce;
@@ -47,6 +50,7 @@ mod risk_gate;
 mod sign;
 mod submit;
 mod summaries;
+mod transfers;
 
 /// A request that has not ended.
 struct LiveRequest {
@@ -67,6 +71,8 @@ pub(crate) struct Requests {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
+    transfers: TransferStore,
+    feed: transfers::TransferFeed,
     links: Arc<Links>,
     signing: Arc<Signing>,
     deadlines: Arc<Deadlines>,
@@ -97,11 +103,15 @@ impl Requests {
         governance: Arc<Governance>,
         key_lifecycle: Arc<KeyLifecycle>,
     ) -> Result<Self, RunError> {
+        // Read first, so that the feed reports every change after the live requests were read.
+        let feed = transfers::TransferFeed::after(resources.transfers.change_counter().await?);
         let live = resources.store.live().await?;
         let requests = Self {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
+            transfers: resources.transfers.clone(),
+            feed,
             links: Arc::clone(&resources.links),
             signing: Arc::clone(&resources.signing),
             deadlines: Arc::clone(&resources.deadlines),
@@ -130,6 +140,7 @@ impl Requests {
     /// Starts the deadline task and schedules every loaded request.
     pub(super) fn start(self: &Arc<Self>) {
         self.tasks.spawn(Arc::clone(self).watch_deadlines());
+        self.tasks.spawn(Arc::clone(self).follow_transfers());
         for id in self.live_ids() {
             self.deadlines.add(clock::now_ms(), Wake::Request(id));
         }
@@ -151,7 +162,7 @@ impl Requests {
                     self.announce_to(link, &record);
                     let needs = record.status.needs.as_ref();
                     // It needs no more approvals, so it may be waiting for this node's quota.
-                    if needs.is_some_and(|needs| needs.groups.is_empty()) {
+                    if needs.is_some_and(|it| it.groups.is_empty()) && !is_ready(&record.status) {
                         self.reevaluate(id).await;
                     }
                 }
@@ -160,6 +171,7 @@ impl Requests {
             }
         }
         self.refund_outstanding().await;
+        self.confirm_outstanding_void().await;
     }
 
     /// Returns the gRPC service through which nodes provide signed transaction summaries.
@@ -204,6 +216,7 @@ impl Requests {
 
     /// Adds a new request to the live table, unless it has already ended.
     fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
+        self.notify_feed(&record);
         let record = Arc::new(record);
         if record.state.is_final() {
             self.metrics.end(&record, arrived);
@@ -225,6 +238,7 @@ impl Requests {
     ///
     /// Two transactions on one request may return in either order; the later state is kept.
     fn update(&self, record: Record) -> Arc<Record> {
+        self.notify_feed(&record);
         let record = Arc::new(record);
         let mut table = self.live();
         if let Some(live) = table.get_mut(&record.id) {
@@ -241,6 +255,13 @@ impl Requests {
             self.metrics.end(&record, ended.arrived);
         }
         record
+    }
+
+    /// Wakes the feed of transfers if a changed request is a transfer, attempt or retry.
+    fn notify_feed(&self, record: &Record) {
+        if payload_of(&record.status.signed_intent).is_some() {
+            self.feed.notify();
+        }
     }
 
     /// Updates a request, or adds it if another coordinator accepted it.
@@ -312,6 +333,8 @@ impl Requests {
     pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
         let table = self.live();
         let records = table.values().map(|live| &live.record);
-        records.filter(|record| record.state == State::Announced).cloned().collect()
+        let waits =
+            |record: &&Arc<Record>| record.state == State::Announced && !is_ready(&record.status);
+        records.filter(waits).cloned().collect()
     }
 }

@@ -6,13 +6,19 @@ use quorate_policy::cluster::ClusterFile;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::deadlines::Deadlines;
-use crate::{config::Config, links::Links, signing::Signing, store::Store};
+use crate::{
+    config::Config,
+    links::Links,
+    signing::Signing,
+    store::{Store, transfers::TransferStore},
+};
 
 /// Shared handles. Each component copies those it uses when it is constructed.
 pub(super) struct Resources {
     pub(super) cluster: Arc<ClusterFile>,
     pub(super) config: Arc<Config>,
     pub(super) store: Arc<dyn Store>,
+    pub(super) transfers: TransferStore,
     pub(super) links: Arc<Links>,
     pub(super) signing: Arc<Signing>,
     pub(super) deadlines: Arc<Deadlines>,

@@ -61,6 +61,9 @@ pub struct Search {
     pub limit: u32,
     /// Lists each payment once, under its primary version, instead of listing every request.
     pub group_versions: bool,
+    /// Other meanings of `text`, such as a recipient's name. A payment also matches the text if it
+    /// has the chain, recipient, asset and amount of one of them.
+    pub(crate) alternatives: Vec<Self>,
 }
 
 /// An invalid search.

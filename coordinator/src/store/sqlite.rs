@@ -38,6 +38,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/search.sql"),
     include_str!("sqlite/proposals.sql"),
     include_str!("sqlite/replacements.sql"),
+    include_str!("sqlite/transfers.sql"),
 ];
 
 /// Maximum number of concurrent readers.
@@ -196,7 +197,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     // Otherwise SQLite compiles a statement again for every value that is bound to an indexed
     // column.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    connection.set_prepared_statement_cache_capacity(96);
+    connection.set_prepared_statement_cache_capacity(128);
     let done: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
     let done = usize::try_from(done).map_err(|_| StoreError::Damaged("its version is negative"))?;
     if done > MIGRATIONS.len() {

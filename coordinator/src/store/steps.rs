@@ -30,17 +30,19 @@ mod conflicts;
 mod debit_versions;
 mod duplicates;
 mod earlier;
+mod hashes;
 mod ledger;
 pub(super) mod lifecycle;
 mod ownership;
 pub(super) mod pages;
 mod proposals;
 mod refunds;
-mod requests;
+pub(super) mod requests;
 mod rows;
 mod search;
 mod sign_counts;
 pub(super) mod trail;
+pub(super) mod transfers;
 
 /// Returns whether a query has any rows.
 fn exists(db: &dyn Database, sql: &str, values: &[Param<'_>]) -> Result<bool, StoreError> {
@@ -85,7 +87,7 @@ impl<S: Runs + fmt::Debug> Store for S {
         reach: Reach,
         now_ms: u64,
     ) -> Answer<'_, Decided> {
-        self.runner().write(move |db| requests::submit(db, &new, &judge, reach, now_ms)).boxed()
+        self.runner().write(move |db| requests::submit(db, &new, "", &judge, reach, now_ms)).boxed()
     }
 
     fn decide(

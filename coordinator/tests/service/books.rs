@@ -6,8 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
-use quorate_policy::{amount::Amount, division::own_part, intent::SignedIntent, part::Part};
+use quorate_policy::{
+    amount::Amount,
+    division::own_part,
+    intent::SignedIntent,
+    internal::transfers::{Attempt, MARKER_LAMPORTS, TransferIntent},
+    part::Part,
+};
 use quorate_proto::{
+    internal::waivers::WaiverSubject,
     link::{Voucher, Waiver},
     v1::{self, Failure, FailureCode},
 };
@@ -27,10 +34,18 @@ pub(crate) struct Books {
     pub(crate) asked: usize,
     /// Whether it has reported its reservations.
     pub(crate) has_told: bool,
+    /// The number of approvals in the last request to sign.
+    pub(crate) approvals_seen: usize,
 }
 
 /// Returns the lamports that a transfer spends, including the fee.
 fn asked(signed: &SignedIntent) -> Amount {
+    if let Ok(attempt) = Attempt::decode(&signed.intent().raw_tx) {
+        let payment = TransferIntent::decode(&attempt.claims[0].transfer.intent().raw_tx);
+        // An attempt counts its marker and the wallet's highest fee.
+        let costs = Amount::from_u64(MARKER_LAMPORTS + 100_000);
+        return payment.expect("decodes").amount.saturating_add(costs);
+    }
     // The amount is followed by the empty list of address tables.
     let raw = &signed.intent().raw_tx;
     let end = raw.len() - 1;
@@ -111,6 +126,7 @@ impl Books {
         let told = told.fold(Part::ZERO, Part::saturating_add);
         self.book(signed.digest(), own_part(asked(&signed), 2, told))?;
         self.signed.insert(signed.digest());
+        self.approvals_seen = sign.approvals.len();
         Ok(())
     }
 
@@ -127,14 +143,14 @@ impl Books {
         key: &PublicKeyPackage,
         waive: &v1::Waive,
     ) -> Result<Vec<u8>, Failure> {
-        let signed = SignedIntent::decode(&waive.signed_intent).expect("decodes");
-        if self.signed.contains(&signed.digest()) {
+        let id = WaiverSubject::decode(&waive.signed_intent).expect("decodes").id();
+        if self.signed.contains(&id) {
             let message = "a share for this request may have left";
             return Err(Failure::new(FailureCode::Conflict, message));
         }
-        self.waived.insert(signed.digest());
+        self.waived.insert(id);
         let mut waiver = Waiver {
-            intent: signed.digest(),
+            intent: id,
             node_id: *identity.public().node_id().as_bytes(),
             key_id: *key.key_id().as_bytes(),
             sharing: (0, 0),

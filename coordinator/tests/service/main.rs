@@ -32,4 +32,5 @@ mod server;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
 mod strangers;
+mod transfers;
 mod versions;

@@ -16,7 +16,7 @@ use quorate_core::{
     keys::{KeyShare, PublicKeyPackage},
     roster::{Member, Roster},
 };
-use quorate_policy::intent::SignedIntent;
+use quorate_policy::{intent::SignedIntent, internal::transfers::transaction_of};
 use quorate_proto::{
     channel::identity::Role,
     link::{Receipt, hello_digest},
@@ -520,9 +520,12 @@ impl Actor {
         let Some(nonces) = self.pool.take(&own) else {
             return node_frame::Body::Failure(Failure::new(FailureCode::Stale, "no such nonces"));
         };
-        let request =
-            SigningRequest::new(Purpose::Ed25519, intent.intent().raw_tx.clone(), Tweak::None)
-                .expect("valid");
+        let request = SigningRequest::new(
+            Purpose::Ed25519,
+            transaction_of(&intent.intent().raw_tx).to_vec(),
+            Tweak::None,
+        )
+        .expect("valid");
         let package = Package::new(public, commitments, &request).expect("valid");
         let mut share = frost::sign(nonces, &self.share, &package).expect("signs");
         if lies {

@@ -40,7 +40,7 @@ async fn pair_on(
     (cluster, [one, two], nodes)
 }
 
-async fn until_policy(cluster: &Cluster, running: &Running, version: u64) {
+pub(crate) async fn until_policy(cluster: &Cluster, running: &Running, version: u64) {
     let mut client = cluster.client(running).await;
     for _ in 0..LOOKS {
         let info = client.get_cluster(v1::ClusterQuery {}).await;

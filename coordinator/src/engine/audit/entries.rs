@@ -10,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::event_copy::short_hash;
 use crate::{
+    config::Config,
     engine::conflicts,
     store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
 };
@@ -28,6 +29,7 @@ fn kind(word: &str) -> Kind {
         "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
         "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,
         _ if word.starts_with("key-") => Kind::CEREMONY,
+        _ if word.starts_with("payment-") || word.starts_with("transfer-") => Kind::REQUEST,
         _ => Kind::STORE,
     }
 }
@@ -35,13 +37,14 @@ fn kind(word: &str) -> Kind {
 /// Builds the entries of one batch of rows, reading each request at most once.
 pub(super) struct EntryBuilder<'e> {
     store: &'e dyn Store,
+    config: &'e Config,
     /// `None` for a request that the store has archived or deleted.
     requests: BTreeMap<RequestId, Option<Arc<Record>>>,
 }
 
 impl<'e> EntryBuilder<'e> {
-    pub(super) const fn new(store: &'e dyn Store) -> Self {
-        Self { store, requests: BTreeMap::new() }
+    pub(super) const fn new(store: &'e dyn Store, config: &'e Config) -> Self {
+        Self { store, config, requests: BTreeMap::new() }
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
@@ -78,6 +81,12 @@ impl<'e> EntryBuilder<'e> {
                 Some(record) => self.with_other_version(entry, &record).await?,
                 None => entry,
             },
+            _ if word.starts_with("payment-") => {
+                let transaction = entry.text("chain").zip(entry.text("transaction_hash"));
+                let url =
+                    transaction.and_then(|(chain, hash)| self.config.explorer_url(chain, hash));
+                entry.with("explorer_url", url)
+            }
             // The event of an address book record names its signers itself.
             ("policy", _) if entry.text("address_book").is_none() => {
                 let rows = store.policies().await?;
@@ -145,7 +154,9 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
     match word {
         "submit" => {
             let signed = SignedIntent::decode(&status.signed_intent).ok();
+            let note = signed.as_ref().map(|signed| signed.intent().note.clone());
             entry
+                .with("note", note.filter(|note| !note.is_empty()))
                 .with("chain", signed.map(|signed| signed.intent().chain.clone()))
                 .with("policy", hex::encode(&status.policy_hash))
                 .with("lines", status.intent_lines.clone())

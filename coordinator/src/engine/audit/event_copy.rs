@@ -94,7 +94,7 @@ impl Audit {
                     .with("until", until);
                 self.recorder.note_folded(entry);
             }
-            let mut sources = EntryBuilder::new(&*self.store);
+            let mut sources = EntryBuilder::new(&*self.store, &self.config);
             for row in &rows {
                 let entry = sources.entry(row).await?;
                 if log.append_marked(entry.clone(), mark(row)).is_err() {

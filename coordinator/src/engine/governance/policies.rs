@@ -19,6 +19,7 @@ use quorate_policy::{
     },
     internal::{
         OptionalFamilies, address_book::RecordKind, check_tightening, policy_needs_decoding,
+        transfers::policy_needs_transfers,
     },
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
@@ -530,6 +531,10 @@ impl Governance {
         if policy_needs_decoding(after) && !before.is_some_and(policy_needs_decoding) {
             let what = "a policy with deposit addresses, function signatures, smart accounts or other syntax of frame version 8";
             self.check_links(versions::DECODING, what)?;
+        }
+        if policy_needs_transfers(after) && !before.is_some_and(policy_needs_transfers) {
+            let what = "a policy with [[relayer]], [[observer]] or `acknowledgements`";
+            self.check_links(versions::TRANSFERS, what)?;
         }
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);

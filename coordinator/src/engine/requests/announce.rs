@@ -4,6 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
+use quorate_policy::{
+    evaluate::Approved,
+    internal::transfers::{acknowledgement_quorum, obligations},
+};
 use quorate_proto::{
     link::Receipt,
     v1::{self, coordinator_frame, node_frame},
@@ -14,7 +18,7 @@ use crate::{
     clock,
     keys::Key,
     links::{CallError, Link},
-    store::{Record, RequestId},
+    store::{Record, RequestId, transfers::is_ready},
 };
 
 /// Timeout for a node to store an announcement.
@@ -28,9 +32,11 @@ impl Requests {
         }
     }
 
-    /// Announces a request to one node, unless that node has already acknowledged it.
+    /// Announces a request to one node, unless that node has already acknowledged it. Nodes learn
+    /// of a transfer that never had to wait from its attempts.
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Record) {
-        if record.receipts.contains_key(&link.index()) {
+        let never_waited = is_ready(&record.status) && record.receipts.is_empty();
+        if never_waited || record.receipts.contains_key(&link.index()) {
             return;
         }
         let (requests, link, id) = (Arc::clone(self), Arc::clone(link), record.id);
@@ -55,12 +61,14 @@ impl Requests {
         }
     }
 
-    /// Announces a request to more quota holders if its signers and acknowledgements so far are no
-    /// majority of them. A majority must record its idempotency key.
+    /// Announces a request to more quota holders if its signers and acknowledgements so far are
+    /// too few. A majority must record its idempotency key, and a strict rule can demand more for
+    /// an attempt's conflict keys.
     pub(super) async fn collect_acknowledgements(
         &self,
         record: &Arc<Record>,
         key: &Key,
+        approved: &Approved,
     ) -> Arc<Record> {
         let keepers = self.governance.quota_holders();
         let Some(keepers) = keepers.at(clock::now_ms()) else {
@@ -73,12 +81,19 @@ impl Requests {
         let signers = threshold.saturating_sub(others.count());
         let receipts = record.receipts.keys().filter(|node| keepers.contains(node));
         let noted = signers.max(receipts.count());
-        if noted.saturating_mul(2) > keepers.len() {
+        let obligations = obligations(approved);
+        let highest = key.package.params().threshold().max(self.cluster.threshold);
+        let is_strict = obligations.is_some_and(|it| it.is_strict);
+        // Nodes also count the quota holders of when a transfer was made, so a retry asks all.
+        let asks_all =
+            obligations.is_some() && self.live().get(&record.id).is_some_and(|live| live.tries > 0);
+        if !asks_all && noted >= acknowledgement_quorum(keepers.len(), highest, is_strict) {
             return Arc::clone(record);
         }
         let links = self.links.all().into_iter();
         let silent = links.filter(|link| {
-            keepers.contains(&link.index()) && !record.receipts.contains_key(&link.index())
+            (asks_all || keepers.contains(&link.index()))
+                && !record.receipts.contains_key(&link.index())
         });
         let asked = silent.map(|link| async move {
             let intent = record.status.signed_intent.clone();

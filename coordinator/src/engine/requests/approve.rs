@@ -9,7 +9,7 @@ use quorate_policy::{
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
-    internal::SummaryVersion,
+    internal::{SummaryVersion, passkeys::is_batched},
     statement::{SignedStatement, Statement},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
@@ -20,7 +20,7 @@ use crate::{
     engine::governance::{decode_statement, verify_statement},
     error::from_store,
     state::{Event, State},
-    store::{Move, NewApproval, Record, RequestId, StoreError},
+    store::{Move, NewApproval, Record, RequestId, StoreError, transfers::payload_of},
 };
 
 /// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
@@ -73,6 +73,9 @@ impl Requests {
         }
         if record.state != State::Announced {
             return Err(from_store(StoreError::WrongState { found: record.state }));
+        }
+        if is_batched(&statement) {
+            self.governance.check_batch_support()?;
         }
         if let Some(version) = approved {
             summaries::check_agreement(&self.summaries(id, version).await?)?;
@@ -228,8 +231,19 @@ impl Requests {
         if record.state == State::Cancelled {
             return Ok(record.status.clone());
         }
-        let moved =
-            self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await.map_err(from_store)?;
+        let moved = self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await;
+        let moved = moved.map_err(|error| match error {
+            StoreError::WrongState { found: State::Signing }
+                if payload_of(&record.status.signed_intent).is_some() =>
+            {
+                refuse(
+                    FailureCode::Conflict,
+                    "an attempt of this transfer is or may be signed, so it cannot be cancelled",
+                    "follow the transfer; do not refund it or pay again",
+                )
+            }
+            error => from_store(error),
+        })?;
         let record = self.update(moved);
         tracing::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");

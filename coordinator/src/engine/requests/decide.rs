@@ -6,7 +6,7 @@ use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::Failure;
 
-use super::Requests;
+use super::{Requests, transfers::hold_back};
 use crate::{
     clock,
     division::Nodes,
@@ -14,7 +14,11 @@ use crate::{
     intake::{self, Intake, Stage},
     keys::Key,
     state::State,
-    store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
+    store::{
+        Decided, Judge, Reach, Record, RequestId, StoreError,
+        bookings::Plan,
+        transfers::{is_ready, payload_of},
+    },
 };
 
 /// The inputs for signing an approved request.
@@ -40,6 +44,9 @@ impl Requests {
         arrived: Option<Instant>,
     ) -> Arc<Record> {
         let Decided { record, changed, token, plan } = decided;
+        let was_ready = || self.peek(record.id).is_some_and(|known| is_ready(&known.status));
+        // A transfer is announced only once it has to wait.
+        let must_announce = changed && record.state == State::Announced && was_ready();
         let signing_plan = token.zip(plan);
         let signing_plan = signing_plan.map(|(approved, plan)| SigningPlan { approved, plan });
         let record = match (changed, arrived) {
@@ -52,6 +59,7 @@ impl Requests {
             match record.state {
                 State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
                 State::Denied => self.withdraw(&record, "denied"),
+                State::Announced if must_announce => self.announce(&record),
                 _ => {}
             }
         }
@@ -62,12 +70,14 @@ impl Requests {
     /// Evaluates an announced request again under the current conditions.
     pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
-        let Ok((intake, judge)) = self.evaluator_for_waiting(&record) else {
+        let (judge, reach) = match self.evaluator_for_waiting(&record) {
+            Ok((intake, judge)) => (judge, self.reach(&intake.key)),
+            Err(failure) if payload_of(&record.status.signed_intent).is_some() => {
+                (hold_back(failure), Reach::Reserve)
+            }
             // Its initiator or wallet is no longer in the policy, so it can only expire.
-            self.schedule(&record);
-            return;
+            Err(_) => return self.schedule(&record),
         };
-        let reach = self.reach(&intake.key);
         match self.store.decide(id, None, judge, reach, clock::now_ms()).await {
             Ok(decided) => {
                 if !decided.changed {

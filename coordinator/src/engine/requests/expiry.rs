@@ -7,7 +7,7 @@ use crate::{
     clock,
     engine::deadlines::Wake,
     state::{Event, State},
-    store::{Move, Record, RequestId, StoreError},
+    store::{Move, Record, RequestId, StoreError, transfers::is_ready},
 };
 
 /// Interval for evaluating a request that only waits for time, such as a full limit window or a
@@ -22,7 +22,7 @@ fn next_check(record: &Record, now_ms: u64) -> u64 {
     let Some(needs) = &record.status.needs else {
         return end_ms;
     };
-    let time_alone = needs.groups.is_empty();
+    let time_alone = needs.groups.is_empty() && !is_ready(&record.status);
     let next_ms = if needs.not_before_ms > now_ms {
         needs.not_before_ms
     } else if time_alone {
@@ -104,7 +104,10 @@ impl Requests {
             Ok(record) => {
                 let record = self.update(record);
                 tracing::info!(request = %record.id, "request expired");
-                self.withdraw(&record, "expired");
+                // A transfer with a signed attempt ends in another state.
+                if record.state == State::Expired {
+                    self.withdraw(&record, "expired");
+                }
             }
             Err(StoreError::WrongState { .. }) => self.refresh(record.id).await,
             Err(StoreError::Elsewhere) => self.schedule_recheck(record.id),

@@ -58,7 +58,8 @@ impl RequestMetrics {
     pub(super) fn end(&self, record: &Record, arrived: Option<Instant>) {
         let Some(arrived) = arrived else { return };
         self.ended.count(record.state);
-        if record.state == State::Released {
+        // A transfer's request has no signature of its own.
+        if record.state == State::Released && !record.status.signatures.is_empty() {
             self.waits.note(arrived.elapsed());
         }
     }

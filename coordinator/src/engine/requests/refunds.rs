@@ -27,7 +27,7 @@ use crate::{
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of asking the nodes for non-signing commitments.
-enum WaiverOutcome {
+pub(super) enum WaiverOutcome {
     /// No member has signed the request, and none will.
     Waived(Vec<Bytes>),
     /// This node may have released a signature share.
@@ -45,6 +45,7 @@ impl Requests {
         // A node that did not answer a signing request may or may not have reserved quota.
         self.refresh_quota_usage(&self.limit_counters()).await;
         self.refund_outstanding().await;
+        self.confirm_outstanding_void().await;
     }
 
     /// Makes every refund that is possible now.
@@ -81,6 +82,7 @@ impl Requests {
             WaiverOutcome::Waived(waivers) => {
                 let kept = self.broadcast_refund(id, waivers).await;
                 let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
+                self.feed.notify();
                 tracing::info!(request = %id, complete, "refunded the quota of a failed request");
                 Ok(())
             }
@@ -89,7 +91,7 @@ impl Requests {
 
     /// Asks every node for a non-signing commitment. Asks none while a member of the key is
     /// disconnected.
-    async fn collect_waivers(
+    pub(super) async fn collect_waivers(
         &self,
         id: RequestId,
         key: &Key,

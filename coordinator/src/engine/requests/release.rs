@@ -43,6 +43,8 @@ pub(super) fn dry_run_status(
     let intent = intake.signed.intent();
     let (state, reasons, needs) = match decision {
         Decision::Deny(reasons) => (State::Denied, reasons, None),
+        // A transfer that needs only its relayer.
+        Decision::Wait(reasons, _) if reasons.is_empty() => (State::Approved, reasons, None),
         Decision::Wait(reasons, needs) => (State::Announced, reasons, Some(needs)),
         Decision::Approve(..) => (State::Approved, Vec::new(), None),
     };

@@ -130,10 +130,13 @@ impl Requests {
         if let Err(failure) = clock::believed() {
             return self.retry_or_expire(&record, failure).await;
         }
-        let intake = match self.parse_stored(&record) {
+        let mut intake = match self.parse_stored(&record) {
             Ok((intake, _)) => intake,
             Err(failure) => return self.retry_or_expire(&record, failure).await,
         };
+        if let Err(failure) = self.load_embedded(&mut intake).await {
+            return self.retry_or_expire(&record, failure).await;
+        }
         let mut avoid = BTreeSet::new();
         let signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
@@ -148,12 +151,14 @@ impl Requests {
                 Err(outcome) => return outcome,
             };
         }
-        record = self.collect_acknowledgements(&record, &intake.key).await;
-        let statements =
-            match self.supporting_statements(&record, signing_plan.approved.replaced()).await {
-                Ok(statements) => statements,
-                Err(failure) => return self.retry_or_expire(&record, failure).await,
-            };
+        record = self.collect_acknowledgements(&record, &intake.key, &signing_plan.approved).await;
+        let statements = match self
+            .supporting_statements(&record, &intake, signing_plan.approved.replaced())
+            .await
+        {
+            Ok(statements) => statements,
+            Err(failure) => return self.retry_or_expire(&record, failure).await,
+        };
         let turn = match self.store.turn(id).await {
             Ok(turn) => turn,
             Err(error) => return self.on_transition_error(id, error).await,
@@ -194,11 +199,13 @@ impl Requests {
         self.retry_or_expire(&record, failure).await
     }
 
-    /// Collects the approvals and first-seen acknowledgements for the nodes: the request's own, and
-    /// those of the replaced request whose approvals carry over.
+    /// Collects the approvals and first-seen acknowledgements for the nodes: the request's own, those
+    /// of an attempt's transfers and retries, and those of the replaced request whose approvals
+    /// carry over.
     async fn supporting_statements(
         &self,
         record: &Record,
+        intake: &Intake,
         replaced: Option<&[u8; 32]>,
     ) -> Result<SupportingStatements, Failure> {
         let mut statements = SupportingStatements {
@@ -206,6 +213,10 @@ impl Requests {
             receipts: record.receipts.values().cloned().collect(),
             replaced: Bytes::new(),
         };
+        for embedded in &intake.embedded {
+            statements.approvals.extend(embedded.approvals.iter().cloned());
+            statements.receipts.extend(embedded.receipts.values().cloned());
+        }
         if let Some(replaced) = replaced {
             let earlier = self.record(RequestId::from_bytes(*replaced)).await?;
             statements.approvals.extend(earlier.approvals.iter().cloned());

@@ -36,20 +36,22 @@ impl Requests {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
         let cluster_id = self.cluster.cluster_id.as_str();
-        let intake =
+        let mut intake =
             match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
                 Ok(intake) => intake.in_version(&policy, self.summary_version(&policy)),
                 // The same bytes always get the same answer, even if the policy would now refuse
                 // them.
                 Err(failure) => return self.earlier_submission(&bytes).await.ok_or(failure),
             };
+        self.load_embedded(&mut intake).await?;
         let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
-        let row = intake.row(&policy, self.config.limits.live_requests);
-        let decided = self
-            .store
-            .submit(row, judge, self.reach(&intake.key), now_ms)
-            .await
-            .map_err(from_store)?;
+        let decided = if intake.kind.is_some() {
+            self.submit_payload(&policy, &intake, judge, now_ms).await?
+        } else {
+            let row = intake.row(&policy, self.config.limits.live_requests);
+            let decided = self.store.submit(row, judge, self.reach(&intake.key), now_ms);
+            decided.await.map_err(from_store)?
+        };
         let fresh = decided.changed;
         let record = self.apply_decision(decided, Some(arrived));
         if fresh {
@@ -119,7 +121,8 @@ impl Requests {
             self.key_lifecycle.keys(),
             bytes,
         )?;
-        let intake = intake.in_version(&policy, self.summary_version(&policy));
+        let mut intake = intake.in_version(&policy, self.summary_version(&policy));
+        self.load_embedded(&mut intake).await?;
         let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
         let mut status = release::dry_run_status(&intake, &policy, judgement.decision, now_ms);

@@ -60,6 +60,7 @@ impl Supervisor {
         host::decisions(scrape, &policy, freeze.frozen, self.governance.suspended().len());
         self.store.report(scrape);
         self.requests.report_requests(scrape);
+        self.requests.report_transfers(scrape);
         self.report_nodes(scrape);
         self.key_lifecycle.report_keys(scrape);
         self.report_readiness(scrape);

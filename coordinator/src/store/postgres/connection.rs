@@ -34,6 +34,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("payment", include_str!("search.sql")),
     ("proposal", include_str!("proposals.sql")),
     ("request_conflict", include_str!("replacements.sql")),
+    ("transfer", include_str!("transfers.sql")),
 ];
 
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.

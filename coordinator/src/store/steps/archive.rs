@@ -16,9 +16,13 @@ use super::{
     to_sql, trail,
 };
 
-/// Selects finished requests, oldest first, except those awaiting a refund.
+/// Selects finished requests, oldest first, except those awaiting a refund and open transfers.
+/// Attempts and retries stay until their transfers are archived.
 pub(in crate::store) const ENDED: &str = "SELECT id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND created_ms < ?1 AND updated_ms < ?1 \
      AND state NOT IN ('announced', 'approved', 'reserved', 'signing') AND id NOT IN (SELECT request FROM owed) \
+     AND NOT EXISTS (SELECT 1 FROM transfer WHERE transfer.id = request.id \
+     AND (transfer.state NOT IN ('final', 'void', 'failed') OR transfer.updated_ms >= ?1)) \
+     AND NOT EXISTS (SELECT 1 FROM transfer_link JOIN transfer ON transfer.id = transfer_link.transfer WHERE linked = request.id) \
      ORDER BY created_ms LIMIT ?2";
 
 /// Selects archived requests that no longer count for anything, oldest first.
@@ -87,6 +91,9 @@ fn strip(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError
     for table in [
         "DELETE FROM approval WHERE request = ?",
         "DELETE FROM receipt WHERE request = ?",
+        "DELETE FROM request_hash WHERE request = ?",
+        "DELETE FROM transfer WHERE id = ?",
+        "DELETE FROM transfer_link WHERE linked = ?",
         "DELETE FROM payment WHERE number = (SELECT rowid FROM request WHERE id = ?)",
     ] {
         db.change(table, params![id.as_bytes()])?;

@@ -394,6 +394,22 @@ impl Books for View<'_> {
     }
 }
 
+/// Reservations as if nothing had been spent. A transfer is checked against them once its own
+/// attempt is reserved, which must not count against it.
+pub(super) struct NoReservations;
+
+impl Books for NoReservations {
+    fn booked(&self, _: &Meter, _: Option<[u8; 32]>, _: u64) -> Booked {
+        Booked::default()
+    }
+
+    fn spent(&self, _: &Meter, _: u64) -> Part {
+        Part::ZERO
+    }
+
+    fn divide(&self, _: Plan) {}
+}
+
 /// Picks the sum or the count, whichever the counter limits.
 fn metered(meter: &Meter, (sum, count): (Amount, u64)) -> Part {
     match meter.counted() {

@@ -28,7 +28,7 @@ pub(super) const fn index(wallet: bool, state: bool) -> &'static str {
 }
 
 /// Builds the list query, newest first. It names its index, so that SQLite refuses a plan that
-/// reads more.
+/// reads more. Attempts are listed with their transfers instead.
 pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
     let index = index(wallet, state);
     let filter = match (wallet, state) {
@@ -39,6 +39,7 @@ pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
     };
     format!(
         "SELECT {COLUMNS}, rowid FROM request INDEXED BY {index} WHERE archived_ms IS NULL {filter} \
+         AND NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = request.id AND is_retry = 0) \
          AND created_ms >= ?1 AND (created_ms, rowid) < (?2, ?3) ORDER BY created_ms DESC, rowid DESC LIMIT ?4"
     )
 }

@@ -6,13 +6,13 @@ use serde_json::json;
 
 use super::{
     Database, Record, RequestId, StoreError, bookings, exists, ledger, params, requests, to_sql,
-    trail,
+    trail, transfers,
 };
-use crate::state::State;
+use crate::{state::State, store::transfers::payload_of};
 
 /// Time for which nodes remember a finished request, in milliseconds: one day. Afterwards they can
 /// make no statement about it.
-const REMEMBERED_MS: u64 = 86_400_000;
+pub(super) const REMEMBERED_MS: u64 = 86_400_000;
 
 /// Handles a transition from `before`. The record already has the new state.
 pub(super) fn on_move(
@@ -81,6 +81,8 @@ pub(super) fn give_back(
     requests::save(db, &mut record, now_ms)?;
     let detail = json!({ "nodes": kept, "complete": !missing });
     trail::append(db, "give-back", Some(id), &detail, now_ms)?;
+    let payload = payload_of(&record.status.signed_intent);
+    transfers::on_request_changed(db, &record, payload.as_ref(), now_ms)?;
     Ok(!missing)
 }
 

@@ -3,19 +3,28 @@
 use std::collections::BTreeMap;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::evaluate::{Approved, Code};
+use quorate_policy::{
+    evaluate::{Approved, Code},
+    intent::SignedIntent,
+    internal::transfers::Payload,
+};
 use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use super::{
     Database, Decided, Divided, Judge, Judgement, Move, NewApproval, NewRequest, Reach, Record,
-    RequestId, StoreError, bookings, conflicts, debit_versions, exists,
+    RequestId, StoreError, bookings, conflicts, debit_versions, exists, hashes,
     ledger::{self, Findings, View},
     ownership, params, refunds, sql, to_sql, trail,
+    transfers::{self, admission, closing},
 };
 use crate::{
     state::{Event, State},
-    store::{Case, Decision, bookings::Plan},
+    store::{
+        Case, Decision,
+        bookings::{Books, Plan},
+        transfers::{describe_needs, payload_of},
+    },
 };
 
 /// Maximum number of votes per request: far above any quorum, but a bound on flooding.
@@ -34,9 +43,11 @@ struct Row {
     raw_hash: [u8; 32],
 }
 
-pub(super) fn submit(
+/// `amount_text` is a transfer's amount with its unit.
+pub(in crate::store) fn submit(
     db: &dyn Database,
     new: &NewRequest,
+    amount_text: &str,
     judge: &Judge,
     reach: Reach,
     now_ms: u64,
@@ -55,26 +66,63 @@ pub(super) fn submit(
             return Err(StoreError::Conflict { existing });
         }
     }
-    if count_live(db)? >= new.live_bound {
+    let payload = payload_of(&new.signed_intent);
+    let payload = payload.as_ref();
+    let mut row = Row { record: blank(new, now_ms), raw_hash: new.transaction };
+    if let Some(payload) = payload {
+        let reasons = admission::check(db, payload, new.signed_intent.len())?;
+        if !reasons.is_empty() {
+            return Ok(refused(row.record, reasons));
+        }
+    }
+    // Open transfers count as live requests, and only their attempts let them end.
+    if !matches!(payload, Some(Payload::Attempt(_))) && count_live(db)? >= new.live_bound {
         return Err(StoreError::Full {
             what: "the number of live requests",
             bound: new.live_bound,
         });
     }
-    let mut row = Row { record: blank(new, now_ms), raw_hash: new.transaction };
     insert(db, &row)?;
-    trail::append(
-        db,
-        "submit",
-        Some(new.id),
-        &json!({ "initiator": new.initiator, "wallet": new.wallet, "key": new.idempotency_key }),
-        now_ms,
-    )?;
-    let (changed, token, plan) = settle(db, &mut row, judge, reach, now_ms)?;
+    let verdict = ask(db, new.id, judge, (now_ms, now_ms), &[], false)?;
+    if let Some(reasons) = payload.and_then(|it| admission::refusal(it, &verdict.0.decision)) {
+        delete(db, new.id)?;
+        return Ok(refused(row.record, reasons.to_vec()));
+    }
+    let detail = submission_detail(new, payload, &verdict.0.decision);
+    trail::append(db, "submit", Some(new.id), &detail, now_ms)?;
+    if let Some(payload) = payload {
+        admission::insert(db, &row.record, payload, amount_text)?;
+    }
+    let (changed, token, plan) = settle(db, &mut row, payload, verdict, reach, now_ms)?;
     if changed {
         save(db, &mut row.record, now_ms)?;
     }
+    transfers::on_request_changed(db, &row.record, payload, now_ms)?;
     Ok(Decided { record: row.record, changed: true, token, plan })
+}
+
+/// Returns the answer for a request that is denied without being stored.
+fn refused(mut record: Record, reasons: Vec<v1::Reason>) -> Decided {
+    record.state = State::Denied;
+    record.status.state = record.state.wire().into();
+    record.status.reasons = reasons;
+    Decided { record, changed: false, token: None, plan: None }
+}
+
+/// Returns the details of the event `submit`.
+fn submission_detail(new: &NewRequest, payload: Option<&Payload>, decision: &Decision) -> Value {
+    let mut detail =
+        json!({ "initiator": new.initiator, "wallet": new.wallet, "key": new.idempotency_key });
+    match (payload, decision) {
+        (Some(Payload::Transfer(_)), _) => note(&mut detail, "payload", json!("transfer")),
+        (Some(Payload::Attempt(_)), _) => note(&mut detail, "payload", json!("attempt")),
+        (Some(Payload::Retry(_)), _) => note(&mut detail, "payload", json!("retry")),
+        (None, Decision::Wait(_, needs)) if !needs.groups.is_empty() => {
+            note(&mut detail, "groups", json!(describe_needs(needs)));
+        }
+        (None, _) => {}
+    }
+    detail
 }
 
 pub(super) fn decide(
@@ -93,10 +141,17 @@ pub(super) fn decide(
         Some(approval) => add_approval(db, &mut row.record, approval, now_ms)?,
         None => false,
     };
-    let (settled, token, plan) = settle(db, &mut row, judge, reach, now_ms)?;
+    let payload = payload_of(&row.record.status.signed_intent);
+    let payload = payload.as_ref();
+    let is_reserved =
+        matches!(payload, Some(Payload::Transfer(_))) && transfers::is_reserved(db, id)?;
+    let times = (row.record.status.created_ms, now_ms);
+    let verdict = ask(db, id, judge, times, &row.record.approvals, is_reserved)?;
+    let (settled, token, plan) = settle(db, &mut row, payload, verdict, reach, now_ms)?;
     let changed = added || settled;
     if changed {
         save(db, &mut row.record, now_ms)?;
+        transfers::on_request_changed(db, &row.record, payload, now_ms)?;
     }
     Ok(Decided { record: row.record, changed, token, plan })
 }
@@ -106,8 +161,15 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
     let Some(next) = record.state.after(step.event) else {
         return Err(StoreError::WrongState { found: record.state });
     };
+    let signed = SignedIntent::decode(&record.status.signed_intent).ok();
+    let payload = signed.as_ref().and_then(|it| Payload::decode(&it.intent().raw_tx).ok()?);
+    let payload = payload.as_ref();
     if matches!(record.state, State::Reserved | State::Signing) {
         ownership::take(db, id)?;
+    } else if closing::intercept(db, &mut record, payload, step.event, step.now_ms)? {
+        save(db, &mut record, step.now_ms)?;
+        transfers::on_request_changed(db, &record, payload, step.now_ms)?;
+        return Ok(record);
     }
     let mut detail = json!({ "from": record.state.as_str() });
     let before = core::mem::replace(&mut record.state, next);
@@ -130,6 +192,14 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
     }
     save(db, &mut record, step.now_ms)?;
     trail::append(db, step.event.as_str(), Some(id), &detail, step.now_ms)?;
+    let released = signed.filter(|_| next == State::Released);
+    match (released.and_then(|it| hashes::of(it.intent(), &record.status.signed_tx)), payload) {
+        (Some(hash), Some(Payload::Attempt(attempt))) if !attempt.claims.is_empty() => {
+            transfers::on_attempt_signed(db, id, attempt, &hash, step.now_ms)?;
+        }
+        (Some(hash), _) => hashes::record(db, id, &hash)?,
+        (None, _) => transfers::on_request_changed(db, &record, payload, step.now_ms)?,
+    }
     Ok(record)
 }
 
@@ -149,16 +219,19 @@ pub(super) fn delete(db: &dyn Database, id: RequestId) -> Result<(), StoreError>
     Ok(())
 }
 
-/// Runs a judge against the current ledger and reservations.
+/// Runs a judge against the current ledger and reservations. A transfer that `is_reserved` through
+/// its attempt sees no reservations.
 fn ask(
     db: &dyn Database,
     id: RequestId,
     judge: &Judge,
     (first_seen_ms, now_ms): (u64, u64),
     approvals: &[Bytes],
+    is_reserved: bool,
 ) -> Result<(Judgement, Findings), StoreError> {
     let view = View::new(db, id);
-    let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books: &view });
+    let books: &dyn Books = if is_reserved { &bookings::NoReservations } else { &view };
+    let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books });
     Ok((judgement, view.finish()?))
 }
 
@@ -173,7 +246,7 @@ pub(super) fn weigh(
         Err(StoreError::NotFound) => (now_ms, Vec::new()),
         Err(error) => return Err(error),
     };
-    let (judgement, ..) = ask(db, id, judge, (first_seen_ms, now_ms), &approvals)?;
+    let (judgement, ..) = ask(db, id, judge, (first_seen_ms, now_ms), &approvals, false)?;
     Ok(judgement)
 }
 
@@ -190,7 +263,7 @@ pub(super) fn divide(
     }
     ownership::take(db, id)?;
     let times = (record.status.created_ms, now_ms);
-    let (judgement, Findings { plan, .. }) = ask(db, id, judge, times, &record.approvals)?;
+    let (judgement, Findings { plan, .. }) = ask(db, id, judge, times, &record.approvals, false)?;
     let approved = matches!(judgement.decision, Decision::Approve(..));
     let plan = plan.filter(|_| approved).unwrap_or_default();
     if approved {
@@ -212,17 +285,16 @@ pub(super) fn divide(
 /// token and the split.
 type Settled = (bool, Option<Box<Approved>>, Option<Plan>);
 
-/// Runs the judge and applies its decision to the row. The caller saves the row.
+/// Applies a judge's decision to the row. The caller saves the row.
 fn settle(
     db: &dyn Database,
     row: &mut Row,
-    judge: &Judge,
+    payload: Option<&Payload>,
+    (judgement, found): (Judgement, Findings),
     reach: Reach,
     now_ms: u64,
 ) -> Result<Settled, StoreError> {
     let record = &mut row.record;
-    let times = (record.status.created_ms, now_ms);
-    let (judgement, found) = ask(db, record.id, judge, times, &record.approvals)?;
     if !found.conflict_keys.is_empty() && conflicts::count(db, record.id)? == 0 {
         conflicts::record(db, record.id, &found.conflict_keys)?;
     }
@@ -231,9 +303,12 @@ fn settle(
     }
     match judgement.decision {
         Decision::Deny(reasons) => {
-            step(db, record, Event::Deny, &json!({ "reasons": codes(&reasons) }), now_ms)?;
+            let detail = json!({ "reasons": codes(&reasons) });
             record.status.reasons = reasons;
             record.status.needs = None;
+            if !closing::intercept(db, record, payload, Event::Deny, now_ms)? {
+                step(db, record, Event::Deny, &detail, now_ms)?;
+            }
             Ok((true, None, None))
         }
         Decision::Wait(reasons, needs) => {
@@ -314,7 +389,7 @@ fn blank(new: &NewRequest, now_ms: u64) -> Record {
     }
 }
 
-fn holder_of_key(
+pub(super) fn holder_of_key(
     db: &dyn Database,
     initiator: &str,
     key: &str,
@@ -457,10 +532,18 @@ pub(super) fn load(db: &dyn Database, id: RequestId) -> Result<Record, StoreErro
     Ok(load_row(db, id)?.record)
 }
 
+/// Like [`load`], without the first-seen acknowledgements.
+pub(super) fn load_shown(db: &dyn Database, id: RequestId) -> Result<Record, StoreError> {
+    read_shown(db, select(db, id)?)
+}
+
 fn load_row(db: &dyn Database, id: RequestId) -> Result<Row, StoreError> {
-    let row =
-        db.row(&format!("SELECT {COLUMNS} FROM request WHERE id = ?"), params![id.as_bytes()])?;
-    read(db, row.ok_or(StoreError::NotFound)?)
+    read(db, select(db, id)?)
+}
+
+fn select(db: &dyn Database, id: RequestId) -> Result<sql::Row, StoreError> {
+    let sql = format!("SELECT {COLUMNS} FROM request WHERE id = ?");
+    db.row(&sql, params![id.as_bytes()])?.ok_or(StoreError::NotFound)
 }
 
 fn read(db: &dyn Database, mut row: sql::Row) -> Result<Row, StoreError> {

@@ -20,7 +20,7 @@ use crate::store::{
     RequestId, StoreError,
     search::{KeyFinder, terms},
     sql::{AsParam, Database, Value, params},
-    steps::conflicts,
+    steps::{conflicts, exists, hashes},
 };
 
 /// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
@@ -38,6 +38,8 @@ pub(super) struct Entry {
     transfers: Vec<[Value; 7]>,
     /// Conflict keys that an earlier build did not record at submission.
     conflict_keys: Vec<[u8; 32]>,
+    /// The hash of its signed transaction, which an earlier build did not record.
+    transaction_hash: Option<String>,
 }
 
 /// Gathers the entries of one batch.
@@ -60,27 +62,34 @@ impl<'a> Gatherer<'a> {
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
     }
 
-    /// Adds a request, unless it is archived or deleted. An undecodable one is indexed by its other
-    /// fields.
+    /// Adds a request, unless it is archived or deleted, or an attempt or retry of a transfer. An
+    /// undecodable one is indexed by its other fields.
     pub(super) fn add(&mut self, id: RequestId) -> Result<(), StoreError> {
         let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms \
              FROM request WHERE id = ?";
         let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
             return Ok(());
         };
-        if row.take::<Option<i64>>(6)?.is_some() {
+        let linked = "SELECT 1 FROM transfer_link WHERE linked = ? LIMIT 1";
+        if row.take::<Option<i64>>(6)?.is_some() || exists(self.db, linked, params![id.as_bytes()])?
+        {
             return Ok(());
         }
         let (number, created_ms) = (row.take(0)?, row.take(1)?);
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
-        let (chain, note, decoded) = match SignedIntent::decode(&bytes) {
+        let (chain, note, decoded, transaction_hash) = match SignedIntent::decode(&bytes) {
             Ok(signed) => {
                 let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
                 self.read_policy(&status.policy_hash)?;
                 let intent = signed.intent();
                 let decoded = self.decode(intent, &status.policy_hash);
-                (intent.chain.clone(), intent.note.clone(), decoded)
+                (
+                    intent.chain.clone(),
+                    intent.note.clone(),
+                    decoded,
+                    hashes::of(intent, &status.signed_tx),
+                )
             }
             Err(_) => Default::default(),
         };
@@ -114,6 +123,7 @@ impl<'a> Gatherer<'a> {
             terms: words.into_iter().map(term).collect(),
             transfers: (0..).zip(transfers).map(transfer).collect(),
             conflict_keys,
+            transaction_hash,
         });
         Ok(())
     }
@@ -153,6 +163,9 @@ pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), Store
             params![entry.chain, entry.note, count, entry.id.as_bytes(), entry.number, entry.created_ms],
         )?;
         if added == 1 {
+            if let Some(hash) = &entry.transaction_hash {
+                hashes::record(db, entry.id, hash)?;
+            }
             terms.extend(entry.terms);
             transfers.extend(entry.transfers);
         }

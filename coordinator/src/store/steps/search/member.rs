@@ -25,7 +25,8 @@ const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be d
 const DETAILS: &str = "SELECT id, rowid, detail, (SELECT count(*) FROM spent WHERE spent.request = request.id), \
      (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id AND \
      (SELECT 1 FROM request_conflict AS other WHERE other.name = own.name AND other.request <> own.request LIMIT 1) IS NOT NULL), \
-     (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id) FROM request WHERE id";
+     (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id), \
+     (SELECT transaction_hash FROM transfer WHERE transfer.id = request.id) FROM request WHERE id";
 
 const VOTES: &str = "SELECT request, info FROM approval WHERE request";
 
@@ -76,12 +77,13 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
         let payment = payments.remove(&row.take(0)?).ok_or(UNREADABLE)?;
         let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
         let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
+        let transfer_hash: Option<String> = row.take(6)?;
         members.push(Member {
             place: Place { created_ms: payment.created_ms, number: row.count(1)? },
             signature: SignatureStatus::of(payment.state, row.take(3)?),
             has_conflicts: row.take(4)?,
             replaces: replaces.map(RequestId::from_bytes),
-            transaction_hash: hash(&payment, &status, row.take(5)?),
+            transaction_hash: hash(&payment, &status, row.take(5)?).or(transfer_hash),
             approvers: approvers.remove(&payment.id).unwrap_or_default(),
             totals: totals(&payment),
             payment,

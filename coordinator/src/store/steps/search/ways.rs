@@ -14,7 +14,8 @@ use crate::store::{
     StoreError,
     search::{Search, terms},
     sql::{Database, Value, params},
-    steps::{exists, pages},
+    steps::{exists, hashes, pages},
+    transfers::is_transaction_hash,
 };
 
 /// The shortest text that is treated as the prefix of a request id.
@@ -44,6 +45,17 @@ pub(super) fn of(
         let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
         ways.extend(named.map(|to| way(search, Vec::new(), to)));
     }
+    for other in &search.alternatives {
+        let named = match other.recipient {
+            Some(owner) => accounts(db, owner, search, known)?.into_iter().map(Some).collect(),
+            None => vec![None],
+        };
+        for account in named {
+            let mut conditions = transfer(other, account);
+            conditions.extend(other.chain.map(|chain| term(&terms::of_chain(chain))));
+            ways.extend(recipients.iter().map(|to| way(search, conditions.clone(), *to)));
+        }
+    }
     Ok(ways)
 }
 
@@ -66,7 +78,7 @@ fn term(term: &str) -> Condition {
     })
 }
 
-/// Interprets a text as words and as an id prefix.
+/// Interprets a text as words, as an id prefix and as a transaction hash.
 fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreError> {
     let mut interpretations = Vec::new();
     let words = terms::words(text);
@@ -74,27 +86,37 @@ fn interpretations(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>,
         interpretations.push(words.iter().map(|word| term(word)).collect());
     }
     let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
+    let mut requests = Vec::new();
     if let (ID_DIGITS.., [Ok(first), Ok(last)]) = (text.len(), ends) {
         let sql =
             "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
-        for mut row in db.rows(sql, params![first, last])? {
-            let place = [row.take(0)?, row.take(1)?].map(Value::Number);
-            interpretations.push(vec![Condition::of(Rows {
-                table: "request",
-                index: None,
-                predicate: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
-            })]);
-        }
+        requests = db.rows(sql, params![first, last])?;
+    }
+    if text.len() >= ID_DIGITS && is_transaction_hash(text) {
+        let sql = "SELECT created_ms, request.rowid FROM request_hash JOIN request ON request.id = request_hash.request \
+                   WHERE hash = ? LIMIT 64";
+        requests.extend(db.rows(sql, params![hashes::normalise(text)])?);
+    }
+    for mut row in requests {
+        let place = [row.take(0)?, row.take(1)?].map(Value::Number);
+        interpretations.push(vec![Condition::of(Rows {
+            table: "request",
+            index: None,
+            predicate: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
+        })]);
     }
     Ok(interpretations)
 }
 
 /// The condition on wallet and state. Without either it lists all requests, so that every
-/// alternative has an ordered list.
+/// alternative has an ordered list. Attempts and retries are no payments of their own.
 fn request(search: &Search) -> Condition {
     let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
     let state = search.state.map(|state| equal("state", &state.as_str()));
-    let kept = Sql::new("archived_ms IS NULL", []);
+    let kept = Sql::new(
+        "archived_ms IS NULL AND (SELECT 1 FROM transfer_link WHERE linked = id LIMIT 1) IS NULL",
+        [],
+    );
     let list = Rows {
         table: "request",
         index: Some(pages::index(wallet.is_some(), state.is_some())),

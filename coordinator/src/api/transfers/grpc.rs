@@ -1,0 +1,92 @@
+//! The gRPC service `Transfers`.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use quorate_proto::v1::{self, transfers_server::Transfers};
+use tonic::{Request, Response, Status};
+
+use crate::api::Api;
+
+#[tonic::async_trait]
+impl Transfers for Api {
+    type WatchTransferStream = BoxStream<'static, Result<v1::TransferStatus, Status>>;
+
+    async fn prepare_transfer(
+        &self,
+        request: Request<v1::TransferDraft>,
+    ) -> Result<Response<v1::PreparedTransfer>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.prepare_transfer(request.get_ref())?))
+    }
+
+    async fn submit_transfer(
+        &self,
+        request: Request<v1::SubmitRequest>,
+    ) -> Result<Response<v1::TransferStatus>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.submit_transfer(request.into_inner().signed_intent).await?))
+    }
+
+    async fn get_transfer(
+        &self,
+        request: Request<v1::TransferQuery>,
+    ) -> Result<Response<v1::TransferStatus>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.transfer(request.into_inner()).await?))
+    }
+
+    async fn watch_transfer(
+        &self,
+        request: Request<v1::TransferQuery>,
+    ) -> Result<Response<Self::WatchTransferStream>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.follow_transfer(request.into_inner()).await?.err_into().boxed()))
+    }
+
+    async fn list_transfers(
+        &self,
+        request: Request<v1::ListTransfersQuery>,
+    ) -> Result<Response<v1::TransferList>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.list_transfers(request.into_inner()).await?))
+    }
+
+    async fn list_balances(
+        &self,
+        request: Request<v1::BalancesQuery>,
+    ) -> Result<Response<v1::BalanceList>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.balances(&request.get_ref().wallet).await?))
+    }
+
+    async fn poll_transfers(
+        &self,
+        request: Request<v1::PollTransfersQuery>,
+    ) -> Result<Response<v1::TransferWork>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.poll_transfers(request.into_inner()).await?))
+    }
+
+    async fn report_chain_state(
+        &self,
+        request: Request<v1::SignedRelayerReport>,
+    ) -> Result<Response<v1::ReportAccepted>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.report_chain_state(request.into_inner()).await?))
+    }
+
+    async fn waive_round(
+        &self,
+        request: Request<v1::WaiveRoundRequest>,
+    ) -> Result<Response<v1::TransferStatus>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.waive_round(request.into_inner()).await?))
+    }
+
+    async fn submit_observation(
+        &self,
+        request: Request<v1::ObservationRequest>,
+    ) -> Result<Response<v1::TransferStatus>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.submit_observation(request.into_inner().signed_observation).await?))
+    }
+}

@@ -1,0 +1,119 @@
+//! Submits transfers, attempts and retries, and keeps the evaluation of transfers up to date.
+//!
+//! A transfer's request stays announced for as long as an attempt may be signed. It is evaluated,
+//! approved and expired like any other, but never signed itself.
+
+use std::sync::Arc;
+
+use quorate_policy::{
+    chain::Chain,
+    governance::Installed,
+    internal::{
+        format_amount,
+        transfers::{PayloadKind, TransferIntent, embedded_intents},
+    },
+};
+use quorate_proto::v1::{self, Failure, FailureCode};
+
+use super::{Requests, release::too_few_nodes};
+use crate::{
+    error::from_store,
+    intake::{Intake, TOO_FEW_HOLDERS},
+    state::State,
+    store::{
+        Case, Decided, Decision, Judge, Judgement, RequestId, StoreError, transfers::is_ready,
+    },
+};
+
+mod feed;
+mod reports;
+mod rounds;
+
+pub(super) use self::feed::TransferFeed;
+
+/// Returns a transfer's amount with its unit; empty for any other request.
+fn amount_text(policy: &Installed, intake: &Intake) -> String {
+    let intent = intake.signed.intent();
+    match (Chain::parse(&intent.chain), TransferIntent::decode(&intent.raw_tx)) {
+        (Ok(chain), Ok(it)) => format_amount(policy.document(), chain, it.asset, it.amount),
+        _ => String::new(),
+    }
+}
+
+/// Returns a judge that keeps a transfer or retry waiting, because the policy in force does not
+/// accept its initiator or wallet.
+pub(super) fn hold_back(failure: Failure) -> Judge {
+    let code =
+        if failure.code() == FailureCode::NotAuthorised { "initiator" } else { "unavailable" };
+    let reason =
+        v1::Reason { code: code.to_owned(), message: failure.message, ..Default::default() };
+    Arc::new(move |_: &Case<'_>| Judgement {
+        decision: Decision::Wait(vec![reason.clone()], v1::Needs::default()),
+        token: None,
+    })
+}
+
+impl Requests {
+    /// Adds the stored transfers and retries of an attempt, whose approvals count for it.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(super) async fn load_embedded(&self, intake: &mut Intake) -> Result<(), Failure> {
+        if intake.kind != Some(PayloadKind::Attempt) {
+            return Ok(());
+        }
+        for embedded in embedded_intents(intake.signed.intent()) {
+            let id = RequestId::from_bytes(embedded.digest());
+            let record = match self.peek(id) {
+                Some(record) => record,
+                None => match self.store.request(id).await {
+                    Ok(record) => Arc::new(record),
+                    // The store refuses the attempt.
+                    Err(StoreError::NotFound | StoreError::Archived { .. }) => continue,
+                    Err(error) => return Err(from_store(error)),
+                },
+            };
+            intake.embedded.push(record);
+        }
+        Ok(())
+    }
+
+    /// Stores and decides a transfer, attempt or retry.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` for an attempt that the connected nodes cannot sign; those of the store.
+    pub(super) async fn submit_payload(
+        self: &Arc<Self>,
+        policy: &Installed,
+        intake: &Intake,
+        judge: Judge,
+        now_ms: u64,
+    ) -> Result<Decided, Failure> {
+        let is_attempt = intake.kind == Some(PayloadKind::Attempt);
+        let unavailable = || too_few_nodes().hint("nothing was stored; submit the attempt again");
+        // A repeated submission gets its stored answer, whatever has happened since.
+        let is_new = async || self.record(intake.id).await.is_err();
+        if is_attempt && !self.signing.has_quorum(&intake.key) && is_new().await {
+            return Err(unavailable());
+        }
+        let is_by_passkey = *intake.signed.signature() == [0; 64];
+        if is_by_passkey && is_new().await {
+            self.governance.record_initiator_sign_count(&intake.signed).await?;
+        }
+        let row = intake.row(policy, self.config.limits.live_requests);
+        let decided = self.transfers.submit(row, amount_text(policy, intake), judge, now_ms);
+        let decided = decided.await.map_err(from_store)?;
+        if !is_attempt || decided.record.state != State::Denied {
+            return Ok(decided);
+        }
+        let mut reasons = decided.record.status.reasons.iter();
+        if let Some(reason) = reasons.find(|reason| reason.code == TOO_FEW_HOLDERS) {
+            return Err(Failure { message: reason.message.clone(), ..unavailable() });
+        }
+        // Ready transfers are not evaluated periodically, so this is how one learns that a limit is
+        // used up, that signing is frozen or that an approval has expired.
+        let stale = intake.embedded.iter().filter(|record| is_ready(&record.status));
+        futures_util::future::join_all(stale.map(|record| self.reevaluate(record.id))).await;
+        Ok(decided)
+    }
+}

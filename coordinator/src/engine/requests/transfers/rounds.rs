@@ -1,0 +1,198 @@
+//! Collects the evidence that a round or a whole transfer can never pay: observations, and the
+//! nodes' non-signing commitments.
+
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    evaluate::MAX_SKEW_MS,
+    governance::Installed,
+    internal::transfers::{SignedObservation, observations_end_round, observer_key, relayer_of},
+};
+use quorate_proto::{
+    internal::waivers::WaiverSubject,
+    link::Waiver,
+    v1::{self, Failure, FailureCode},
+};
+
+use crate::{
+    clock,
+    engine::requests::{Requests, refunds::WaiverOutcome},
+    error::from_store,
+    state::State,
+    store::{
+        RequestId, StoreError,
+        transfers::{Outcome, TransferRecord},
+    },
+};
+
+fn is_by_observer(policy: &Installed, signed: &SignedObservation) -> bool {
+    let key = observer_key(policy.document(), &signed.observation.observer);
+    key.is_some_and(|key| signed.is_signed_by(&key))
+}
+
+fn may_be_signed() -> Failure {
+    Failure::new(FailureCode::Conflict, "a node may have released a share in this round")
+        .hint("keep the round's conflict key; only a retry or observers can end the round")
+}
+
+fn member_unavailable() -> Failure {
+    Failure::new(FailureCode::Unavailable, "not every member of the key gave its commitment")
+        .hint("ask again when all nodes are connected")
+}
+
+impl Requests {
+    /// Stores an observation, and returns the id of its transfer.
+    ///
+    /// # Errors
+    /// `MALFORMED`; `NOT_AUTHORISED` unless an observer of the policy signed it; `UNKNOWN`; `DENIED`
+    /// if the wallet's relayer has no observers; `CONFLICT` if the transfer has ended or the round
+    /// does not have that conflict key.
+    pub(crate) async fn observe(&self, bytes: &[u8]) -> Result<RequestId, Failure> {
+        let signed = SignedObservation::decode(bytes).map_err(|error| {
+            Failure::new(FailureCode::Malformed, error.to_string()).hint("check its encoding")
+        })?;
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy_at(now_ms)?;
+        if !is_by_observer(&policy, &signed) {
+            let message = "the observation is not signed by an observer of the policy";
+            let hint = "check the observer's id and key, and that it is not suspended";
+            return Err(Failure::new(FailureCode::NotAuthorised, message).hint(hint));
+        }
+        let (id, round) =
+            (RequestId::from_bytes(signed.observation.transfer), signed.observation.round);
+        let transfer = self.transfers.transfer(id).await.map_err(from_store)?.signed;
+        let relayer = relayer_of(policy.document(), &transfer.intent().wallet);
+        if relayer.is_none_or(|relayer| relayer.observers.is_none()) {
+            let message = "the policy accepts no observations for this wallet";
+            let hint = "set `observers` in the wallet's [[relayer]]";
+            return Err(Failure::new(FailureCode::Denied, message).hint(hint));
+        }
+        let known = Arc::clone(&policy);
+        let is_valid = move |signed: &SignedObservation| is_by_observer(&known, signed);
+        let is_enough = move |all: &[SignedObservation]| {
+            observations_end_round(policy.document(), &transfer, round, all).is_some()
+        };
+        if !self.transfers.observe(signed, is_valid, is_enough, now_ms).await.map_err(from_store)? {
+            let message = "the transfer has ended, or that round does not have this conflict key";
+            return Err(Failure::new(FailureCode::Conflict, message).hint("read its status again"));
+        }
+        self.feed.notify();
+        Ok(id)
+    }
+
+    /// Ends a round in which nothing was signed.
+    ///
+    /// # Errors
+    /// Those of [`Self::verify_report`]; `NOT_AUTHORISED` unless the report is recent and says that
+    /// this round is blocked; `UNKNOWN`; `CONFLICT` if a share may have been released;
+    /// `UNAVAILABLE` unless all members answer.
+    pub(crate) async fn waive_round(
+        &self,
+        id: RequestId,
+        request: v1::WaiveRoundRequest,
+    ) -> Result<(), Failure> {
+        let now_ms = clock::now_ms();
+        let report = self.verify_report(&request.authorization.unwrap_or_default(), now_ms)?;
+        let mut transfer = self.transfers.transfer(id).await.map_err(from_store)?;
+        let is_blocked = report.transfers.iter().any(|part| {
+            (&part.transfer_id, part.round) == (&transfer.request.status.request_id, request.round)
+                && Outcome::parse(&part.outcome) == Some(Outcome::Blocked)
+        });
+        let is_recent = now_ms <= report.issued_ms.saturating_add(MAX_SKEW_MS);
+        if !(is_blocked && is_recent && report.wallets.contains(&transfer.request.status.wallet)) {
+            let message = "the wallet's relayer has not recently reported this round as blocked";
+            let hint = "sign a new report with outcome `blocked` for this transfer and round";
+            return Err(Failure::new(FailureCode::NotAuthorised, message).hint(hint));
+        }
+        let round = transfer.round();
+        if request.round < u32::from(round) || !transfer.accepts_attempts() {
+            return Ok(());
+        }
+        if request.round > u32::from(round) {
+            let message = format!("the transfer is in round {round}");
+            return Err(Failure::new(FailureCode::Conflict, message).hint("read its status again"));
+        }
+        // A member that commits refuses the round for good. So none is asked until every failed
+        // attempt is known to be unsigned.
+        let signed_as = |transfer: &TransferRecord| {
+            let attempts = transfer.possibly_signed().filter(|attempt| attempt.round == round);
+            attempts.map(|attempt| (attempt.state, attempt.id)).collect::<Vec<_>>()
+        };
+        let signed = signed_as(&transfer);
+        if !signed.is_empty() && signed.iter().all(|(state, _)| *state == State::Failed) {
+            self.refund_outstanding().await;
+            let owed = self.store.owed(clock::now_ms()).await.map_err(from_store)?;
+            if signed.iter().any(|(_, attempt)| owed.contains(attempt)) {
+                return Err(member_unavailable());
+            }
+            transfer = self.transfers.transfer(id).await.map_err(from_store)?;
+        }
+        if !signed_as(&transfer).is_empty() {
+            return Err(may_be_signed());
+        }
+        let subject = WaiverSubject { signed: transfer.signed, round: Some(round) };
+        let waivers = match self.waivers_of_members(&subject).await {
+            WaiverOutcome::Waived(waivers) => waivers,
+            WaiverOutcome::MayBeSigned(_) => return Err(may_be_signed()),
+            WaiverOutcome::Unknown => return Err(member_unavailable()),
+        };
+        let stored =
+            self.transfers.waive_round(transfer.request.id, round, waivers, clock::now_ms());
+        stored.await.map_err(from_store)?;
+        self.feed.notify();
+        Ok(())
+    }
+
+    /// Asks the nodes to commit never to sign these void transfers.
+    pub(in crate::engine::requests) async fn confirm_void(&self, ids: Vec<RequestId>) {
+        for id in ids {
+            if self.stopping.is_cancelled() {
+                return;
+            }
+            if let Err(error) = self.confirm_one_void(id).await {
+                tracing::warn!(request = %id, %error, "failed to confirm a void transfer; will retry");
+            }
+        }
+    }
+
+    /// Retries [`Self::confirm_void`] for every transfer that the nodes can still confirm.
+    pub(in crate::engine::requests) async fn confirm_outstanding_void(&self) {
+        match self.transfers.unwaived(clock::now_ms()).await {
+            Ok(ids) => self.confirm_void(ids).await,
+            Err(error) => tracing::warn!(%error, "failed to read void transfers; will retry"),
+        }
+    }
+
+    async fn confirm_one_void(&self, id: RequestId) -> Result<(), StoreError> {
+        let transfer = self.transfers.transfer(id).await?;
+        let subject = WaiverSubject { signed: transfer.signed, round: None };
+        let waivers = match self.waivers_of_members(&subject).await {
+            WaiverOutcome::Unknown => return Ok(()),
+            WaiverOutcome::Waived(waivers) => Some(waivers),
+            WaiverOutcome::MayBeSigned(node) => {
+                tracing::warn!(request = %id, node, "a node cannot confirm that a void transfer is unsigned");
+                None
+            }
+        };
+        self.transfers.waive_transfer(id, waivers, clock::now_ms()).await?;
+        self.feed.notify();
+        Ok(())
+    }
+
+    /// Collects the commitments of exactly the members of the subject's key.
+    async fn waivers_of_members(&self, subject: &WaiverSubject) -> WaiverOutcome {
+        let Some(key) = self.key_lifecycle.keys().get(&subject.signed.intent().key_id) else {
+            return WaiverOutcome::Unknown;
+        };
+        let (id, encoded) = (RequestId::from_bytes(subject.id()), Bytes::from(subject.encode()));
+        let mut outcome = self.collect_waivers(id, &key, &encoded).await;
+        if let WaiverOutcome::Waived(waivers) = &mut outcome {
+            let is_member = |it: Waiver| {
+                key.package.nodes().values().any(|node| *node.as_bytes() == it.node_id)
+            };
+            waivers.retain(|bytes| Waiver::decode(bytes).is_some_and(is_member));
+        }
+        outcome
+    }
+}

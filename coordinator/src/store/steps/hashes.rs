@@ -1,0 +1,30 @@
+//! Indexes raw requests and transfers by the hashes of their signed transactions.
+
+use quorate_policy::{
+    chain::Chain, intent::Intent, internal::transfers::transaction_of, message::is_message,
+    transaction_hash::transaction_hash,
+};
+
+use super::{Database, RequestId, StoreError, params};
+
+/// Returns the hash of a request's signed transaction. A signed message has none.
+pub(super) fn of(intent: &Intent, signed_tx: &[u8]) -> Option<String> {
+    let chain = Chain::parse(&intent.chain).ok()?;
+    let is_transaction = !is_message(chain.family(), transaction_of(&intent.raw_tx));
+    transaction_hash(chain, signed_tx).filter(|_| is_transaction)
+}
+
+/// Returns the spelling in the index: hexadecimal hashes in lower case and without `0x`.
+pub(super) fn normalise(hash: &str) -> String {
+    let digits = hash.strip_prefix("0x").or_else(|| hash.strip_prefix("0X")).unwrap_or(hash);
+    if digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        digits.to_ascii_lowercase()
+    } else {
+        hash.to_owned()
+    }
+}
+
+pub(super) fn record(db: &dyn Database, id: RequestId, hash: &str) -> Result<(), StoreError> {
+    let sql = "INSERT INTO request_hash (hash, request) VALUES (?, ?) ON CONFLICT DO NOTHING";
+    db.change(sql, params![normalise(hash), id.as_bytes()]).map(drop)
+}

@@ -1,0 +1,87 @@
+//! Stores and lists the balances that relayers report.
+
+use quorate_policy::internal::deposit::WalletSelector;
+use quorate_proto::v1;
+
+use super::{Database, Row, StoreError, exists, params, to_sql};
+use crate::store::{steps::pages::bound, transfers::NewReport};
+
+/// The most balances stored. Beyond it, those of further deposit addresses are dropped.
+const MAX_STORED: u64 = 200_000;
+/// The most balances in a list.
+const MAX_LISTED: u32 = 10_000;
+
+const UPSERT: &str = "INSERT INTO balance (wallet, child, asset, amount, block, relayer, issued_ms) VALUES (?, ?, ?, ?, ?, ?, ?) \
+     ON CONFLICT (wallet, child, asset) DO UPDATE SET amount = excluded.amount, block = excluded.block, relayer = excluded.relayer, \
+     issued_ms = excluded.issued_ms WHERE excluded.issued_ms > balance.issued_ms";
+
+const COLUMNS: &str = "wallet, child, asset, amount, block, relayer, issued_ms";
+
+pub(super) fn store(db: &dyn Database, report: &NewReport) -> Result<(), StoreError> {
+    for balance in &report.balances {
+        let Ok(WalletSelector { wallet, child, .. }) = WalletSelector::parse(&balance.wallet)
+        else {
+            continue;
+        };
+        let index = child.map_or(-1, i64::from);
+        let sql = "SELECT 1 FROM balance WHERE wallet = ? AND child = ? AND asset = ?";
+        let is_new = child.is_some() && !exists(db, sql, params![wallet, index, balance.asset])?;
+        if is_new && count_new_child(db)? > MAX_STORED {
+            continue;
+        }
+        db.change(
+            UPSERT,
+            params![
+                wallet,
+                index,
+                balance.asset,
+                balance.amount,
+                bound(balance.block),
+                report.relayer,
+                to_sql(report.issued_ms)?
+            ],
+        )?;
+    }
+    Ok(())
+}
+
+/// Counts a new balance of a deposit address, and returns their number.
+fn count_new_child(db: &dyn Database) -> Result<u64, StoreError> {
+    let row = db.row(
+        "INSERT INTO meta (name, value) VALUES ('balances', 1) ON CONFLICT (name) DO UPDATE SET value = meta.value + 1 RETURNING value",
+        params![],
+    )?;
+    row.ok_or(StoreError::NotFound)?.count(0)
+}
+
+pub(in crate::store) fn list(
+    db: &dyn Database,
+    wallet: Option<&str>,
+) -> Result<Vec<v1::Balance>, StoreError> {
+    let rows = match wallet {
+        Some(wallet) => db.rows(
+            &format!(
+                "SELECT {COLUMNS} FROM balance WHERE wallet = ? AND (child = -1 OR amount <> '0') ORDER BY child, asset LIMIT ?"
+            ),
+            params![wallet, MAX_LISTED],
+        ),
+        None => db.rows(
+            &format!("SELECT {COLUMNS} FROM balance WHERE child = -1 ORDER BY wallet, asset LIMIT ?"),
+            params![MAX_LISTED],
+        ),
+    };
+    rows?.into_iter().map(read).collect()
+}
+
+fn read(mut row: Row) -> Result<v1::Balance, StoreError> {
+    let (wallet, child): (String, i64) = (row.take(0)?, row.take(1)?);
+    Ok(v1::Balance {
+        wallet: if child < 0 { wallet } else { format!("{wallet}/{child}") },
+        asset: row.take(2)?,
+        amount: row.take(3)?,
+        block: row.count(4)?,
+        amount_text: String::new(),
+        reported_by: row.take(5)?,
+        reported_ms: row.count(6)?,
+    })
+}

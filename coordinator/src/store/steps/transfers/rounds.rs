@@ -1,0 +1,167 @@
+//! Ends rounds with retries, observations and non-signing commitments.
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    intent::SignedIntent,
+    internal::transfers::{MAX_ROUNDS, RoundEnd, SignedObservation},
+};
+use serde_json::json;
+
+use super::{
+    Database, RequestId, StoreError, UNREADABLE, closing, find, load, params, requests, save,
+    to_sql,
+};
+use crate::{
+    state::State,
+    store::{
+        steps::trail,
+        transfers::{Outcome, TransferRecord, TransferState, is_ready},
+    },
+};
+
+fn log_round(
+    db: &dyn Database,
+    transfer: &TransferRecord,
+    cause: &str,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let detail = json!({ "round": transfer.round(), "cause": cause });
+    trail::append(db, "transfer-round", Some(transfer.request.id), &detail, now_ms)
+}
+
+/// Ends the current round if its retry is approved. Reopens the previous round if its retry was
+/// withdrawn before any attempt relied on it.
+pub(super) fn apply_retries(
+    db: &dyn Database,
+    transfer: &mut TransferRecord,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    if !transfer.accepts_attempts() {
+        return Ok(());
+    }
+    let round = transfer.round();
+    let withdrawn = transfer.used_retries().find(|retry| retry.state.is_final());
+    let withdrawn = withdrawn.map(|retry| retry.round).filter(|it| it.saturating_add(1) == round);
+    if let Some(previous) =
+        withdrawn.filter(|_| transfer.possibly_signed().all(|it| it.round < round))
+    {
+        transfer.update_round(previous, |round| (round.end, round.retry) = Default::default());
+        return log_round(db, transfer, "retry-withdrawn", now_ms);
+    }
+    let mut retries = transfer.retries.iter();
+    let approved = retries.find(|retry| retry.round == round && is_ready(&retry.status));
+    // A reorg or a late inclusion holds the retry back.
+    let is_unpaid = transfer.chain_outcome() == Some(Outcome::Unpaid);
+    let Some(id) = approved.map(|retry| retry.id).filter(|_| is_unpaid) else {
+        return Ok(());
+    };
+    let retry = requests::load_shown(db, id)?.status;
+    let signed = SignedIntent::decode(&retry.signed_intent).map_err(|_| UNREADABLE)?;
+    transfer.update_round(round, |round| {
+        round.end = RoundEnd::Retry(signed).encode().into();
+        round.retry = retry.request_id;
+    });
+    log_round(db, transfer, "retry", now_ms)
+}
+
+/// Records that a round can never pay. If it is the current one and not the last, the next begins.
+fn end_unpaid(
+    db: &dyn Database,
+    transfer: &mut TransferRecord,
+    (round, evidence): (u8, &RoundEnd),
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    transfer.update_round(round, |round| round.is_unpaid = true);
+    transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
+    if round != transfer.round() || round.saturating_add(1) >= MAX_ROUNDS {
+        return Ok(());
+    }
+    let waiting =
+        transfer.retries.iter().find(|it| it.round == round && it.state == State::Announced);
+    if let Some(retry) = waiting.map(|retry| retry.id) {
+        closing::end_retry(db, transfer, retry, now_ms)?;
+    }
+    transfer.update_round(round, |round| round.end = evidence.encode().into());
+    let cause = if matches!(evidence, RoundEnd::Waived(_)) { "waivers" } else { "observations" };
+    log_round(db, transfer, cause, now_ms)
+}
+
+pub(in crate::store) fn observe(
+    db: &dyn Database,
+    signed: &SignedObservation,
+    is_valid: &dyn Fn(&SignedObservation) -> bool,
+    is_enough: &dyn Fn(&[SignedObservation]) -> bool,
+    now_ms: u64,
+) -> Result<bool, StoreError> {
+    let new = &signed.observation;
+    let mut transfer = load(db, RequestId::from_bytes(new.transfer))?;
+    let round = transfer.round_at(new.round);
+    let Some(round) = round.filter(|round| round.conflict_key == new.conflict_key[..]) else {
+        return Ok(false);
+    };
+    if round.is_unpaid || transfer.state.is_terminal() {
+        return Ok(round.is_unpaid);
+    }
+    let stored = round.observations.iter().filter_map(|it| SignedObservation::decode(it).ok());
+    let mut all: Vec<SignedObservation> = stored.filter(is_valid).collect();
+    let is_new = all.iter().all(|known| known.observation.observer != new.observer);
+    if is_new {
+        all.push(signed.clone());
+        let detail = json!({ "observer": new.observer, "round": new.round, "block": new.block });
+        trail::append(db, "transfer-observation", Some(transfer.request.id), &detail, now_ms)?;
+    }
+    let encoded = all.iter().map(|observation| observation.encode().into()).collect();
+    transfer.update_round(new.round, |round| round.observations = encoded);
+    // A repeated observation can be enough, if a new policy asks for fewer.
+    if is_enough(&all) {
+        end_unpaid(db, &mut transfer, (new.round, &RoundEnd::Observed(all)), now_ms)?;
+    } else if !is_new {
+        return Ok(true);
+    }
+    save(db, &mut transfer, None, now_ms)?;
+    Ok(true)
+}
+
+pub(in crate::store) fn waive(
+    db: &dyn Database,
+    id: RequestId,
+    round: u8,
+    waivers: &[Bytes],
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let mut transfer = load(db, id)?;
+    if round != transfer.round() || transfer.state.is_terminal() {
+        return Ok(());
+    }
+    let evidence = RoundEnd::Waived(waivers.iter().map(|waiver| waiver.to_vec()).collect());
+    end_unpaid(db, &mut transfer, (round, &evidence), now_ms)?;
+    save(db, &mut transfer, None, now_ms)
+}
+
+pub(in crate::store) fn unwaived(
+    db: &dyn Database,
+    now_ms: u64,
+) -> Result<Vec<RequestId>, StoreError> {
+    let sql = "SELECT id FROM transfer WHERE waive_until_ms IS NOT NULL AND waive_until_ms > ?";
+    db.rows(sql, params![to_sql(now_ms)?])?.into_iter().map(|mut row| row.take(0)).collect()
+}
+
+pub(in crate::store) fn waive_transfer(
+    db: &dyn Database,
+    id: RequestId,
+    waivers: Option<&[Bytes]>,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let is_due = |it: &TransferRecord| it.state == TransferState::Void && !it.progress.is_waived;
+    let Some(mut transfer) = find(db, id)?.filter(is_due) else {
+        return Ok(());
+    };
+    let Some(waivers) = waivers else {
+        let sql = "UPDATE transfer SET waive_until_ms = NULL WHERE id = ?";
+        return db.change(sql, params![id.as_bytes()]).map(drop);
+    };
+    transfer.progress.is_waived = true;
+    let detail = json!({ "waivers": waivers.iter().map(hex::encode).collect::<Vec<_>>() });
+    trail::append(db, "transfer-waived", Some(id), &detail, now_ms)?;
+    save(db, &mut transfer, None, now_ms)
+}

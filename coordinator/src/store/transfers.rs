@@ -1,0 +1,268 @@
+//! The store of transfers: their rounds, attempts, retries and reports, and reported balances.
+//!
+//! Transfers, attempts and retries are also requests. The steps of [`Store`] that
+//! change such a request update its transfers in the same transaction.
+
+use std::{collections::BTreeSet, fmt, sync::Arc};
+
+use prost::bytes::Bytes;
+use quorate_policy::internal::transfers::SignedObservation;
+use quorate_proto::v1;
+
+use super::{
+    Decided, Judge, NewRequest, Reach, RequestId, Store, StoreError,
+    runner::Runs,
+    steps::{
+        requests,
+        transfers::{self as steps, balances, lists, reports, rounds},
+    },
+};
+
+mod record;
+mod state;
+mod text;
+
+pub(crate) use self::record::{Link, Progress, is_ready, is_transaction_hash, payload_of};
+pub(crate) use self::state::{Outcome, Source};
+pub(super) use self::text::describe_needs;
+pub use self::{record::TransferRecord, state::TransferState};
+
+/// The filter of a list of transfers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TransferFilter {
+    /// Only transfers in this state.
+    pub state: Option<TransferState>,
+    /// Only transfers that relayers still work on.
+    pub is_open: bool,
+    /// Only transfers of this wallet.
+    pub wallet: Option<String>,
+    /// Only transfers with an attempt that has this transaction hash.
+    pub transaction_hash: Option<String>,
+}
+
+/// The position and size of a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PageBounds {
+    /// The [cursor](TransferPage::next) of the previous page.
+    pub after: Option<u64>,
+    /// The maximum number of transfers.
+    pub limit: u32,
+    /// The maximum size in bytes. The first transfer is included whatever its size.
+    pub bytes: usize,
+}
+
+/// One page of transfers.
+#[derive(Clone, Debug, Default)]
+pub struct TransferPage {
+    /// The transfers.
+    pub transfers: Vec<TransferRecord>,
+    /// The cursor for the next page; `None` on the last page.
+    pub next: Option<u64>,
+    /// The change counter at the time of reading; above zero.
+    pub as_of: u64,
+}
+
+/// A verified report of a relayer, with valid fields.
+#[derive(Clone, Debug, Default)]
+pub struct NewReport {
+    /// The relayer's id.
+    pub relayer: String,
+    /// The wallets that it may report on.
+    pub wallets: BTreeSet<String>,
+    /// The time of the report by the relayer's clock, Unix milliseconds.
+    pub issued_ms: u64,
+    /// The state of transfers on their chain.
+    pub transfers: Vec<v1::ChainReport>,
+    /// Balances.
+    pub balances: Vec<v1::Balance>,
+}
+
+/// A transfer or retry that has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    /// Its request id.
+    pub(crate) id: RequestId,
+    /// Whether its request has ended.
+    pub(crate) is_request_final: bool,
+    /// The terminal state of a transfer that has just reached it.
+    pub(crate) ended_as: Option<TransferState>,
+}
+
+/// The open transfers in one state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OpenCount {
+    pub(crate) state: TransferState,
+    pub(crate) count: u64,
+    /// The submission time of the oldest, Unix milliseconds.
+    pub(crate) oldest_ms: u64,
+}
+
+/// Access to the transfers of a store. Every method is one atomic, durable step.
+#[derive(Clone)]
+pub struct TransferStore(Arc<dyn Runs>);
+
+impl fmt::Debug for TransferStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TransferStore").finish_non_exhaustive()
+    }
+}
+
+#[expect(clippy::missing_errors_doc, reason = "every step fails with a `StoreError`")]
+impl TransferStore {
+    /// Returns both views of a [`Sqlite`](super::Sqlite) or [`Postgres`](super::Postgres) store.
+    #[must_use]
+    pub fn with_store(store: impl Runs + fmt::Debug + 'static) -> (Arc<dyn Store>, Self) {
+        let store = Arc::new(store);
+        let requests = Arc::clone(&store);
+        (requests, Self(store))
+    }
+
+    /// Like [`Store::submit`], for a transfer, attempt or retry.
+    /// `amount_text` is a transfer's amount with its unit.
+    ///
+    /// Nothing is stored for an attempt that cannot be signed now, a denied retry, or a transfer
+    /// during a freeze. They are returned as denied and unchanged.
+    pub async fn submit(
+        &self,
+        new: NewRequest,
+        amount_text: String,
+        judge: Judge,
+        now_ms: u64,
+    ) -> Result<Decided, StoreError> {
+        let runner = self.0.runner();
+        runner
+            .write(move |db| requests::submit(db, &new, &amount_text, &judge, Reach::Sign, now_ms))
+            .await
+    }
+
+    /// Returns a transfer by its id or by the id of one of its retries.
+    pub async fn transfer(&self, id: RequestId) -> Result<TransferRecord, StoreError> {
+        self.0.runner().read(move |db| lists::by_id(db, id)).await
+    }
+
+    /// Returns the transfer that has an idempotency key.
+    pub async fn transfer_by_key(
+        &self,
+        initiator: String,
+        key: String,
+    ) -> Result<TransferRecord, StoreError> {
+        self.0.runner().read(move |db| lists::by_key(db, &initiator, &key)).await
+    }
+
+    /// Returns the transfers among these requests.
+    pub(crate) async fn transfers(
+        &self,
+        ids: Vec<RequestId>,
+    ) -> Result<Vec<TransferRecord>, StoreError> {
+        self.0.runner().read(move |db| lists::among(db, &ids)).await
+    }
+
+    /// Returns one page of transfers, newest first.
+    pub async fn list(
+        &self,
+        filter: TransferFilter,
+        bounds: PageBounds,
+        now_ms: u64,
+    ) -> Result<TransferPage, StoreError> {
+        self.0.runner().read(move |db| lists::list(db, &filter, bounds, now_ms)).await
+    }
+
+    /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
+    /// changed after the counter `since`, or for zero all open ones.
+    pub async fn poll(
+        &self,
+        wallets: BTreeSet<String>,
+        since: u64,
+        bounds: PageBounds,
+        now_ms: u64,
+    ) -> Result<TransferPage, StoreError> {
+        self.0.runner().read(move |db| lists::poll(db, &wallets, since, bounds, now_ms)).await
+    }
+
+    /// Returns the current change counter.
+    pub(crate) async fn change_counter(&self) -> Result<u64, StoreError> {
+        self.0.runner().read(steps::change_counter).await
+    }
+
+    /// Returns the changes after the counter `since`, and the current counter.
+    pub(crate) async fn changes(&self, since: u64) -> Result<(Vec<Change>, u64), StoreError> {
+        self.0.runner().read(move |db| lists::changes(db, since)).await
+    }
+
+    /// Counts the open transfers by state.
+    pub(crate) async fn open_counts(&self, now_ms: u64) -> Result<Vec<OpenCount>, StoreError> {
+        self.0.runner().read(move |db| lists::open_counts(db, now_ms)).await
+    }
+
+    /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another
+    /// instance holds it.
+    pub async fn lease(
+        &self,
+        relayer: String,
+        instance: String,
+        until_ms: u64,
+        now_ms: u64,
+    ) -> Result<bool, StoreError> {
+        let lease = reports::Lease { relayer, instance, until_ms, now_ms };
+        let (runner, known) = (self.0.runner(), lease.clone());
+        match runner.read(move |db| known.check(db)).await? {
+            Some(is_held) => Ok(is_held),
+            None => runner.write(move |db| lease.take(db)).await,
+        }
+    }
+
+    /// Stores a report. Returns the ids of the transfers whose part of it was ignored.
+    pub async fn report(&self, report: NewReport, now_ms: u64) -> Result<Vec<Bytes>, StoreError> {
+        self.0.runner().write(move |db| reports::store(db, &report, now_ms)).await
+    }
+
+    /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
+    /// every main address.
+    pub async fn balances(&self, wallet: Option<String>) -> Result<Vec<v1::Balance>, StoreError> {
+        self.0.runner().read(move |db| balances::list(db, wallet.as_deref())).await
+    }
+
+    /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects
+    /// the earlier observations that still count. Returns false if the transfer has ended or the
+    /// round does not have that conflict key.
+    pub async fn observe(
+        &self,
+        observation: SignedObservation,
+        is_valid: impl Fn(&SignedObservation) -> bool + Send + 'static,
+        is_enough: impl Fn(&[SignedObservation]) -> bool + Send + 'static,
+        now_ms: u64,
+    ) -> Result<bool, StoreError> {
+        let runner = self.0.runner();
+        runner
+            .write(move |db| rounds::observe(db, &observation, &is_valid, &is_enough, now_ms))
+            .await
+    }
+
+    /// Ends the current round with the verified non-signing commitments of all members. Does
+    /// nothing if `round` has already ended.
+    pub async fn waive_round(
+        &self,
+        id: RequestId,
+        round: u8,
+        waivers: Vec<Bytes>,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        self.0.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
+    }
+
+    /// Returns the void transfers that the nodes can still confirm.
+    pub(crate) async fn unwaived(&self, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
+        self.0.runner().read(move |db| rounds::unwaived(db, now_ms)).await
+    }
+
+    /// Records all members' commitments for a void transfer, or with `None` that one has refused.
+    pub(crate) async fn waive_transfer(
+        &self,
+        id: RequestId,
+        waivers: Option<Vec<Bytes>>,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        let runner = self.0.runner();
+        runner.write(move |db| rounds::waive_transfer(db, id, waivers.as_deref(), now_ms)).await
+    }
+}

@@ -1,0 +1,156 @@
+//! The state of a transfer, which follows from its request, attempts, rounds and reports.
+
+use super::TransferRecord;
+use crate::state::State;
+
+/// The state of a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TransferState {
+    /// The policy does not allow an attempt yet.
+    Waiting,
+    /// The policy allows an attempt, and none of this round is signed.
+    Approved,
+    /// An attempt of this round is signed.
+    Signed,
+    /// The relayer has broadcast an attempt.
+    Sent,
+    /// The relayer has seen an attempt in a block.
+    Included,
+    /// The relayer has seen an attempt in a final block.
+    Final,
+    /// No attempt was signed, and none will be.
+    Void,
+    /// Observers have confirmed that no signed attempt can pay, and no other will be signed.
+    Failed,
+    /// It may or may not be paid.
+    Unknown,
+}
+
+impl TransferState {
+    /// Every state.
+    pub const ALL: [Self; 9] = [
+        Self::Waiting,
+        Self::Approved,
+        Self::Signed,
+        Self::Sent,
+        Self::Included,
+        Self::Final,
+        Self::Void,
+        Self::Failed,
+        Self::Unknown,
+    ];
+
+    /// Returns the name used in the store and in the API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Approved => "approved",
+            Self::Signed => "signed",
+            Self::Sent => "sent",
+            Self::Included => "included",
+            Self::Final => "final",
+            Self::Void => "void",
+            Self::Failed => "failed",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// Parses a state's name.
+    #[must_use]
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|state| state.as_str() == name)
+    }
+
+    /// Returns whether the state never changes again.
+    #[must_use]
+    pub const fn is_terminal(self) -> bool {
+        matches!(self, Self::Final | Self::Void | Self::Failed)
+    }
+
+    /// Returns whether an attempt has been broadcast.
+    pub(crate) const fn is_broadcast(self) -> bool {
+        matches!(self, Self::Sent | Self::Included | Self::Final)
+    }
+}
+
+/// The party that vouches for a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Coordinator,
+    Nodes,
+    Relayer,
+    Observers,
+}
+
+impl Source {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Coordinator => "coordinator",
+            Self::Nodes => "nodes",
+            Self::Relayer => "relayer",
+            Self::Observers => "observers",
+        }
+    }
+}
+
+/// The outcome in a relayer's report, in the order of progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Outcome {
+    Blocked,
+    Sent,
+    Unpaid,
+    Included,
+    Final,
+}
+
+impl Outcome {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        match name {
+            "blocked" => Some(Self::Blocked),
+            "sent" => Some(Self::Sent),
+            "unpaid" => Some(Self::Unpaid),
+            "included" => Some(Self::Included),
+            "final" => Some(Self::Final),
+            _ => None,
+        }
+    }
+
+    pub(crate) const fn is_paid(self) -> bool {
+        matches!(self, Self::Included | Self::Final)
+    }
+}
+
+impl TransferRecord {
+    /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
+    pub(crate) fn derive_state(&self) -> TransferState {
+        let is_settled = !self.accepts_attempts() && self.payable().next().is_none();
+        let round = self.round();
+        let is_signed = self.payable().any(|it| it.round == round && it.state == State::Released);
+        match self.chain_outcome() {
+            Some(Outcome::Final) => TransferState::Final,
+            Some(Outcome::Included) => TransferState::Included,
+            _ if is_settled && self.possibly_signed().next().is_some() => TransferState::Failed,
+            _ if is_settled => TransferState::Void,
+            Some(Outcome::Unpaid) => TransferState::Unknown,
+            Some(Outcome::Sent) => TransferState::Sent,
+            _ if is_signed => TransferState::Signed,
+            _ if !self.accepts_attempts() => TransferState::Unknown,
+            _ if self.is_allowed() => TransferState::Approved,
+            _ => TransferState::Waiting,
+        }
+    }
+
+    /// Returns the party that vouches for the state.
+    pub(crate) fn vouched_by(&self) -> Source {
+        match self.state {
+            TransferState::Sent | TransferState::Included | TransferState::Final => Source::Relayer,
+            TransferState::Unknown if self.chain_outcome() == Some(Outcome::Unpaid) => {
+                Source::Relayer
+            }
+            TransferState::Failed => Source::Observers,
+            TransferState::Void if self.progress.is_waived => Source::Nodes,
+            _ => Source::Coordinator,
+        }
+    }
+}

@@ -1,0 +1,496 @@
+//! Tests of transfers in the store: attempts, rounds, reports, polls and archiving.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use coordinator::{
+    internal::{
+        NewReport, PageBounds, TransferFilter,
+        TransferState::{self, Final, Included, Sent, Signed},
+        TransferStore,
+    },
+    state::{Event, State},
+    store::{
+        Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store,
+        StoreError,
+        lists::Query,
+        search::{Indexed, KeyFinder, Search},
+    },
+};
+use ed25519_dalek::SigningKey;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::{Intent, SignedIntent},
+    internal::transfers::{
+        Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
+    },
+};
+use quorate_proto::v1;
+
+use super::{Backend, SqliteBackend, approve, judgement, reason, server, wait};
+
+const ALL: PageBounds = PageBounds { after: None, limit: 100, bytes: usize::MAX };
+const NOW: u64 = 1_000;
+
+fn sign(initiator: &str, key: &str, raw_tx: Vec<u8>) -> SignedIntent {
+    let intent = Intent {
+        cluster_id: "c-test".into(),
+        key_id: [1; 32],
+        wallet: "hot".into(),
+        chain: "solana:devnet".into(),
+        raw_tx,
+        initiator: initiator.into(),
+        idempotency_key: key.into(),
+        created_ms: 1,
+        expires_ms: 1_000_000,
+        note: String::new(),
+    };
+    SignedIntent::sign(intent, &SigningKey::from_bytes(&[3; 32])).expect("signs")
+}
+
+fn id_of(signed: &SignedIntent) -> RequestId {
+    RequestId::from_bytes(signed.digest())
+}
+
+fn ready() -> Judge {
+    Arc::new(|_: &Case<'_>| judgement(Decision::Wait(Vec::new(), v1::Needs::default())))
+}
+
+fn deny(code: &'static str) -> Judge {
+    Arc::new(move |_: &Case<'_>| judgement(Decision::Deny(vec![reason(code)])))
+}
+
+fn codes(decided: &Decided) -> Vec<&str> {
+    decided.record.status.reasons.iter().map(|reason| reason.code.as_str()).collect()
+}
+
+/// Returns a signed Solana transaction, whose hash is its signature.
+fn signed_tx(byte: u8) -> Vec<u8> {
+    [&[1][..], &[byte; 64], b"message"].concat()
+}
+
+struct Stores {
+    requests: Arc<dyn Store>,
+    transfers: TransferStore,
+}
+
+impl Stores {
+    fn open(backend: &dyn Backend) -> Self {
+        let (requests, transfers) = backend.open_with_transfers();
+        Self { requests, transfers }
+    }
+
+    async fn submit(&self, signed: &SignedIntent, judge: Judge) -> Decided {
+        let intent = signed.intent();
+        let new = NewRequest {
+            id: id_of(signed),
+            initiator: intent.initiator.clone(),
+            idempotency_key: intent.idempotency_key.clone(),
+            wallet: intent.wallet.clone(),
+            signed_intent: signed.encode().into(),
+            transaction: signed.digest(),
+            expires_ms: intent.expires_ms,
+            ..super::new(0)
+        };
+        self.transfers.submit(new, "5 SOL".into(), judge, NOW).await.expect("stored")
+    }
+
+    async fn transfer(&self, key: &str) -> SignedIntent {
+        let payment = TransferIntent {
+            asset: Asset::Native,
+            amount: Amount::from_u64(5),
+            stated_amount: String::new(),
+            recipient: Address::from_bytes([9; 32]),
+            memo: String::new(),
+            fee_cap: None,
+            authorization: Vec::new(),
+        };
+        let signed = sign("payout", key, payment.encode());
+        self.submit(&signed, ready()).await;
+        signed
+    }
+
+    /// Builds an attempt in the current round of each transfer.
+    async fn attempt(
+        &self,
+        transfers: &[&SignedIntent],
+        conflict_key: u8,
+        name: &str,
+    ) -> SignedIntent {
+        let mut claims = Vec::new();
+        for transfer in transfers {
+            let stored = self.transfers.transfer(id_of(transfer)).await.expect("read");
+            let ended = stored.round_ends().map(|end| RoundEnd::decode(end).expect("decodes"));
+            let (transfer, conflict_key) = ((*transfer).clone(), [conflict_key; 32]);
+            claims.push(Claim { transfer, conflict_key, ended: ended.collect() });
+        }
+        sign("relayer", name, Attempt { transaction: vec![1, 2, 3], number: 0, claims }.encode())
+    }
+
+    /// Submits and releases an attempt, and returns its transaction hash.
+    async fn pay(&self, transfers: &[&SignedIntent], conflict_key: u8, byte: u8) -> String {
+        let attempt = self.attempt(transfers, conflict_key, &format!("attempt-{byte}")).await;
+        let decided = self.submit(&attempt, approve(5)).await;
+        assert_eq!(decided.record.state, State::Signing, "{:?}", codes(&decided));
+        let release = Release {
+            signed_tx: signed_tx(byte).into(),
+            ..super::release(0).release.expect("a release")
+        };
+        let step = Move { release: Some(release), ..Move::plain(Event::Release, NOW) };
+        self.requests.advance(id_of(&attempt), step).await.expect("stored");
+        let stored = self.transfers.transfer(id_of(transfers[0])).await.expect("read");
+        stored.transaction_hash().expect("a hash").to_owned()
+    }
+
+    /// Returns whether the report was accepted.
+    async fn report(
+        &self,
+        transfer: &SignedIntent,
+        issued_ms: u64,
+        outcome: &str,
+        hash: &str,
+    ) -> bool {
+        let stored = self.transfers.transfer(id_of(transfer)).await.expect("read");
+        let part = v1::ChainReport {
+            transfer_id: transfer.digest().to_vec().into(),
+            round: stored.round().into(),
+            outcome: outcome.into(),
+            transaction_hash: hash.into(),
+            ..Default::default()
+        };
+        let report = NewReport { issued_ms, transfers: vec![part], ..relayer_report() };
+        self.transfers.report(report, NOW).await.expect("stored").is_empty()
+    }
+
+    /// Stores an observation; two end a round.
+    async fn observe(&self, transfer: &SignedIntent, observer: &str, round: u8, key: u8) -> bool {
+        let (observer, transfer) = (observer.into(), transfer.digest());
+        let observation =
+            Observation { observer, transfer, round, conflict_key: [key; 32], block: 7 };
+        let signed = SignedObservation { observation, signature: [0; 64] };
+        self.transfers.observe(signed, |_| true, |all| all.len() >= 2, NOW).await.expect("stored")
+    }
+
+    async fn step(&self, signed: &SignedIntent, event: Event) -> Result<State, StoreError> {
+        let moved = self.requests.advance(id_of(signed), Move::plain(event, NOW)).await;
+        moved.map(|record| record.state)
+    }
+
+    async fn state(&self, transfer: &SignedIntent) -> (TransferState, State) {
+        let stored = self.transfers.transfer(id_of(transfer)).await.expect("read");
+        (stored.state, stored.request.state)
+    }
+
+    async fn payment_events(&self, transfer: &SignedIntent) -> Vec<String> {
+        let events = self.requests.events(0, 1_000).await.expect("read").into_iter();
+        let own = events.filter(|event| event.request == Some(id_of(transfer)));
+        own.filter_map(|event| Some(event.kind.strip_prefix("payment-")?.to_owned())).collect()
+    }
+}
+
+fn relayer_report() -> NewReport {
+    NewReport { relayer: "relayer".into(), wallets: hot(), ..NewReport::default() }
+}
+
+fn hot() -> BTreeSet<String> {
+    ["hot".to_owned()].into()
+}
+
+pub(super) async fn only_a_reserved_attempt_fixes_the_conflict_key(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    let first = stores.attempt(&[&transfer], 1, "first").await;
+    for judge in [wait(), deny("limit")] {
+        let refused = stores.submit(&first, judge).await;
+        assert_eq!((refused.record.state, refused.changed), (State::Denied, false));
+        assert_eq!(stores.requests.request(id_of(&first)).await, Err(StoreError::NotFound));
+    }
+    stores.pay(&[&transfer], 2, 1).await;
+    assert_eq!(codes(&stores.submit(&first, approve(5)).await), ["conflict_key_fixed"]);
+
+    // One closed transfer refuses the whole batch, and fixes no key of the others.
+    let (open, cancelled) = (stores.transfer("b").await, stores.transfer("c").await);
+    assert_eq!(stores.step(&cancelled, Event::Cancel).await, Ok(State::Cancelled));
+    assert_eq!(stores.state(&cancelled).await.0, TransferState::Void);
+    let batch = stores.attempt(&[&open, &cancelled], 3, "batch").await;
+    assert_eq!(codes(&stores.submit(&batch, approve(10)).await), ["transfer_closed"]);
+    stores.pay(&[&open], 4, 2).await;
+}
+
+pub(super) async fn a_transfer_that_may_be_signed_never_invites_a_refund(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let (expired, rejected) = (stores.transfer("a").await, stores.transfer("b").await);
+    let hash = stores.pay(&[&expired, &rejected], 1, 1).await;
+    let signing = Err(StoreError::WrongState { found: State::Signing });
+    assert_eq!(stores.step(&expired, Event::Cancel).await, signing);
+    assert_eq!(stores.step(&expired, Event::Expire).await, Ok(State::Released));
+    let denied = stores.requests.decide(id_of(&rejected), None, deny("rejected"), Reach::Sign, NOW);
+    denied.await.expect("stored");
+    for transfer in [&expired, &rejected] {
+        assert_eq!(stores.state(transfer).await, (TransferState::Signed, State::Released));
+        let bump = stores.attempt(&[transfer], 1, "bump").await;
+        assert_eq!(codes(&stores.submit(&bump, approve(5)).await), ["transfer_closed"]);
+        assert!(stores.report(transfer, 1, "final", &hash).await);
+        assert_eq!(stores.payment_events(transfer).await, ["signed", "sent", "final"]);
+    }
+
+    // Nodes may have released shares for a failed attempt, until they have committed otherwise.
+    let transfer = stores.transfer("c").await;
+    let attempt = stores.attempt(&[&transfer], 2, "lost").await;
+    stores.submit(&attempt, approve(5)).await;
+    assert_eq!(stores.step(&attempt, Event::Fail).await, Ok(State::Failed));
+    assert_eq!(stores.step(&transfer, Event::Cancel).await, signing);
+    assert_eq!(stores.step(&transfer, Event::Expire).await, Ok(State::Failed));
+    assert_eq!(stores.state(&transfer).await.0, TransferState::Unknown);
+    stores.requests.give_back(id_of(&attempt), [].into(), NOW).await.expect("stored");
+    assert_eq!(stores.state(&transfer).await, (TransferState::Void, State::Failed));
+    assert_eq!(stores.payment_events(&transfer).await, ["unknown", "void"]);
+}
+
+pub(super) async fn reports_may_come_late_twice_and_out_of_order(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let (transfer, other) = (stores.transfer("a").await, stores.transfer("b").await);
+    assert!(!stores.report(&transfer, 1, "unpaid", "").await, "nothing is signed");
+    let foreign = stores.pay(&[&other], 2, 9).await;
+    let first = stores.pay(&[&transfer], 1, 1).await;
+    let second = stores.pay(&[&transfer], 1, 2).await;
+    for (issued_ms, outcome, hash, is_accepted, state) in [
+        (10, "final", &foreign, false, Signed),
+        (20, "sent", &second, true, Sent),
+        (30, "included", &first, true, Included),
+        (20, "sent", &second, false, Included),
+        (30, "included", &first, true, Included),
+        (50, "included", &first, true, Included),
+        (40, "sent", &second, false, Included),
+        (60, "blocked", &String::new(), true, Included),
+        (70, "sent", &second, true, Sent),
+        (70, "final", &first, true, Final),
+        (90, "unpaid", &String::new(), false, Final),
+    ] {
+        assert_eq!(
+            stores.report(&transfer, issued_ms, outcome, hash).await,
+            is_accepted,
+            "{issued_ms}"
+        );
+        assert_eq!(stores.state(&transfer).await.0, state, "{issued_ms} {outcome}");
+    }
+    let stored = stores.transfers.transfer(id_of(&transfer)).await.expect("read");
+    assert_eq!((stored.transaction_hash(), stored.request.state), (Some(&*first), State::Released));
+    assert_eq!(
+        stores.payment_events(&transfer).await,
+        ["signed", "replaced", "sent", "sent", "final"]
+    );
+
+    for (issued_ms, wallet, amount) in
+        [(20, "hot", "7"), (10, "hot", "5"), (10, "hot/3", "2"), (10, "hot/4", "0")]
+    {
+        let balance = v1::Balance {
+            wallet: wallet.into(),
+            asset: "native".into(),
+            amount: amount.into(),
+            ..Default::default()
+        };
+        let report = NewReport { issued_ms, balances: vec![balance], ..relayer_report() };
+        stores.transfers.report(report, NOW).await.expect("stored");
+    }
+    for (wallet, expected) in
+        [(None, &["hot 7"][..]), (Some("hot".to_owned()), &["hot 7", "hot/3 2"])]
+    {
+        let balances = stores.transfers.balances(wallet).await.expect("read").into_iter();
+        assert_eq!(
+            balances.map(|it| format!("{} {}", it.wallet, it.amount)).collect::<Vec<_>>(),
+            expected
+        );
+    }
+}
+
+pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    stores.pay(&[&transfer], 1, 1).await;
+    let outdated = stores.attempt(&[&transfer], 1, "outdated").await;
+    assert!(stores.report(&transfer, 1, "unpaid", "").await);
+    assert!(!stores.observe(&transfer, "one", 0, 2).await, "another conflict key");
+    for _ in 0..2 {
+        assert!(stores.observe(&transfer, "one", 0, 1).await);
+        assert_eq!(stores.state(&transfer).await.0, TransferState::Unknown);
+    }
+    assert!(stores.observe(&transfer, "two", 0, 1).await);
+    assert_eq!(stores.state(&transfer).await.0, TransferState::Approved);
+    assert_eq!(codes(&stores.submit(&outdated, approve(5)).await), ["wrong_round"]);
+    assert_eq!(stores.step(&transfer, Event::Cancel).await, Ok(State::Failed));
+    assert_eq!(stores.state(&transfer).await.0, TransferState::Failed);
+    assert_eq!(stores.payment_events(&transfer).await, ["signed", "unknown", "failed"]);
+
+    // Waived rounds prove that nothing was signed, and there are only sixteen.
+    let waived = stores.transfer("b").await;
+    for round in 0..16 {
+        assert_eq!(stores.state(&waived).await.0, TransferState::Approved);
+        let stored = stores.transfers.waive_round(id_of(&waived), round, vec![vec![1].into()], NOW);
+        stored.await.expect("stored");
+    }
+    assert_eq!(stores.state(&waived).await, (TransferState::Void, State::Denied));
+}
+
+pub(super) async fn a_retry_opens_a_round_but_proves_nothing(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    let hash = stores.pay(&[&transfer], 1, 1).await;
+    let retry = |name: &str| {
+        let payload =
+            RetryIntent { transfer: transfer.clone(), round: 0, earlier_hashes: Vec::new() };
+        sign("payout", name, payload.encode())
+    };
+    let round = async || stores.transfers.transfer(id_of(&transfer)).await.expect("read").round();
+    assert_eq!(codes(&stores.submit(&retry("early"), ready()).await), ["wrong_round"]);
+    assert!(stores.report(&transfer, 1, "unpaid", "").await);
+
+    stores.submit(&retry("withdrawn"), ready()).await;
+    assert_eq!(round().await, 1);
+    assert_eq!(stores.step(&retry("withdrawn"), Event::Cancel).await, Ok(State::Cancelled));
+    assert_eq!((round().await, stores.state(&transfer).await.0), (0, TransferState::Unknown));
+
+    let used = retry("used");
+    stores.submit(&used, wait()).await;
+    assert_eq!(codes(&stores.submit(&retry("second"), wait()).await), ["wrong_round"]);
+    assert_eq!(round().await, 0);
+    stores.requests.decide(id_of(&used), None, ready(), Reach::Sign, NOW).await.expect("stored");
+    assert_eq!((round().await, stores.state(&transfer).await.0), (1, TransferState::Approved));
+
+    // The first round pays after all, which stops the second.
+    assert!(stores.report(&transfer, 2, "included", &hash).await);
+    let attempt = stores.attempt(&[&transfer], 2, "next").await;
+    assert_eq!(codes(&stores.submit(&attempt, approve(5)).await), ["transfer_closed"]);
+    assert!(stores.report(&transfer, 3, "sent", &hash).await);
+    stores.pay(&[&transfer], 2, 2).await;
+    assert!(stores.step(&used, Event::Cancel).await.is_err());
+
+    // Observers confirm only the second round.
+    for observer in ["one", "two"] {
+        assert!(stores.observe(&transfer, observer, 1, 2).await);
+    }
+    assert_eq!(stores.step(&transfer, Event::Expire).await, Ok(State::Released));
+    assert_eq!(stores.state(&transfer).await.0, TransferState::Unknown);
+    assert_eq!(stores.requests.request(id_of(&used)).await.expect("read").state, State::Released);
+}
+
+pub(super) async fn polls_miss_no_change_and_one_instance_has_the_lease(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let mut transfers = Vec::new();
+    for number in 0..5 {
+        transfers.push(stores.transfer(&format!("t-{number}")).await);
+    }
+    let poll = async |wallets, since, after| {
+        let bounds = PageBounds { after, limit: 2, ..ALL };
+        let page = stores.transfers.poll(wallets, since, bounds, NOW).await.expect("read");
+        let keys = page.transfers.iter().map(|it| it.request.status.idempotency_key.clone());
+        (keys.collect::<Vec<_>>().join(" "), page.next, page.as_of)
+    };
+    let (first, next, as_of) = poll(hot(), 0, None).await;
+    // These changes have the same time as the submissions.
+    stores.pay(&[&transfers[3]], 1, 1).await;
+    stores.step(&transfers[0], Event::Cancel).await.expect("stored");
+    let (second, next, _) = poll(hot(), 0, next).await;
+    let (third, next, _) = poll(hot(), 0, next).await;
+    assert_eq!(([&*first, &*second, &*third], next), (["t-0 t-1", "t-2 t-3", "t-4"], None));
+    let (changed, _, as_of) = poll(hot(), as_of, None).await;
+    assert_eq!(changed, "t-3 t-0");
+    assert_eq!(poll(hot(), as_of, None).await.0, "");
+    assert_eq!(poll(hot(), 0, None).await.0, "t-1 t-2");
+    assert_eq!(poll(["cold".to_owned()].into(), 0, None).await.0, "");
+
+    for (instance, now_ms, is_held) in [
+        ("a", 0, true),
+        ("b", 0, false),
+        ("a", 9_000, true),
+        ("b", 12_000, false),
+        ("b", 20_000, true),
+        ("a", 20_000, false),
+    ] {
+        let lease =
+            stores.transfers.lease("relayer".into(), instance.into(), now_ms + 5_000, now_ms);
+        assert_eq!(lease.await, Ok(is_held), "{instance} at {now_ms}");
+    }
+}
+
+pub(super) async fn a_transfer_is_listed_once_and_archived_only_when_ended(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let (paid, open) = (stores.transfer("paid").await, stores.transfer("open").await);
+    let first = stores.pay(&[&paid, &open], 1, 1).await;
+    let second = stores.pay(&[&paid, &open], 1, 2).await;
+    stores.transfer("other").await;
+    assert!(stores.report(&paid, 1, "final", &second).await);
+    stores.step(&open, Event::Expire).await.expect("stored");
+
+    let listed = stores.requests.page(Query::default()).await.expect("read").requests;
+    let listed: Vec<_> = listed.iter().map(|it| it.idempotency_key.as_str()).collect();
+    assert_eq!(listed, ["other", "open", "paid"]);
+    let keys: KeyFinder = Arc::new(|_| None);
+    while stores.requests.index_payments(Arc::clone(&keys)).await != Ok(Indexed::All) {}
+    for (text, expected) in
+        [(None, &["other", "open", "paid"][..]), (Some(&first), &["open", "paid"])]
+    {
+        let mut search = Search::default();
+        (search.text, search.limit) = (text.cloned(), 3);
+        let found = stores.requests.search(search, BTreeSet::new()).await.expect("read");
+        let keys: Vec<_> = found.payments.iter().map(|it| it.idempotency_key.as_str()).collect();
+        assert_eq!((&keys[..], found.next), (expected, None));
+        let own = found.payments.last().and_then(|payment| payment.own_version());
+        assert_eq!(own.and_then(|it| it.transaction_hash.as_ref()), Some(&second));
+    }
+    let all = TransferFilter::default;
+    let wallet = Some("hot".to_owned());
+    for (filter, expected) in [
+        (all(), "other open paid"),
+        (TransferFilter { is_open: true, wallet: wallet.clone(), ..all() }, "other open"),
+        (TransferFilter { state: Some(TransferState::Final), ..all() }, "paid"),
+        (TransferFilter { state: Some(TransferState::Signed), wallet, ..all() }, "open"),
+        (TransferFilter { wallet: Some("cold".into()), ..all() }, ""),
+        (TransferFilter { transaction_hash: Some(first.clone()), ..all() }, "open paid"),
+    ] {
+        let page = stores.transfers.list(filter, ALL, NOW).await.expect("read");
+        let keys = page.transfers.iter().map(|it| it.request.status.idempotency_key.as_str());
+        assert_eq!(keys.collect::<Vec<_>>().join(" "), expected);
+    }
+
+    let archive = async || {
+        let ended = stores.requests.ended(10_000, 100, usize::MAX).await.expect("read");
+        stores.requests.archive(ended, 10_000).await.expect("stored")
+    };
+    assert_eq!([archive().await, archive().await], [1, 0]);
+    let archived = stores.transfers.transfer(id_of(&paid)).await.map(drop);
+    assert_eq!(archived, Err(StoreError::Archived { state: State::Released }));
+    assert!(stores.report(&open, 1, "final", &second).await);
+    assert_eq!([archive().await, archive().await], [1, 2]);
+}
+
+const TABLES: &str = "DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance;";
+
+/// Stores a raw request, has `downgrade` remove the tables of transfers, and opens the store again.
+async fn is_migrated(backend: &dyn Backend, downgrade: impl FnOnce()) {
+    let stores = Stores::open(backend);
+    stores.requests.submit(super::new(1), wait(), Reach::Sign, NOW).await.expect("stored");
+    drop(stores);
+    downgrade();
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    stores.pay(&[&transfer], 1, 1).await;
+    assert_eq!(stores.requests.page(Query::default()).await.expect("read").requests.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_without_the_tables_of_transfers_is_migrated() {
+    let backend = SqliteBackend::new();
+    is_migrated(&backend, || {
+        let database = rusqlite::Connection::open(backend.path()).expect("opens");
+        database.execute_batch(&format!("{TABLES} PRAGMA user_version = 11;")).expect("writes");
+    })
+    .await;
+    let Some(url) = server::database() else { return };
+    let address = coordinator::store::Postgres::address(&url, None).expect("an address");
+    is_migrated(&super::PostgresBackend(Some(address)), || {
+        let dropped = std::process::Command::new("psql").args([&url, "-qc", TABLES]).status();
+        assert!(dropped.expect("psql").success());
+    })
+    .await;
+}
