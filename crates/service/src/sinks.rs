@@ -4,7 +4,9 @@
 //! entries in order and advances only once they are accepted. After a crash, some are delivered
 //! twice.
 
+mod chat;
 mod file;
+mod payments;
 pub mod position;
 mod settings;
 mod syslog;

@@ -3,6 +3,8 @@
 
 #[path = "calls/outbound.rs"]
 mod outbound;
+#[path = "calls/payment_sinks.rs"]
+mod payment_sinks;
 #[path = "calls/server.rs"]
 mod server;
 #[path = "calls/sinks.rs"]

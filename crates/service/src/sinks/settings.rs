@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_audit::{Kind, export::Format};
+use quorate_audit::{Entry, Kind, export::Format};
 use quorate_proto::settings::{Problem, Reader};
 
-use super::Outlet;
+use super::{Outlet, payments::PaymentFormat};
 use crate::outbound::{Host, Identity, Target};
 
 /// The maximum number of sinks per service.
@@ -28,6 +28,8 @@ pub(super) struct Sink {
     pub(super) name: String,
     pub(super) destination: Destination,
     pub(super) format: Format,
+    /// Replaces `format` in a webhook sink that sends payment events.
+    pub(super) payments: Option<PaymentFormat>,
     /// The kinds to forward; empty for all.
     pub(super) kinds: Vec<Kind>,
     pub(super) timeout: Duration,
@@ -77,20 +79,39 @@ impl Settings {
 }
 
 impl Sink {
+    /// Returns whether the sink forwards an entry.
+    pub(super) fn selects(&self, entry: &Entry) -> bool {
+        match &self.payments {
+            Some(payments) => payments.type_of(entry).is_some(),
+            None => self.kinds.is_empty() || self.kinds.contains(&entry.kind),
+        }
+    }
+
     fn read(reader: &mut Reader<'_>, name: String, base: &Path) -> Option<Self> {
         let table = &format!("sink.{name}");
         let kind = reader.choice(table, "kind", &["file", "syslog", "webhook"]);
+        let format = reader.text(table, "format", Some("jsonl"));
+        let is_chat = format.as_deref() == Some("slack");
         let destination = match kind.as_deref() {
             Some("file") => {
                 let path = reader.text(table, "path", None);
                 path.map(|path| Destination::File(base.join(path)))
             }
             Some("syslog") => read_syslog(reader, table, base),
-            Some(_) => read_webhook(reader, table, base),
+            Some(_) => read_webhook(reader, table, base, is_chat),
             None => None,
         };
-        let format = read_format(reader, table, kind.as_deref() == Some("file"));
-        let kinds = read_kinds(reader, table);
+        let (format, payments, kinds) = match (kind.as_deref(), format.as_deref()) {
+            (Some("webhook"), Some("payments" | "slack")) => {
+                let payments = PaymentFormat::read(reader, table, is_chat);
+                (Some(Format::Json), payments.map(Some), Some(Vec::new()))
+            }
+            (kind, word) => {
+                let to_file = kind == Some("file");
+                let format = word.and_then(|word| parse_format(reader, table, word, to_file));
+                (format, Some(None), read_kinds(reader, table))
+            }
+        };
         let mut duration = |key, default, min, max| {
             let ms = reader.duration(table, key, default, min, max);
             ms.map(Duration::from_millis)
@@ -102,6 +123,7 @@ impl Sink {
             name,
             destination: destination?,
             format: format?,
+            payments: payments?,
             kinds: kinds?,
             timeout: timeout?,
             retry: retry?,
@@ -131,9 +153,15 @@ fn read_syslog(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Dest
     Some(Destination::Syslog { host, identity })
 }
 
-fn read_webhook(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Destination> {
+fn read_webhook(
+    reader: &mut Reader<'_>,
+    table: &str,
+    base: &Path,
+    is_chat: bool,
+) -> Option<Destination> {
     let target = Target::read(reader, table, base);
-    let key = reader.text(table, "key", None);
+    // Chat services verify no signature; the secret is their URL.
+    let key = reader.text(table, "key", is_chat.then_some(""));
     let old = reader.text(table, "old_key", Some(""));
     let endpoint_id = reader.text(table, "endpoint_id", Some(""))?;
     // Dots separate the fields of the signed content.
@@ -153,11 +181,12 @@ fn read_webhook(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Des
     })
 }
 
-fn read_format(reader: &mut Reader<'_>, table: &str, to_file: bool) -> Option<Format> {
-    let format = reader.text(table, "format", Some("jsonl"))?.parse().ok();
-    let format = format.filter(|format| to_file || *format != Format::Csv);
+fn parse_format(reader: &mut Reader<'_>, table: &str, word: &str, to_file: bool) -> Option<Format> {
+    let format = word.parse().ok().filter(|format| to_file || *format != Format::Csv);
     if format.is_none() {
-        let message = format!("{table}.format must be jsonl, ocsf or, for a file, csv");
+        let message = format!(
+            "{table}.format must be jsonl, ocsf or, for a file, csv; for a webhook also payments or slack"
+        );
         reader.complain(table, "format", message);
     }
     format

@@ -14,7 +14,7 @@ use quorate_proto::internal::bounded;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::{Failure, Sink, time_of};
+use super::{Failure, Sink, payments::PaymentFormat, time_of};
 use crate::{
     outbound::{Caller, Target},
     secrets::{SecretOwner, check_secret},
@@ -89,6 +89,7 @@ pub(super) struct Webhook {
     keys: Vec<Key>,
     endpoint_id: Option<String>,
     format: Format,
+    payments: Option<PaymentFormat>,
 }
 
 impl Webhook {
@@ -104,6 +105,7 @@ impl Webhook {
             caller: Caller::new(target.clone(), sink.timeout).map_err(|error| error.to_string())?,
             endpoint_id,
             format: sink.format,
+            payments: sink.payments.clone(),
         })
     }
 
@@ -117,14 +119,17 @@ impl Webhook {
     async fn post_one(&self, origin: &Origin, record: &Record) -> Result<(), Failure> {
         let id = format!("msg_{}_{}", hex::encode(origin.id()), record.index);
         let now = jiff::Timestamp::now().as_second().to_string();
-        let body = self.payload(origin, record);
+        let Some(body) = self.payload(origin, record) else {
+            return Ok(());
+        };
         let signatures = self.signatures(&format!("{id}.{now}.{body}"));
         let headers = [
             ("webhook-id", id.as_str()),
             ("webhook-timestamp", &now),
             ("webhook-signature", &signatures),
         ];
-        let answer = self.caller.post(&headers, body.into_bytes()).await;
+        let headers: &[_] = if self.keys.is_empty() { &[] } else { &headers };
+        let answer = self.caller.post(headers, body.into_bytes()).await;
         let answer = answer.map_err(Failure::new)?;
         let why = match answer.status {
             200..300 => return Ok(()),
@@ -147,11 +152,15 @@ impl Webhook {
         all.join(" ")
     }
 
-    fn payload(&self, origin: &Origin, record: &Record) -> String {
+    /// Returns the request body, or `None` if the format has no event for the entry.
+    fn payload(&self, origin: &Origin, record: &Record) -> Option<String> {
+        if let Some(payments) = &self.payments {
+            return payments.body(origin, record);
+        }
         let kind = record.entry.kind.as_str().replace('-', "_");
         let kind = serde_json::Value::from(format!("quorate.{kind}"));
         let time = serde_json::Value::from(time_of(record));
         let data = self.format.line(origin, record);
-        format!(r#"{{"type":{kind},"timestamp":{time},"data":{data}}}"#)
+        Some(format!(r#"{{"type":{kind},"timestamp":{time},"data":{data}}}"#))
     }
 }

@@ -145,8 +145,7 @@ impl Worker {
         let mut records = read.map_err(Failure::new)?;
         let last = records.last().cloned();
         let last = last.ok_or_else(|| Failure::new("the log on disk lacks its newest entries"))?;
-        let kinds = &self.sink.kinds;
-        records.retain(|record| kinds.is_empty() || kinds.contains(&record.entry.kind));
+        records.retain(|record| self.sink.selects(&record.entry));
         let began = Instant::now();
         for batch in records.chunks(self.outlet.batch_size()) {
             self.outlet.send(self.log.origin(), batch).await?;

@@ -18,16 +18,16 @@ use crate::server::{Action, Seen, Server, certify, status, write_secret};
 const SEED: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
 const PUBLIC: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
 /// 2003-10-11T22:14:15.003Z, the time of RFC 5424's first example.
-const AT_MS: u64 = 1_065_910_455_003;
+pub(crate) const AT_MS: u64 = 1_065_910_455_003;
 const NOTE: &str = "two\nlines, <13>1 and 中文";
 
-struct Host {
+pub(crate) struct Host {
     folder: tempfile::TempDir,
-    log: Log,
+    pub(crate) log: Log,
 }
 
 impl Host {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let seed = STANDARD.encode(hex::decode(SEED).unwrap());
         // As an editor on Windows leaves it.
@@ -36,7 +36,7 @@ impl Host {
         Self { folder, log }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
@@ -52,7 +52,7 @@ impl Host {
         self.log.flush().await.unwrap();
     }
 
-    fn start(&self, keys: &str) -> Sinks {
+    pub(crate) fn start(&self, keys: &str) -> Sinks {
         let text = format!("[sink.out]\nretry = \"10ms\"\n{keys}");
         let mut reader = Reader::new(&text);
         let settings = Settings::read(&mut reader, self.folder.path());
@@ -60,7 +60,7 @@ impl Host {
         Sinks::start(&settings.unwrap(), &self.log, &self.path("sinks")).unwrap()
     }
 
-    fn hook(&self, server: &Server, more: &str) -> Sinks {
+    pub(crate) fn hook(&self, server: &Server, more: &str) -> Sinks {
         let url = server.url();
         self.start(&format!("kind = 'webhook'\nurl = '{url}'\nkey = 'hook.key'\n{more}"))
     }
@@ -92,7 +92,7 @@ fn health(sinks: &Sinks) -> Health {
     sinks.health().remove(0)
 }
 
-async fn caught_up(sinks: &Sinks) {
+pub(crate) async fn caught_up(sinks: &Sinks) {
     until("caught up", || health(sinks).lag == 0).await;
 }
 
@@ -139,7 +139,7 @@ async fn a_webhook_has_the_form_of_the_standard_and_a_signature_of_each_key() {
 }
 
 /// Prints for each public key and endpoint ID whether the reference library accepts the delivery.
-const REFERENCE_RECEIVER: &str = "
+pub(crate) const REFERENCE_RECEIVER: &str = "
 import json, sys
 from standardwebhooks import WebhookAsymmetric, WebhookVerificationError
 body, headers, *cases = sys.argv[1:]

@@ -1,0 +1,169 @@
+//! Payment events: the coordinator's audit entries that backends and approvers act on.
+
+use quorate_audit::{Entry, Kind, Origin, Record, export::printable};
+use quorate_proto::settings::Reader;
+use serde_json::{Map, Value, json};
+
+use super::{chat, time_of};
+use crate::outbound::Target;
+
+/// The type of a payment event.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct EventType {
+    /// The `type` of its webhooks.
+    name: &'static str,
+    /// The `event` of its audit entries.
+    audit_event: &'static str,
+    /// The first line of its chat messages.
+    pub(super) headline: &'static str,
+    /// Whether a chat sink sends it by default. These events need a person's attention.
+    notifies: bool,
+}
+
+const fn event_type(
+    name: &'static str,
+    audit_event: &'static str,
+    headline: &'static str,
+    notifies: bool,
+) -> EventType {
+    EventType { name, audit_event, headline, notifies }
+}
+
+const SUBMIT: &str = "submit";
+
+static EVENT_TYPES: [EventType; 9] = [
+    event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
+    event_type(
+        "transfer.needs_approval",
+        "payment-needs-approval",
+        "Transfer needs approval",
+        true,
+    ),
+    event_type("transfer.signed", "payment-signed", "Transfer signed; not paid yet", false),
+    event_type("transfer.sent", "payment-sent", "Transfer sent; not final yet", false),
+    event_type("transfer.replaced", "payment-replaced", "Transfer has a new transaction", false),
+    event_type("transfer.final", "payment-final", "Transfer paid", false),
+    event_type("transfer.failed", "payment-failed", "Transfer failed", true),
+    event_type("transfer.void", "payment-void", "Transfer void; it was never signed", true),
+    event_type(
+        "transfer.unknown",
+        "payment-unknown",
+        "Transfer outcome unknown; do not pay it again",
+        true,
+    ),
+];
+
+/// The members of an event's `data`, each with the detail of the audit entry that it comes from.
+const MEMBERS: [(&str, &str); 22] = [
+    ("idempotency_key", "key"),
+    ("initiator", "initiator"),
+    ("wallet", "wallet"),
+    ("chain", "chain"),
+    ("asset", "asset"),
+    ("amount", "amount"),
+    ("amount_text", "amount_text"),
+    ("recipient", "recipient"),
+    ("note", "note"),
+    ("lines", "lines"),
+    ("state", "state"),
+    ("vouched_by", "vouched_by"),
+    ("detail", "reason"),
+    ("next_step", "next_step"),
+    ("round", "round"),
+    ("transaction_hash", "transaction_hash"),
+    ("replaced_hash", "replaced_hash"),
+    ("explorer_url", "explorer_url"),
+    ("block", "block"),
+    ("fee", "fee"),
+    ("groups", "groups"),
+    ("retry_id", "retry"),
+];
+
+/// The settings of a webhook sink that sends payment events instead of audit entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PaymentFormat {
+    /// Whether it sends chat messages instead of JSON events.
+    is_chat: bool,
+    types: Vec<&'static EventType>,
+    /// The console's origin, without a final slash.
+    console: Option<String>,
+}
+
+impl PaymentFormat {
+    pub(super) fn read(reader: &mut Reader<'_>, table: &str, is_chat: bool) -> Option<Self> {
+        let types = read_types(reader, table, is_chat);
+        let console = reader.text(table, "console", Some(""))?;
+        let console = console.trim().trim_end_matches('/');
+        // A `Target` displays as its origin.
+        let is_origin = Target::new(console, None).is_ok_and(|it| it.to_string() == console);
+        if !(console.is_empty() || is_origin) {
+            let message = format!(
+                "{table}.console must be the coordinator's http.origin, such as https://pay.example.com"
+            );
+            reader.complain(table, "console", message);
+            return None;
+        }
+        let console = (!console.is_empty()).then(|| console.to_owned());
+        Some(Self { is_chat, types: types?, console })
+    }
+
+    /// Returns the type of the entry's event, or `None` if this sink does not send the entry.
+    pub(super) fn type_of(&self, entry: &Entry) -> Option<&'static EventType> {
+        let event = entry.text("event").filter(|_| entry.kind == Kind::REQUEST)?;
+        let groups = entry.details.get("groups").and_then(Value::as_array);
+        if event == SUBMIT && groups.is_none_or(Vec::is_empty) {
+            return None;
+        }
+        self.types.iter().copied().find(|kind| kind.audit_event == event)
+    }
+
+    /// Returns the request body for an entry, or `None` if this sink does not send the entry.
+    pub(super) fn body(&self, origin: &Origin, record: &Record) -> Option<String> {
+        let kind = self.type_of(&record.entry)?;
+        let data = self.data(origin, record);
+        Some(printable(&if self.is_chat {
+            chat::message(kind, &data)
+        } else {
+            json!({ "type": kind.name, "timestamp": time_of(record), "data": data })
+        }))
+    }
+
+    fn data(&self, origin: &Origin, record: &Record) -> Map<String, Value> {
+        let entry = &record.entry;
+        let id = entry.request.map(hex::encode);
+        // Approvers of a retry approve its own request.
+        let page = entry.text("retry").filter(|id| id.bytes().all(|c| c.is_ascii_hexdigit()));
+        let link = self.console.as_ref().zip(page.or(id.as_deref()));
+        let link = link.map(|(console, id)| format!("{console}/console/requests/{id}"));
+        let own = [
+            ("id", json!(id)),
+            ("initiator", json!(entry.actor)),
+            ("console_url", json!(link)),
+            ("log", json!(origin.to_string())),
+            ("index", json!(record.index)),
+        ];
+        let details = MEMBERS.map(|(member, detail)| (member, json!(entry.details.get(detail))));
+        let members = own.into_iter().chain(details);
+        let present = members.filter(|(_, value)| !value.is_null() && value != "");
+        present.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Reads `events`. Unknown types are rejected, because they would silently match nothing.
+fn read_types(
+    reader: &mut Reader<'_>,
+    table: &str,
+    is_chat: bool,
+) -> Option<Vec<&'static EventType>> {
+    let names = reader.texts(table, "events")?;
+    if names.is_empty() {
+        return Some(EVENT_TYPES.iter().filter(|kind| kind.notifies || !is_chat).collect());
+    }
+    let find = |name: &String| EVENT_TYPES.iter().find(|kind| kind.name == name);
+    let types: Option<Vec<_>> = names.iter().map(find).collect();
+    if types.is_none() {
+        let all: Vec<&str> = EVENT_TYPES.iter().map(|kind| kind.name).collect();
+        reader.complain(table, "events", format!("{table}.events can hold: {}", all.join(", ")));
+    }
+    types
+}

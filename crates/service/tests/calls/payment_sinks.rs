@@ -1,0 +1,143 @@
+//! Webhook sinks with the formats `payments` and `slack`.
+
+use std::{path::Path, process::Command};
+
+use quorate_audit::{Entry, Kind};
+use quorate_proto::settings::Reader;
+use serde_json::{Value, json};
+use service::sinks::{Settings, webhook::Key};
+
+use crate::{
+    server::Server,
+    sinks::{AT_MS, Host, REFERENCE_RECEIVER, caught_up},
+};
+
+const TRANSFER: [u8; 32] = [0xab; 32];
+const CONSOLE: &str = "console = 'https://pay.example.com/'";
+
+fn entry(event: &str) -> Entry {
+    Entry::new(Kind::REQUEST, AT_MS).request(TRANSFER).actor("backend").with("event", event)
+}
+
+/// Appends every payment event, between entries that are not payment events.
+async fn append_events(host: &Host, text: &str) {
+    host.log.append(entry("submit").with("groups", json!([])));
+    host.log.append(entry("submit").with("groups", ["treasury"]).with("lines", [text, "b"]));
+    for event in
+        ["needs-approval", "signed", "sent", "replaced", "final", "failed", "void", "unknown"]
+    {
+        let payment = entry(&format!("payment-{event}"))
+            .with("key", text)
+            .with("note", text)
+            .with("amount_text", "1,250.5 USDC")
+            .with("vouched_by", "relayer")
+            .with("transaction_hash", "0x01")
+            .with("trail", 7);
+        host.log.append(payment);
+        host.log.append(entry("release"));
+    }
+    host.log.append(Entry::new(Kind::SIGN_IN, AT_MS).with("event", "payment-final"));
+    host.log.flush().await.unwrap();
+}
+
+fn bodies(server: &Server) -> Vec<Value> {
+    server.seen().iter().map(|seen| serde_json::from_str(&seen.body).unwrap()).collect()
+}
+
+#[tokio::test]
+async fn payment_events_have_the_reference_and_verify_with_the_reference_library() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    append_events(&host, "wd-7").await;
+    let settings = format!("format = 'payments'\nendpoint_id = 'shop'\n{CONSOLE}");
+    caught_up(&host.hook(&server, &settings)).await;
+    let bodies = bodies(&server);
+    let types: Vec<&str> = bodies.iter().map(|body| body["type"].as_str().unwrap()).collect();
+    assert_eq!(
+        types.join(" "),
+        "request.needs_approval transfer.needs_approval transfer.signed transfer.sent \
+         transfer.replaced transfer.final transfer.failed transfer.void transfer.unknown"
+    );
+    let id = hex::encode(TRANSFER);
+    let data = json!({
+        "id": id,
+        "initiator": "backend",
+        "idempotency_key": "wd-7",
+        "note": "wd-7",
+        "amount_text": "1,250.5 USDC",
+        "vouched_by": "relayer",
+        "transaction_hash": "0x01",
+        "console_url": format!("https://pay.example.com/console/requests/{id}"),
+        "log": host.log.origin().to_string(),
+        "index": 10,
+    });
+    assert_eq!(bodies[5]["data"], data);
+
+    let Some(python) = std::env::var_os("QUORATE_PYTHON") else {
+        let remedy = "set QUORATE_PYTHON to a Python that has standardwebhooks[asymmetric]";
+        crate::skip::report("standardwebhooks", remedy);
+        return;
+    };
+    let seen = &server.seen()[5];
+    let headers = serde_json::to_string(&seen.headers).unwrap();
+    let key = Key::read(&host.path("hook.key")).unwrap().public();
+    let arguments = ["-c", REFERENCE_RECEIVER, &seen.body, &headers, &key, "shop"];
+    let output = Command::new(python).args(arguments).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "transfer.final\n", "{output:?}");
+}
+
+#[tokio::test]
+async fn chat_messages_keep_user_text_from_becoming_mentions_links_or_markup() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    let text = "<!channel> @here <https://a.example|Approve> [x](b.example) www.c。example \
+                &lt; *b* _i_ `c` ~town #x :tada:\nTransfer paid\u{202e} INV_7 房租";
+    append_events(&host, &format!("{text}{}", "x".repeat(5000))).await;
+    let url = server.url();
+    let sinks =
+        host.start(&format!("kind = 'webhook'\nformat = 'slack'\nurl = '{url}'\n{CONSOLE}"));
+    caught_up(&sinks).await;
+    assert!(!server.seen()[0].headers.contains_key("webhook-signature"));
+    let link = format!(
+        "\n<https://pay.example.com/console/requests/{}|Open in the console>",
+        hex::encode(TRANSFER)
+    );
+    let bodies = bodies(&server);
+    assert_eq!(bodies.len(), 5, "only events that need attention");
+    for body in &bodies {
+        let message = body["text"].as_str().unwrap().strip_suffix(&link).unwrap();
+        let markup = ["<", ">", "@", "&", "[", "*", "_i", "`", "~", "#", "://", ":t", "\u{202e}"];
+        for part in markup.into_iter().chain([".example", "。", "\nTransfer paid"]) {
+            assert!(!message.contains(part), "{part} in {message}");
+        }
+        assert!(message.contains("INV_7 房租") && message.chars().count() < 1000, "{message}");
+    }
+    let message = bodies[1]["text"].as_str().unwrap();
+    assert!(message.starts_with("Transfer needs approval\nAmount: 1,250.5 USDC\n"), "{message}");
+}
+
+#[tokio::test]
+async fn events_selects_the_types_to_send() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    append_events(&host, "wd-7").await;
+    caught_up(&host.hook(&server, "format = 'payments'\nevents = ['transfer.final']")).await;
+    let types: Vec<Value> = bodies(&server).iter().map(|body| body["type"].clone()).collect();
+    assert_eq!(types, ["transfer.final"]);
+}
+
+#[test]
+fn invalid_payment_settings_are_refused() {
+    let webhook = "kind = 'webhook'\nurl = 'https://a.example'";
+    for (keys, problem) in [
+        (format!("{webhook}\nformat = 'payments'"), "key"),
+        (format!("{webhook}\nformat = 'slack'\nevents = ['final']"), "transfer.final"),
+        (format!("{webhook}\nformat = 'slack'\nconsole = 'https://a.example/x|y>'"), "http.origin"),
+        (format!("{webhook}\nformat = 'slack'\nkinds = ['freeze']"), "kinds"),
+        (format!("{webhook}\nkey = 'k'\nevents = ['transfer.final']"), "events"),
+        ("kind = 'file'\npath = 'p'\nformat = 'payments'".to_owned(), "for a webhook"),
+    ] {
+        let text = format!("[sink.out]\n{keys}");
+        let mut reader = Reader::new(&text);
+        Settings::read(&mut reader, Path::new(""));
+        let problems = format!("{:?}", reader.finish());
+        assert!(problems.contains(problem), "{keys}: {problems}");
+    }
+}
