@@ -8,6 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::chain::{Address, Chain};
+use quorate_policy::internal::transfers::PayloadKind;
 use quorate_policy::internal::{FamilyInfo, families};
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{AssembleError, RootKey, Scheme, WalletKeys, assemble, decode};
@@ -85,6 +86,10 @@ fn check_payload(wallet: &Wallet, raw: &[u8]) {
 fuzz_target!(|raw: &[u8]| {
     if let Ok(text) = std::str::from_utf8(raw) {
         check_text(text);
+    }
+    // The target `transfer` covers these payloads.
+    if PayloadKind::of(raw).is_some() {
+        return;
     }
     for wallet in WALLETS.iter() {
         check_payload(wallet, raw);

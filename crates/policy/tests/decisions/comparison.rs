@@ -105,7 +105,15 @@ fn every_section_and_key_has_an_english_name() {
                 max_fee = '2000000'\nfee_allowance = '1000000'\nkey_id = \
                 '4444444444444444444444444444444444444444444444444444444444444444'\n";
     let has_tron = cfg!(feature = "tron");
-    let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1);
+    let [relayer, observer] = ["relayer", "observer"].map(|name| hex::encode(public(name, "key")));
+    let transfers = format!(
+        "[[relayer]]\nid = 'relayer'\nkey = '{relayer}'\nwallets = ['cold-sol']\nobservers = 1\n\
+         retry_approvals = [{{ group = 'risk', min = 1 }}]\n\
+         cancellations = {{ count = 1, window = '1d' }}\n\
+         [[observer]]\nid = 'observer'\nkey = '{observer}'\n\
+         [[rule]]\nid = 'strict'\neffect = 'allow'\nmatch = {{}}\nacknowledgements = 'strict'\n"
+    );
+    let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1) + &transfers;
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());

@@ -50,6 +50,7 @@ mod security_key;
 mod solana;
 mod summary_versions;
 mod support;
+mod transfers;
 #[cfg(feature = "tron")]
 mod tron;
 mod verdicts;

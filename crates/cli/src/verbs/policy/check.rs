@@ -6,6 +6,7 @@ use quorate_policy::{
     cluster::ClusterFile,
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
+    internal::transfers::lint_transfers,
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
 use serde_json::{Value, json};
@@ -21,10 +22,12 @@ use crate::{
 pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
-    let warnings = lint(&document, cluster.as_ref().and_then(nodes));
+    let nodes = cluster.as_ref().and_then(nodes);
+    let warnings = lint(&document, nodes);
     let warnings = warnings.into_iter().chain(waits_on_solana(&document));
     let mut found: Vec<Advice> = warnings.map(Advice::from).collect();
     found.extend(credentials(&document));
+    found.extend(lint_transfers(&document, nodes));
     found.sort_by_key(|one| std::cmp::Reverse(one.level));
     let hash = PolicyHash::of(&bytes);
     let mut human = format!(

@@ -1,0 +1,42 @@
+//! Transfers on Tron, with transactions that tronweb built.
+
+use quorate_policy::transaction::Scheme;
+use serde_json::Value;
+
+use super::*;
+use crate::keys::Local;
+
+#[test]
+fn the_transaction_id_is_the_conflict_key() {
+    let vectors = include_str!("../../../../../vectors/tron/transactions.json");
+    let vectors: Value = serde_json::from_str(vectors).unwrap();
+    let bytes = |name: &str, field| {
+        hex::decode(vectors["accepted"][name][field].as_str().unwrap()).unwrap()
+    };
+    let wallet = "kinds = ['transfer', 'trc20_transfer']\nmax_fee = '50000000'";
+    let mut party =
+        Party::new(&policy_text("tron:nile", wallet, ANYWHERE), Local::new(Scheme::Ecdsa, 7));
+    let to = Address::parse(vectors["to"].as_str().unwrap()).unwrap();
+    let token = Asset::parse(&format!("trc20:{}", vectors["token"].as_str().unwrap())).unwrap();
+    let trx = party.transfer(&payment(Asset::Native, 2_500_000, to), "1");
+    let twin = party.transfer(&payment(Asset::Native, 2_500_000, to), "2");
+    let tokens = party.transfer(&payment(token, 250_000_000, to), "3");
+    let attempt = |party: &Party, transfer, name, key_of| {
+        let key = bytes(key_of, "id").try_into().unwrap();
+        party.attempt(bytes(name, "raw"), 0, vec![claim(transfer, key)])
+    };
+    party.approved(&attempt(&party, &tokens, "trc20", "trc20"), &[]);
+    for signed in [
+        attempt(&party, &trx, "no_timestamp", "trx"),
+        attempt(&party, &trx, "memo", "memo"),
+        attempt(&party, &tokens, "trc20_from", "trc20_from"),
+        party.attempt(bytes("trx", "raw"), 0, Vec::new()),
+    ] {
+        party.assert_denied(&signed, Code::Undecodable, "invalid attempt");
+    }
+    party.reserve(&attempt(&party, &trx, "trx", "trx"));
+    party.assert_denied(&attempt(&party, &twin, "trx", "trx"), Code::Conflict, "another payment");
+    // The same bytes may be submitted again, for example after a signing attempt has failed.
+    party.now_ms += 1;
+    party.approved(&attempt(&party, &trx, "trx", "trx"), &[]);
+}
