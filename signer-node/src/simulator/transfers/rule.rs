@@ -38,17 +38,17 @@ impl Rule {
     /// covers [`Self::NotForwardDated`], which takes too many particular steps.
     pub(super) const DETECTED_BY: [(Self, u64); 13] = [
         (Self::OneConflictKey, 0),
-        (Self::DurableBindings, 0),
-        (Self::BoundUntilExpiry, 0),
+        (Self::DurableBindings, 3),
+        (Self::BoundUntilExpiry, 7),
         (Self::OneTransferPerKey, 0),
-        (Self::StrictQuorum, 0),
-        (Self::EarlierHolders, 0),
-        (Self::NothingAfterLoss, 0),
-        (Self::VoidTransferUnsigned, 0),
-        (Self::WaivedRoundUnsigned, 0),
+        (Self::StrictQuorum, 23),
+        (Self::EarlierHolders, 663),
+        (Self::NothingAfterLoss, 8),
+        (Self::VoidTransferUnsigned, 12),
+        (Self::WaivedRoundUnsigned, 37),
         (Self::NoWaiverAfterShare, 0),
-        (Self::AllMembersWaive, 0),
-        (Self::SameCommittee, 0),
-        (Self::NewMembersAbstain, 0),
+        (Self::AllMembersWaive, 3),
+        (Self::SameCommittee, 6),
+        (Self::NewMembersAbstain, 55),
     ];
 }

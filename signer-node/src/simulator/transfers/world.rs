@@ -112,7 +112,7 @@ impl World {
             (79..82, _) => return self.confirm().map(drop),
             (82..87, _) => self.wait(),
             (87..92, _) => self.restart(),
-            _ => self.disrupt(),
+            _ => return self.disrupt(),
         }
         Ok(())
     }
@@ -329,7 +329,7 @@ impl World {
         self.say(&format!("{node} restarts"));
     }
 
-    fn disrupt(&mut self) {
+    fn disrupt(&mut self) -> Result<(), String> {
         let (setting, everybody) = (self.cluster.setting, self.everybody());
         match setting.disruption {
             Disruption::None => self.restart(),
@@ -350,12 +350,31 @@ impl World {
                 self.counters.holder_changes += 1;
                 self.say(&format!("the quota holders are now {:?}", self.holders));
             }
-            Disruption::Reshares => {
-                let members = self.dice.some(&everybody, setting.members);
-                self.cluster.reshare(&members);
-                self.counters.reshares += 1;
-                self.say(&format!("the members are now {members:?}"));
-            }
+            Disruption::Reshares => return self.reshare(),
         }
+        Ok(())
+    }
+
+    /// Moves the key, mostly to members that know nothing of the earlier ones' shares and waivers,
+    /// and asks for both around the change.
+    fn reshare(&mut self) -> Result<(), String> {
+        let newest = self.transfers.len() - 1;
+        self.attempt(newest)?;
+        if self.dice.chance(500) {
+            self.waive_transfer(newest)?;
+        }
+        let mut candidates = self.everybody();
+        if self.dice.chance(750) {
+            candidates.retain(|node| !self.cluster.sharing.members.contains(node));
+        }
+        let members = self.dice.some(&candidates, self.cluster.setting.members);
+        self.cluster.reshare(&members);
+        self.counters.reshares += 1;
+        self.say(&format!("the members are now {members:?}"));
+        self.sign(self.requests.len() - 1)?;
+        self.waive_transfer(newest)?;
+        self.cluster.wait(11 * MINUTE_MS);
+        self.create();
+        Ok(())
     }
 }
