@@ -4,6 +4,7 @@ import hashlib
 import json
 import time
 import tomllib
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -16,15 +17,21 @@ DEMO = tomllib.loads(Path("connection.toml").read_text())
 KEY = Ed25519PrivateKey.from_private_bytes(bytes.fromhex(Path(DEMO["initiator_key"]).read_text()))
 
 
+def encode(*fields: bytes | str) -> bytes:
+    return b"".join(len(field).to_bytes(4) + field for field in (it.encode() if isinstance(it, str) else it for it in fields))
+
+
+def tagged_hash(tag: str, *fields: bytes | str) -> bytes:
+    prefix = hashlib.sha256(f"quorate/policy/v1/{tag}".encode()).digest()
+    return hashlib.sha256(prefix + prefix + encode(*fields)).digest()
+
+
 def sign(request: requests.PreparedRequest) -> requests.PreparedRequest:
     """Adds the token of docs/reference/http-api.md."""
     body = request.body or b""
     digest = hashlib.sha256(body.encode() if isinstance(body, str) else body).digest()
     name, expires_ms = DEMO["initiator"], int(time.time() * 1000) + 60_000
-    call = [str(request.method).encode(), request.path_url.encode(), digest]
-    fields = [DEMO["cluster_id"].encode(), name.encode(), expires_ms.to_bytes(8), *call]
-    tag = hashlib.sha256(b"quorate/policy/v1/http-token").digest()
-    message = hashlib.sha256(tag + tag + b"".join(len(field).to_bytes(4) + field for field in fields)).digest()
+    message = tagged_hash("http-token", DEMO["cluster_id"], name, expires_ms.to_bytes(8), str(request.method), request.path_url, digest)
     request.headers["Authorization"] = f"Quorate {name}.{expires_ms}.{digest.hex()}.{KEY.sign(message).hex()}"
     return request
 
@@ -43,6 +50,26 @@ def is_admitted(_context: schemathesis.CheckContext, response: schemathesis.Resp
     assert response.status_code not in (401, 429), response.text
 
 
+def check_transfers(call: Callable[..., Any]) -> None:
+    """Submits a transfer of 1 wei, encoded as docs/reference/http-api.md describes, and reads it by every route."""
+    draft = {"wallet": DEMO["ethereum_wallet"], "amount": "0.000000000000000001 ETH", "recipient": DEMO["ethereum_to"]}
+    prepared = call("POST", "/v1/transfers/prepare", json=draft)
+    payload = b"\0quorate/transfer/v1\0" + encode(prepared["asset"]) + int(prepared["amount"]).to_bytes(32)
+    payload += encode(draft["amount"], prepared["recipient"], "", "", "")
+    now = int(time.time() * 1000)
+    names = {"initiator": DEMO["initiator"], "idempotency_key": f"transfer {now}"}
+    intent = {"cluster_id": DEMO["cluster_id"], "key_id": prepared["key_id"], "wallet": draft["wallet"], "chain": prepared["chain"]}
+    intent |= {"raw_tx": payload.hex(), **names, "created_ms": now, "expires_ms": now + 600_000}
+    encoded = b"\1" + encode(DEMO["cluster_id"]) + bytes.fromhex(prepared["key_id"]) + encode(draft["wallet"], prepared["chain"], payload, *names.values())
+    digest = tagged_hash("intent", encoded + now.to_bytes(8) + (now + 600_000).to_bytes(8) + encode(""))
+    call("POST", "/v1/transfers", json={"intent": intent, "signature": KEY.sign(tagged_hash("intent/signature", digest)).hex()})
+    transfer = call("GET", "/v1/transfers/{id}", digest.hex(), params={"wait_ms": 25_000})
+    assert (transfer["state"], transfer["vouched_by"]) == ("final", "relayer"), transfer
+    assert call("GET", "/v1/transfers/lookup", params=names) == transfer
+    assert call("GET", "/v1/transfers", params={"transaction_hash": transfer["transaction_hash"]})["items"] == [transfer]
+    assert call("GET", "/v1/balances", params={"wallet": draft["wallet"]})["items"]
+
+
 def main() -> None:
     schema = schemathesis.openapi.from_url(DEMO["http"] + "/v1/openapi.json")
 
@@ -59,6 +86,9 @@ def main() -> None:
     for request in call("GET", "/v1/requests", params={"limit": 1, "state": "announced"})["items"]:
         readings = call("GET", "/v1/requests/{id}/readings", request["id"])
         assert readings["allow_approval"] and any("signature" in node for node in readings["nodes"]), readings
+
+    if "rpc_url" in DEMO:
+        check_transfers(call)
 
     whole = call("GET", "/v1/allowlist")["items"]
     first = call("GET", "/v1/allowlist", params={"limit": 1})

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the HTTP API against its own OpenAPI document, and the examples of docs/reference/http-api.md.
-#   .ci/http_schema.sh CONNECTION_FILE [VENV]   of `quorate demo --console --keep-running`; VENV is an environment to install into
-# Needs Python 3.11, curl, jq, openssl and xxd. Leaves the cluster as it was, except for one payment of 1 wei.
+#   .ci/http_schema.sh CONNECTION_FILE [VENV]   of `quorate demo --chain --console --keep-running`; VENV is an environment to install into
+# Needs Python 3.11, curl, jq, openssl and xxd. Leaves the cluster as it was, except for two payments of 1 wei.
 set -euo pipefail
 connection=$(realpath -e "${1:?give the connection file of a running demo}")
 root=$(realpath "$(dirname "$0")/..")

@@ -63,8 +63,9 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
             Form::Pattern(pattern) => json!({ "type": "string", "pattern": pattern }),
             Form::Shape(shape) => reference(shape, schemas),
         };
-        let required = route.is_in_path(parameter);
-        let place = if required { "path" } else { "query" };
+        let is_in_path = route.is_in_path(parameter);
+        let place = if is_in_path { "path" } else { "query" };
+        let required = is_in_path || route.requires_query;
         json!({ "name": parameter.name, "in": place, "required": required, "description": parameter.about, "schema": schema })
     });
     let parameters: Vec<Value> = parameters.collect();

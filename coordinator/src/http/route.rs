@@ -80,6 +80,8 @@ pub(super) struct Route {
     pub(super) id: &'static str,
     pub(super) summary: &'static str,
     pub(super) parameters: &'static [Parameter],
+    /// Whether the query parameters are required.
+    pub(super) requires_query: bool,
     pub(super) body: Option<Shape>,
     /// The response schema; `None` for any object.
     pub(super) answer: Option<Shape>,
@@ -94,6 +96,7 @@ impl Route {
             id: "",
             summary: "",
             parameters: &[],
+            requires_query: false,
             body: None,
             answer: None,
             access,
@@ -139,6 +142,10 @@ impl Route {
         Self { parameters, ..self }
     }
 
+    pub(super) fn requiring(self, parameters: &'static [Parameter]) -> Self {
+        Self { parameters, requires_query: true, ..self }
+    }
+
     /// Marks the operation as operator-only in the description, and refuses other callers before
     /// their body is read. The handler still needs [`Calls::operator`].
     pub(super) fn for_operators(mut self) -> Self {
@@ -165,8 +172,13 @@ impl Route {
             };
             Some((parameter.name, text))
         });
-        let given = given.collect();
+        let given: Arguments = given.collect();
         query.finish()?;
+        let is_given = |name| given.iter().any(|(other, text)| *other == name && !text.is_empty());
+        let mut required = self.parameters.iter().filter(|_| self.requires_query);
+        if let Some(missing) = required.find(|parameter| !is_given(parameter.name)) {
+            return Err(Problem::malformed(missing.name, "the parameter is required"));
+        }
         Ok((given, Request::from_parts(head, body)))
     }
 

@@ -24,11 +24,14 @@ mod readings;
 mod requests;
 mod restrictions;
 mod status;
+mod transfer_status;
+mod transfers;
 mod wallets;
 
 pub(super) fn routes() -> Vec<Route> {
     let parts = [
         requests::routes,
+        transfers::routes,
         payments::routes,
         readings::routes,
         wallets::routes,

@@ -177,6 +177,7 @@ struct PaymentPage {
 async fn find(call: Call) -> Result<PaymentPage, Problem> {
     let query = requests::query(&call)?;
     let search = Search {
+        alternatives: Vec::new(),
         text: call.text(&TEXT).map(str::to_owned),
         from_ms: Some(query.from_ms),
         until_ms: Some(query.until_ms),

@@ -29,9 +29,9 @@ use crate::{
     },
 };
 
-const REVISION: Parameter = Parameter {
+pub(super) const REVISION: Parameter = Parameter {
     name: "revision",
-    about: "With `wait_ms`: returns as soon as the request's revision differs from this one.",
+    about: "With `wait_ms`: returns as soon as the revision differs from this one.",
     form: Form::Pattern("^[0-9a-fA-F]{16}$"),
 };
 pub(super) const STATE: Parameter = Parameter {
@@ -78,7 +78,7 @@ pub(super) fn routes() -> Vec<Route> {
 /// An intent, signed by its initiator.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Submission {
+pub(super) struct Submission {
     #[serde(deserialize_with = "input::object")]
     intent: Intent,
     /// Ed25519, over the tagged hash of the intent's digest.
@@ -102,7 +102,7 @@ struct Intent {
     /// The wallet's chain, such as `ethereum:1`.
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
     chain: String,
-    /// The unsigned transaction; 1 byte to 1 MiB.
+    /// The unsigned transaction, or the payload of a transfer; 1 byte to 1 MiB.
     raw_tx: Hex,
     /// The machine or person of the policy that signs this.
     #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
@@ -121,7 +121,7 @@ struct Intent {
 
 impl Submission {
     /// Encodes the submission as the bytes that gRPC takes.
-    fn encode(self) -> Result<Bytes, Problem> {
+    pub(super) fn encode(self) -> Result<Bytes, Problem> {
         let Self { intent, signature } = self;
         let intent = intent::Intent {
             cluster_id: intent.cluster_id,

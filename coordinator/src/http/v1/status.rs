@@ -18,6 +18,12 @@ use crate::state::State;
 #[derive(Serialize)]
 pub(super) struct RequestState(pub(super) String);
 
+impl From<wire::RequestState> for RequestState {
+    fn from(wire: wire::RequestState) -> Self {
+        Self(wire.as_str_name().trim_start_matches("REQUEST_STATE_").to_ascii_lowercase())
+    }
+}
+
 impl PartialSchema for RequestState {
     fn schema() -> RefOr<Schema> {
         let about = "`announced` waits for approvals or a delay. `released` is signed. It and the states after it are final.";
@@ -94,9 +100,8 @@ impl From<wire::RequestStatus> for Request {
         if wire.signatures.is_empty() && !wire.signature.is_empty() {
             wire.signatures.push(wire.signature.clone());
         }
-        let state = wire.state().as_str_name().trim_start_matches("REQUEST_STATE_");
         Self {
-            state: RequestState(state.to_ascii_lowercase()),
+            state: wire.state().into(),
             revision: hex::encode(revision(&wire)),
             id: Hex(wire.request_id),
             wallet: wire.wallet,
@@ -122,7 +127,7 @@ impl From<wire::RequestStatus> for Request {
 
 /// One reason of a verdict.
 #[derive(Serialize, ToSchema)]
-struct Reason {
+pub(super) struct Reason {
     /// A stable, machine-readable code.
     code: String,
     /// The rule of the policy that it comes from.
@@ -146,7 +151,7 @@ impl From<wire::Reason> for Reason {
 
 /// The conditions that a request is waiting for.
 #[derive(Serialize, ToSchema)]
-struct Needs {
+pub(super) struct Needs {
     groups: Vec<GroupNeed>,
     #[serde(skip_serializing_if = "Option::is_none")]
     not_before_ms: Option<u64>,
