@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Checks the TypeScript and Python clients: generated types, lints, vectors, calls to a cluster, and the examples against the built packages.
 # Also rebuilds the receipt page's bundle and compares it with the committed one.
-#   .ci/clients.sh CONNECTION_FILE   checks, against `quorate demo --keep-running`; works in a copy of the tree
+#   .ci/clients.sh CONNECTION_FILE   checks, against `quorate demo --chain --console --keep-running`; works in a copy of the tree
 #   .ci/clients.sh --generate        regenerates the types from docs/openapi.json, and the bundle
-# Needs Node 20, Python 3.11 and openssl.
+# Needs Node 20, Python 3.11, flock and openssl. With a demo that has no chain, it skips what needs one.
 set -euo pipefail
 mode=${1:?give the connection file of a running demo, or --generate}
 if [ "$mode" != --generate ]; then QUORATE_DEMO=$(realpath -e "$mode"); fi
@@ -34,6 +34,23 @@ pays_once() {
   fi
 }
 
+# Runs an exchange example. They take turns, because both check the balance of one recipient.
+run_exchange() {
+  if grep -q '^rpc_url = ' "$QUORATE_DEMO"; then
+    flock "$work/exchange.lock" "$@" "$QUORATE_DEMO"
+  else
+    "$root/.ci/skips.sh" report "transfers, adapters and the exchange example" anvil "start the demo with --chain"
+  fi
+}
+
+# Checks the installed package from CommonJS, with TypeScript's old and new module resolution.
+check_commonjs() {
+  local module
+  echo 'import { Client } from "quorate-client"; import { fetchWithTls } from "quorate-client/node"; [Client.name, fetchWithTls.name];' >commonjs.cts
+  for module in commonjs node16; do npx tsc --strict --skipLibCheck --target es2022 --module "$module" commonjs.cts; done
+  node commonjs.cjs
+}
+
 check_typescript() {
   cd "$work/clients/typescript"
   npm ci --ignore-scripts
@@ -48,10 +65,17 @@ check_typescript() {
   npm install --ignore-scripts
   npm run --silent build
   pays_once node dist/withdrawal.js
+  check_commonjs
+  # The exchange example reuses the packages that are already installed.
+  ln -s "$work/clients/typescript/node_modules/ethers" node_modules/
+  cd "$work/examples/exchange"
+  ln -s ../typescript/node_modules .
+  npm run --silent build
+  run_exchange node dist/exchange.js
 }
 
 check_python() {
-  local script example=$work/examples/python/withdrawal.py
+  local script example=$work/examples/python/withdrawal.py exchange=$work/examples/exchange/exchange.py
   cd "$work/clients/python"
   python3 -m venv "$work/venv"
   export VIRTUAL_ENV=$work/venv PATH=$work/venv/bin:$PATH
@@ -59,12 +83,12 @@ check_python() {
   uv pip install --quiet --requirements requirements-dev.txt
   datamodel-codegen
   generated clients/python/src/quorate_client/schema.py
-  ruff check . "$example"
-  ruff format --check src tests "$example"
+  ruff check . "$example" "$exchange"
+  ruff format --check src tests "$example" "$exchange"
   # Build the wheel from the source package. The commands below use only the wheel.
   uv build --quiet --no-build-isolation
   uv pip install --quiet dist/*.whl
-  mypy --cache-dir /dev/null src tests "$example"
+  mypy --cache-dir /dev/null src tests "$example" "$exchange"
   # The SBOM scripts and the differential tests share these tools.
   for script in "$root"/{deploy,.ci}/sbom.py "$root"/.ci/{evm,solana}_differential.py; do
     ruff check --isolated --no-cache "$script"
@@ -73,6 +97,7 @@ check_python() {
   ruff check --isolated --no-cache "$root"/.ci/{evm_world,solana_world,policy_eval}.py "$root"/vectors/client/deposits.py
   pytest --quiet
   pays_once python "$example"
+  run_exchange python "$exchange"
 }
 
 check_typescript >"$work/typescript.log" 2>&1 &

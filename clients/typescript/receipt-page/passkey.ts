@@ -1,9 +1,9 @@
 // Passkey assertions, as in section 7.2 of Web Authentication.
 
 import { p256 } from "@noble/curves/nist.js";
-import { concatBytes } from "@noble/curves/utils.js";
+import { concatBytes, equalBytes, numberToBytesBE } from "@noble/curves/utils.js";
 import { base64urlnopad } from "@scure/base";
-import { startsWith } from "../src/codec.js";
+import { fields, startsWith } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
 import { INVALID } from "../src/signatures.js";
 import { verifyEd25519Strict } from "./ed25519.js";
@@ -15,6 +15,8 @@ const MAX_CLIENT_DATA = 2048;
 /** The length of authenticator data without extensions: RP ID hash, flags and counter. */
 const AUTHENTICATOR_HEADER = 37;
 const P256_POINT = 65;
+/** The most approvals that one assertion covers. */
+const MAX_BATCH = 32;
 
 const USER_PRESENT = 1;
 const USER_VERIFIED = 1 << 2;
@@ -22,6 +24,27 @@ const BACKUP_ELIGIBLE = 1 << 3;
 const BACKED_UP = 1 << 4;
 const ATTESTED_CREDENTIAL = 1 << 6;
 const EXTENSIONS = 1 << 7;
+
+/** Verifies the signature of an approval with this hash. One assertion may approve several requests. */
+export async function verifyPasskeyApproval(
+  passkey: PasskeyCredential,
+  hash: Uint8Array,
+  signature: string,
+): Promise<void> {
+  const [, list, assertion] = /^webauthn-batch (\S+) (.*)$/.exec(signature) ?? [];
+  if (!list) return verifyPasskey(passkey, hash, signature);
+  const bytes = base64urlnopad.decode(list);
+  const count = bytes.length / hash.length;
+  ensure(Number.isInteger(count) && count >= 2 && count <= MAX_BATCH, "malformed batch approval");
+  const hashes = Array.from({ length: count }, (_, at) => bytes.subarray(at * hash.length, (at + 1) * hash.length));
+  ensure(
+    hashes.some((listed) => equalBytes(listed, hash)),
+    "the passkey signed a different challenge",
+  );
+  const tag = sha256Of("quorate/policy/v1/statement/batch");
+  const challenge = sha256Of(tag, tag, numberToBytesBE(count, 4), fields(...hashes));
+  return verifyPasskey(passkey, challenge, `webauthn ${assertion}`);
+}
 
 export async function verifyPasskey(
   passkey: PasskeyCredential,

@@ -6,12 +6,14 @@ import { ensure } from "../src/errors.js";
 import { Prepared } from "../src/intent.js";
 import { verifyEd25519Strict } from "./ed25519.js";
 import { fromHex } from "./encoding.js";
-import { verifyPasskey } from "./passkey.js";
+import { verifyPasskeyApproval } from "./passkey.js";
 import { credentialsOf, type Policy } from "./policy.js";
 import { verifySsh } from "./ssh.js";
 
 const MAX_STATEMENTS = 256;
 const VERSION = 1;
+/** The start of a transfer, retry or attempt in an intent's `raw_tx`. */
+const TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 /** Signature types: 64 bytes of Ed25519, or text for an SSH signature or a passkey assertion. */
 const RAW_SIGNATURE = 1;
 const TEXT_SIGNATURE = 2;
@@ -51,6 +53,10 @@ export interface StatementContext {
 /** Decodes an intent and verifies its initiator's signature. */
 export async function verifyIntent(policy: Policy, bytes: Uint8Array): Promise<Prepared> {
   const request = Prepared.fromBytes(bytes);
+  ensure(
+    !request.intent.raw_tx.startsWith(TRANSFER_PAYLOAD),
+    "this page cannot verify the receipt of a transfer; use `quorate receipt verify`",
+  );
   const hash = taggedHash("intent/signature", fromHex(request.id));
   await verifyInitiator(policy, request.intent.initiator, hash, fromHex(request.signature));
   return request;
@@ -88,7 +94,7 @@ function readStatement(bytes: Uint8Array): Statement {
   return { kind, body, person, credential, signature, field, lines: values("line") };
 }
 
-/** Verifies a statement's signature, and returns the display name of the key type. */
+/** Verifies an approval's signature, and returns the display name of the key type. */
 async function verifySignature(policy: Policy, { person, credential, body, signature }: Statement): Promise<string> {
   const enrolled = credentialsOf(policy, person).find(({ id }) => id === credential);
   ensure(enrolled, "the policy has no such credential");
@@ -101,7 +107,7 @@ async function verifySignature(policy: Policy, { person, credential, body, signa
   }
   if (enrolled.kind === "ssh") return verifySsh(enrolled.key, body, signature);
   ensure(enrolled.kind === "passkey", mismatch);
-  await verifyPasskey(enrolled, hash, signature);
+  await verifyPasskeyApproval(enrolled, hash, signature);
   return "passkey";
 }
 

@@ -1,31 +1,21 @@
 // The client, which submits, awaits, lists and cancels requests.
 
-import { bytesToHex } from "@noble/hashes/utils.js";
+import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
+import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submission, submit } from "./calls.js";
 import { identifier, matches, requestId } from "./codec.js";
-import {
-  FixError,
-  keyTaken,
-  malformed,
-  NOT_PROOF,
-  outcomeUnknown,
-  QuorateError,
-  RetryError,
-  words,
-  wrongAnswer,
-} from "./errors.js";
+import { FixError, malformed, NOT_PROOF, outcomeUnknown, QuorateError, RetryError, words } from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
 import { type Order, Prepared, signOrder } from "./intent.js";
 import { ACCOUNT, checkReplacement } from "./replacement.js";
 import type { components, paths } from "./schema.js";
 import { parseSelector } from "./selector.js";
-import { type Call, type Speaker, signStatement } from "./statement.js";
+import { type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
+import { Transfers } from "./transfers/client.js";
+import { isTransfer } from "./transfers/payload.js";
 import { type Released, verify } from "./verify.js";
 import { type Pin, readWallet, selectWallet, type Wallet, type WalletAnswer } from "./wallet.js";
 
-const DEFAULT_PATIENCE_MS = 120_000;
-/** The service's maximum long-poll duration. */
-const MAX_POLL_MS = 25_000;
 /** The fields that identify a payment, regardless of when its intent was signed. */
 const PAYMENT = [...ACCOUNT, "raw_tx", "initiator", "idempotency_key"] as const;
 
@@ -50,6 +40,8 @@ export type Filter = Omit<NonNullable<paths["/v1/requests"]["get"]["parameters"]
 
 /** A client for one initiator and one cluster. */
 export class Client {
+  /** Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions. */
+  readonly transfers: Transfers;
   readonly #options: Options;
   readonly #http: Http;
   readonly #wallets = new Map<string, Wallet>();
@@ -61,6 +53,7 @@ export class Client {
       throw malformed("key", "must be an InitiatorKey: `await localKey(text)`");
     this.#options = { ...options };
     this.#http = new Http(this.#options);
+    this.transfers = new Transfers(this, this.#http, this.#options);
   }
 
   /**
@@ -119,7 +112,7 @@ export class Client {
 
   /** Submits the intent, and resends the same bytes while the service does not respond. */
   async submit(prepared: Prepared): Promise<Status> {
-    return readStatus(prepared.id, await this.#submit(prepared));
+    return readStatus(prepared.id, await submit(this.#http, "/v1/requests", prepared));
   }
 
   /** Evaluates the intent as a dry run; reserves nothing. */
@@ -138,17 +131,9 @@ export class Client {
 
   /** Lists requests, newest first. Pages are fetched on demand. */
   async *requests(filter: Filter = {}): AsyncGenerator<Status> {
-    let cursor: string | undefined;
-    do {
-      const page = await this.#http.call<components["schemas"]["RequestPage"]>(
-        get("/v1/requests", { ...filter, cursor }),
-      );
-      const next = page.next_cursor;
-      const goesOn = next === undefined || (typeof next === "string" && next !== cursor);
-      if (!Array.isArray(page.items) || !goesOn) throw wrongAnswer("it is not the next page");
-      for (const answer of page.items) yield readStatus(answer?.id, answer);
-      cursor = next;
-    } while (cursor);
+    for await (const answer of paginate<Answer>(this.#http, "/v1/requests", filter)) {
+      yield readStatus(answer?.id, answer);
+    }
   }
 
   /** Cancels a request. Only its initiator may do so, and only before a node may have signed. */
@@ -179,7 +164,7 @@ export class Client {
 
   async #status(id: string, signal?: AbortSignal): Promise<Status> {
     const answer = await this.#http.call<Answer>(get(pathOf(id)), signal).catch((cause) => {
-      if (!(cause instanceof FixError && cause.code === "unknown")) throw cause;
+      if (!isNotFound(cause)) throw cause;
       // A coordinator that lost data does not know requests that were signed.
       throw new FixError("unknown", `${cause.message}; ${NOT_PROOF}`, { request: id, cause });
     });
@@ -189,7 +174,7 @@ export class Client {
   /** Submits, or finds the earlier request with this idempotency key and the same transaction. */
   async #submitOrFind(prepared: Prepared, signal?: AbortSignal): Promise<[string, Answer]> {
     try {
-      return [prepared.id, await this.#submit(prepared, signal)];
+      return [prepared.id, await submit(this.#http, "/v1/requests", prepared, signal)];
     } catch (error) {
       if (!isConflict(error) || !error.request) throw error;
       const { request } = error;
@@ -200,18 +185,6 @@ export class Client {
       const { intent } = readStatus(request, earlier);
       if (PAYMENT.some((field) => intent[field] !== prepared.intent[field])) throw error;
       return [request, earlier];
-    }
-  }
-
-  async #submit(prepared: Prepared, signal?: AbortSignal): Promise<Answer> {
-    let wasRepeated = false;
-    try {
-      return await this.#http.call(submission("/v1/requests", prepared), signal, () => {
-        wasRepeated = true;
-      });
-    } catch (error) {
-      if (isConflict(error) && error.request) throw keyTaken(error.request, error);
-      throw wasRepeated || error instanceof RetryError ? outcomeUnknown(prepared.id, error) : error;
     }
   }
 
@@ -228,7 +201,7 @@ export class Client {
     replaced?: string,
   ): Promise<Released> {
     const { signal, onStatus } = waiting;
-    const leftMs = () => Math.max(0, Math.ceil(deadline - performance.now()));
+    const leftMs = () => remainingMs(deadline);
     let { recentBlockhash } = waiting;
     let last: Status | undefined;
     let idle = 0;
@@ -242,6 +215,9 @@ export class Client {
         // The coordinator links versions only while the earlier one is live.
         if (replaced) answer = { ...answer, replaces: answer.replaces ?? replaced };
         const status = readStatus(id, answer);
+        if (isTransfer(hexToBytes(status.intent.raw_tx))) {
+          throw new FixError("malformed", `request ${id} is a transfer; use transfers.wait`, { field: "id", status });
+        }
         if (status.revision !== last?.revision) {
           idle = 0;
           onStatus?.(status);
@@ -279,18 +255,4 @@ export class Client {
 
 function pathOf(id: string): string {
   return `/v1/requests/${requestId(id)}`;
-}
-
-function submission(path: keyof paths, { intent, signature }: Prepared): Call {
-  return post(path, { intent, signature } satisfies components["schemas"]["Submission"]);
-}
-
-function isConflict(error: unknown): error is FixError {
-  return error instanceof FixError && error.code === "conflict";
-}
-
-function deadlineOf({ patienceMs = DEFAULT_PATIENCE_MS }: Waiting): number {
-  if (typeof patienceMs !== "number" || !(patienceMs >= 0))
-    throw malformed("patience", "must be zero or more milliseconds");
-  return performance.now() + patienceMs;
 }

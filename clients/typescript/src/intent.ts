@@ -72,14 +72,7 @@ export class Prepared {
 
 /** Signs a payment request dated `nowMs`, and refuses one whose result could not be verified locally. */
 export async function signOrder(order: Order, wallet: Wallet, who: Identity, nowMs: number): Promise<Prepared> {
-  const { rawTx, idempotencyKey, note = "", lifetimeMs = HOUR_MS } = order;
-  parseSelector(order.wallet);
-  if (!matches(idempotencyKey, /^[!-~]([ -~]{0,126}[!-~])?$/)) {
-    throw malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end");
-  }
-  if (!Number.isInteger(lifetimeMs) || lifetimeMs <= 0 || lifetimeMs > MAX_LIFETIME_MS) {
-    throw malformed("lifetime", "must be whole milliseconds, from one to 30 days");
-  }
+  const { rawTx } = order;
   if (!isBytes(rawTx) || rawTx.length === 0 || rawTx.length > MAX_RAW_TX) {
     throw malformed("raw_tx", `must be a Uint8Array of 1 byte to 1 MiB${splitAdvice(rawTx, MAX_RAW_TX)}`);
   }
@@ -87,6 +80,22 @@ export async function signOrder(order: Order, wallet: Wallet, who: Identity, now
     () => plan(wallet, rawTx),
     (why) => malformed("raw_tx", `is not for wallet ${wallet.id}: ${why}`),
   );
+  return signIntent(order, wallet, who, nowMs);
+}
+
+/** Signs an intent dated `nowMs`, without interpreting its `rawTx`. */
+export async function signIntent(
+  order: Order,
+  wallet: Pick<Wallet, "chain" | "keyId">,
+  who: Identity,
+  nowMs: number,
+): Promise<Prepared> {
+  const { rawTx, idempotencyKey, note = "", lifetimeMs = HOUR_MS } = order;
+  parseSelector(order.wallet);
+  checkIdempotencyKey(idempotencyKey);
+  if (!Number.isInteger(lifetimeMs) || lifetimeMs <= 0 || lifetimeMs > MAX_LIFETIME_MS) {
+    throw malformed("lifetime", "must be whole milliseconds, from one to 30 days");
+  }
   const encoded = concatBytes(
     Uint8Array.of(VERSION),
     fields(who.clusterId),
@@ -98,6 +107,13 @@ export async function signOrder(order: Order, wallet: Wallet, who: Identity, now
   );
   const signature = await signWith(who.key, taggedHash("intent/signature", taggedHash("intent", encoded)));
   return Prepared.fromBytes(concatBytes(encoded, signature));
+}
+
+export function checkIdempotencyKey(key: string): string {
+  if (!matches(key, /^[!-~]([ -~]{0,126}[!-~])?$/)) {
+    throw malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end");
+  }
+  return key;
 }
 
 /** Normalises a note. Scripts and marks are left to the cluster, whose Unicode tables are authoritative. */

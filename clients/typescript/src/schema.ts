@@ -123,6 +123,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/balances": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the balances that relayers last reported */
+        get: operations["listBalances"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster": {
         parameters: {
             query?: never;
@@ -533,6 +550,75 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/transfers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List transfers, newest first */
+        get: operations["listTransfers"];
+        put?: never;
+        /** Submit a signed transfer or retry; the same key and payment return the same transfer */
+        post: operations["submitTransfer"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/transfers/lookup": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a transfer by its initiator and idempotency key */
+        get: operations["lookUpTransfer"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/transfers/prepare": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Convert written amounts into the fields of a transfer */
+        post: operations["prepareTransfer"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/transfers/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a transfer, or wait for it */
+        get: operations["getTransfer"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/unfreeze": {
         parameters: {
             query?: never;
@@ -714,6 +800,42 @@ export interface components {
             /** @description Left out on the last page. */
             next_cursor?: string;
         };
+        /** @description A balance as a relayer reported it. It is not verified. */
+        Balance: {
+            /** @description In base units. */
+            amount: string;
+            /** @description The amount with its unit. */
+            amount_text: string;
+            asset: string;
+            /** Format: int64 */
+            block: number;
+            reported_by: string;
+            /** Format: int64 */
+            reported_ms: number;
+            /** @description The wallet's id, or `ID/7` for a deposit address. */
+            wallet: string;
+        };
+        BalanceList: {
+            /** @description With the `wallet` parameter, also those of its deposit addresses. */
+            items: components["schemas"]["Balance"][];
+        };
+        /** @description The relayer's latest report about a transfer. It is not verified. */
+        ChainReport: {
+            /** Format: int64 */
+            block?: number;
+            detail?: string;
+            /** @description The fee paid, in base units of the chain's coin. */
+            fee?: string;
+            /** @description `blocked`, `sent`, `included`, `final` or `unpaid`. */
+            outcome: string;
+            /** @description For `blocked` and `unpaid`: a code such as `no_gas`, `fee_above_cap` or `reverted`. */
+            problem?: string;
+            reported_by: string;
+            /** Format: int32 */
+            round: number;
+            /** @description The hash of an attempt; for `unpaid`, of the transaction that used the conflict key. */
+            transaction_hash?: string;
+        };
         /** @description The cluster as its coordinator sees it. */
         Cluster: {
             /** @description A description of any fault of the coordinator's clock. */
@@ -806,7 +928,7 @@ export interface components {
             key_id: string;
             /** @description A note for approvers: one line of at most 256 bytes, in NFC, without invisible characters. */
             note?: string;
-            /** @description The unsigned transaction; 1 byte to 1 MiB. */
+            /** @description The unsigned transaction, or the payload of a transfer; 1 byte to 1 MiB. */
             raw_tx: components["schemas"]["Hex"];
             /**
              * @description The wallet's id. `ID/7` sends from its deposit address 7, and a further `/to/9` names deposit
@@ -1038,6 +1160,21 @@ export interface components {
             /** Format: int64 */
             version: number;
         };
+        /**
+         * @description The fields of a transfer's payload. Compare `recipient` and `fee_cap` with your own values, and
+         *     put the written amount into the payload, so that the nodes check `asset` and `amount`.
+         */
+        PreparedTransfer: {
+            /** @description In base units. */
+            amount: string;
+            asset: string;
+            chain: string;
+            /** @description In base units. */
+            fee_cap?: string;
+            key_id: components["schemas"]["Hex"];
+            /** @description In its canonical spelling. */
+            recipient: string;
+        };
         /** @description The reason why a call was refused (RFC 9457). */
         Problem: {
             action: components["schemas"]["Action"];
@@ -1252,6 +1389,93 @@ export interface components {
             asset: string;
             kind: string;
             to: string;
+        };
+        /** @description One transaction for a transfer. The chain confirms at most one per round. */
+        TransferAttempt: {
+            /** Format: int64 */
+            created_ms: number;
+            failure?: components["schemas"]["Failure"];
+            /** @description Its request id. */
+            id: components["schemas"]["Hex"];
+            /** Format: int32 */
+            round: number;
+            state: components["schemas"]["RequestState"];
+            transaction_hash?: string;
+        };
+        /** @description A transfer as a person writes it. */
+        TransferDraft: {
+            /** @description A number and its unit, such as `25 USDC`. */
+            amount: string;
+            /** @description The highest fee with its unit, such as `0.002 ETH`. Omit it for the wallet's default. */
+            fee_cap?: string;
+            recipient: string;
+            /** @description The wallet's id. `ID/7` sends from its deposit address 7, and `ID/to/7` funds that address. */
+            wallet: string;
+        };
+        TransferPage: {
+            items: components["schemas"]["TransferStatus"][];
+            /** @description Left out on the last page. */
+            next_cursor?: string;
+        };
+        /**
+         * @description `final` is paid. Only `void` means that a transfer can never be paid.
+         * @enum {string}
+         */
+        TransferState: "waiting" | "approved" | "signed" | "sent" | "included" | "final" | "void" | "failed" | "unknown";
+        /** @description A transfer as the coordinator sees it. */
+        TransferStatus: {
+            /** @description In base units. */
+            amount: string;
+            /** @description The amount with its unit. */
+            amount_text: string;
+            asset: string;
+            /** @description Oldest first. */
+            attempts: components["schemas"]["TransferAttempt"][];
+            chain: string;
+            /** Format: int64 */
+            created_ms: number;
+            /** @description One sentence about the state. */
+            detail: string;
+            /**
+             * Format: int64
+             * @description No attempt is signed from then on. Earlier ones can still be paid.
+             */
+            expires_ms: number;
+            explorer_url?: string;
+            /** @description The fee cap in force, in base units of the chain's coin. */
+            fee_cap?: string;
+            /** @description The digest of the intent. It is also the id of the request to approve or cancel. */
+            id: components["schemas"]["Hex"];
+            idempotency_key: string;
+            initiator: string;
+            memo?: string;
+            needs?: components["schemas"]["Needs"];
+            /** @description Left out if nobody has to act. */
+            next_step?: string;
+            /** @description The reasons why it was denied or is waiting. */
+            reasons: components["schemas"]["Reason"][];
+            recipient: string;
+            report?: components["schemas"]["ChainReport"];
+            /** @description The request id of a retry that waits for approvals. */
+            retry_id?: components["schemas"]["Hex"];
+            /** @description Changes whenever the status changes. */
+            revision: string;
+            /**
+             * Format: int32
+             * @description The current round, from 0.
+             */
+            round: number;
+            /** @description The encoded intent and its signature, as submitted. */
+            signed_intent: components["schemas"]["Hex"];
+            /** @description A `TransferState`. Treat any other value as `unknown`. */
+            state: string;
+            /** @description The hash of the included attempt, or else of the latest signed one. */
+            transaction_hash?: string;
+            /** Format: int64 */
+            updated_ms: number;
+            /** @description The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`. */
+            vouched_by: string;
+            wallet: string;
         };
         /** @description A change that waits for signatures or for its delay. */
         WaitingChange: {
@@ -1533,6 +1757,30 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AuditPage"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listBalances: {
+        parameters: {
+            query?: {
+                /** @description Only those of this wallet. */
+                wallet?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BalanceList"];
                 };
             };
             default: components["responses"]["Problem"];
@@ -2062,7 +2310,7 @@ export interface operations {
             query?: {
                 /** @description Waits at most this long for a final state, then returns the current state. */
                 wait_ms?: number;
-                /** @description With `wait_ms`: returns as soon as the request's revision differs from this one. */
+                /** @description With `wait_ms`: returns as soon as the revision differs from this one. */
                 revision?: string;
             };
             header?: never;
@@ -2214,6 +2462,143 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Suspensions"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listTransfers: {
+        parameters: {
+            query?: {
+                /** @description Only those in this state. */
+                state?: components["schemas"]["TransferState"];
+                /** @description Only those of this wallet. */
+                wallet?: string;
+                /** @description Only those with an attempt that has this hash. */
+                transaction_hash?: string;
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
+                limit?: number;
+                /** @description The `next_cursor` of the previous page, with the same filters. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransferPage"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    submitTransfer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Submission"];
+            };
+        };
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransferStatus"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    lookUpTransfer: {
+        parameters: {
+            query: {
+                /** @description The transfer's initiator. */
+                initiator: string;
+                /** @description The initiator's own identifier for the payment. */
+                idempotency_key: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransferStatus"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    prepareTransfer: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["TransferDraft"];
+            };
+        };
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PreparedTransfer"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    getTransfer: {
+        parameters: {
+            query?: {
+                /** @description Waits at most this long for a final state, then returns the current state. */
+                wait_ms?: number;
+                /** @description With `wait_ms`: returns as soon as the revision differs from this one. */
+                revision?: string;
+            };
+            header?: never;
+            path: {
+                /** @description 32 bytes. */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransferStatus"];
                 };
             };
             default: components["responses"]["Problem"];

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
@@ -10,27 +9,11 @@ import { bytesToHex, concatBytes, numberToBytesLE } from "@noble/curves/utils.js
 import { base58 } from "@scure/base";
 import * as btc from "@scure/btc-signer";
 import { Transaction, weieth } from "micro-eth-signer";
-import { Client, localKey, type Options, type Order, type Pin, Prepared } from "../src/index.js";
+import { localKey, type Order, type Pin, Prepared } from "../src/index.js";
+import { connect, demo, FILE } from "./demo.js";
 import { serve } from "./serve.js";
 
-const FILE = process.env.QUORATE_DEMO;
 const UNKNOWN = { name: "RetryError", code: "outcome_unknown" };
-
-function demo(name: string): string {
-  const value = readFileSync(`${FILE}`, "utf8").match(new RegExp(`^${name} = (".*")$`, "m"));
-  return JSON.parse(value?.[1] ?? assert.fail(`the connection file has no ${name}`));
-}
-
-async function connect(options: Partial<Options> = {}): Promise<Client> {
-  const key = await localKey(readFileSync(demo("initiator_key"), "utf8"));
-  return new Client({
-    url: demo("http"),
-    clusterId: demo("cluster_id"),
-    initiator: demo("initiator"),
-    key,
-    ...options,
-  });
-}
 
 /** Every call reaches the cluster. `meddle` returns the response, a bare status, or nothing to disconnect. */
 async function through(

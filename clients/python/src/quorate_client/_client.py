@@ -4,42 +4,29 @@ import asyncio
 import math
 import secrets
 import ssl
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Literal, Self, TypedDict, Unpack
 
 from pydantic import BaseModel
 
 from . import schema
+from ._calls import MAX_POLL, deadline_of, notify, paginate, remaining, submission, submit
 from ._codec import matches, now_ms, request_id
-from ._errors import (
-    NOT_PROOF,
-    FixError,
-    QuorateError,
-    RetryError,
-    asking,
-    decoding,
-    key_taken,
-    malformed,
-    outcome_unknown,
-    words,
-    wrong_answer,
-)
+from ._errors import NOT_PROOF, FixError, RetryError, asking, decoding, malformed, outcome_unknown
 from ._http import Http, Model, get, pause, post
 from ._intent import Order, Prepared, sign_order
 from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
 from ._replacement import ACCOUNT, check_replacement
 from ._selector import parse_selector
-from ._statement import Call, Matter, sign_statement
+from ._statement import Matter, sign_statement
 from ._status import Status, obstacle, read_status
+from ._transfers.client import Transfers
+from ._transfers.payload import TRANSFER
 from ._verify import Released, verify
 from ._wallet import Pin, Wallet, read_wallet, select_wallet
 
 # Longer than a coordinator may delay its response to a submission.
 DEFAULT_TIMEOUT = 20
-DEFAULT_PATIENCE = 120
-# The service's maximum long-poll duration.
-MAX_POLL = 25
 # The fields that identify a payment, regardless of when its intent was signed.
 PAYMENT = (*ACCOUNT, "raw_tx", "initiator", "idempotency_key")
 
@@ -56,7 +43,7 @@ class Waiting(TypedDict, total=False):
 
     patience: float
     on_status: Callable[[Status], object]
-    recent_blockhash: Callable[[], Awaitable[str]]
+    recent_blockhash: Callable[[], Awaitable[str] | str]
 
 
 class Filter(TypedDict, total=False):
@@ -83,6 +70,9 @@ class Client:
         tls: The CA to trust and the client certificate to present.
         token: `False` if a client certificate is used. Otherwise the key signs a token for each call.
         timeout: Timeout of one attempt, in seconds.
+
+    Attributes:
+        transfers: Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions.
     """
 
     def __init__(
@@ -102,6 +92,7 @@ class Client:
         self._http = Http(url, self._who if token else None, tls, timeout)
         self._pins = pins
         self._wallets: dict[str, Wallet] = {}
+        self.transfers = Transfers(self, self._http, self._who)
 
     async def __aenter__(self) -> Self:
         return self
@@ -166,7 +157,7 @@ class Client:
 
     async def explain(self, prepared: Prepared) -> Status:
         """Evaluates the intent as a dry run; reserves nothing."""
-        answer = await self._http.call(schema.Request, _submission("/v1/requests/explain", prepared))
+        answer = await self._http.call(schema.Request, submission("/v1/requests/explain", prepared))
         return read_status(prepared.id, answer)
 
     async def status(self, request: str) -> Status:
@@ -184,15 +175,9 @@ class Client:
 
     async def requests(self, **query: Unpack[Filter]) -> AsyncIterator[Status]:
         """Lists requests, newest first. Pages are fetched on demand."""
-        cursor = None
-        while True:
-            page = await self._http.call(schema.RequestPage, get("/v1/requests", **query, cursor=cursor))
-            if cursor and page.next_cursor == cursor:
-                raise wrong_answer("it is not the next page")
+        async for page in paginate(self._http, schema.RequestPage, "/v1/requests", query):
             for answer in page.items:
                 yield read_status(answer.id, answer)
-            if not (cursor := page.next_cursor):
-                return
 
     async def cancel(self, request: str) -> Status:
         """Cancels a request. Only its initiator may do so, and only before a node may have signed."""
@@ -237,15 +222,7 @@ class Client:
             return error.request, answer
 
     async def _submit(self, prepared: Prepared) -> schema.Request:
-        repeated = asyncio.Event()
-        try:
-            return await self._http.call(schema.Request, _submission("/v1/requests", prepared), repeated.set)
-        except (FixError, RetryError) as error:
-            if error.code == "conflict" and error.request:
-                raise key_taken(error.request) from error
-            if repeated.is_set() or isinstance(error, RetryError):
-                raise outcome_unknown(prepared.id, error) from error
-            raise
+        return await submit(self._http, schema.Request, "/v1/requests", prepared)
 
     async def _say(self, matter: Matter) -> bytes:
         return await sign_statement(matter, self._who, now_ms(), secrets.token_bytes(16))
@@ -269,38 +246,42 @@ class Client:
         while True:
             try:
                 is_their_turn = last and not last.has_ended and not (recent and last.wants_blockhash)
-                held = min(_left(deadline), MAX_POLL) if is_their_turn else 0
+                held = min(remaining(deadline), MAX_POLL) if is_their_turn else 0
                 revision = last.revision if last else None
                 poll = get(_path(request), wait_ms=math.ceil(held * 1000), revision=revision)
                 answer = answer or await self._http.once(schema.Request, poll, held)
                 # The coordinator links versions only while the earlier one is live.
                 answer.replaces = answer.replaces or replaced
                 last = read_status(request, answer)
+                if last.intent.raw_tx.startswith(TRANSFER.hex()):
+                    message = f"request {request} is a transfer; use transfers.wait"
+                    raise FixError("malformed", message, field="id", status=last)
                 if last.revision != revision:
                     idle = 0
                     if on_status:
-                        _notify(on_status, last)
+                        notify(on_status, last)
                 if last.state == "released":
                     return verify(request, answer, await self.wallet(last.intent.wallet))
                 if recent and last.wants_blockhash:
                     await self._put_blockhash(request, recent)
                     recent = None
-                if last.has_ended or not _left(deadline):
+                if last.has_ended or not remaining(deadline):
                     raise obstacle(last)
                 # Avoid a busy loop if the service responds immediately with no change.
                 rest = pause(idle) if idle else 0
             except (FixError, RetryError) as error:
                 if error.status:
                     raise
-                if isinstance(error, FixError) or not _left(deadline):
+                if isinstance(error, FixError) or not remaining(deadline):
                     raise outcome_unknown(request, error, last) from error
                 rest = max(pause(idle), error.after)
-            await asyncio.sleep(min(rest, _left(deadline)))
+            await asyncio.sleep(min(rest, remaining(deadline)))
             answer, idle = None, idle + 1
 
-    async def _put_blockhash(self, request: str, recent: Callable[[], Awaitable[str]]) -> None:
+    async def _put_blockhash(self, request: str, recent: Callable[[], Awaitable[str] | str]) -> None:
         with asking("a recent blockhash"):
-            blockhash = await recent()
+            result = recent()
+            blockhash = result if isinstance(result, str) else await result
         try:
             await self._hand_in(request, "approve", await self._say(Matter("blockhash", request, blockhash)))
         except FixError as error:
@@ -309,32 +290,9 @@ class Client:
                 raise
 
 
-def _notify(on_status: Callable[[Status], object], status: Status) -> None:
-    try:
-        on_status(status)
-    except QuorateError:
-        raise
-    except Exception as error:
-        message = f"request {status.id} is {status.state}, but on_status failed: {words(error)}; wait for it again"
-        raise RetryError("unavailable", message, status=status) from error
-
-
 def _path(request: str) -> str:
     return f"/v1/requests/{request_id(request)}"
 
 
-def _submission(path: str, prepared: Prepared) -> Call:
-    return post(path, schema.Submission(intent=prepared.intent, signature=prepared.signature))
-
-
 def _deadline(waiting: Waiting) -> float:
-    if unknown := waiting.keys() - Waiting.__optional_keys__:
-        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
-    patience = waiting.get("patience", DEFAULT_PATIENCE)
-    if not isinstance(patience, int | float) or not patience >= 0:
-        raise malformed("patience", "must be zero or more seconds")
-    return time.monotonic() + patience
-
-
-def _left(deadline: float) -> float:
-    return max(0, deadline - time.monotonic())
+    return deadline_of(waiting, Waiting.__optional_keys__)

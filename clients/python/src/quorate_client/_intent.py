@@ -74,25 +74,35 @@ class Prepared:
 
 async def sign_order(order: Order, wallet: Wallet, who: Identity, now_ms: int) -> Prepared:
     """Signs a payment request dated `now_ms`, and refuses one whose result could not be verified locally."""
-    parse_selector(order.wallet)
-    if not matches(order.idempotency_key, r"[!-~]([ -~]{0,126}[!-~])?"):
-        raise malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end")
-    if not isinstance(order.lifetime, timedelta) or not MILLISECOND <= order.lifetime <= MAX_LIFETIME:
-        raise malformed("lifetime", "must be a timedelta from a millisecond to 30 days")
     if not isinstance(order.raw_tx, bytes) or not 0 < len(order.raw_tx) <= MAX_RAW_TX:
         raise malformed("raw_tx", "must be bytes, from one to 1 MiB" + split_advice(order.raw_tx, MAX_RAW_TX))
     with decoding(lambda why: malformed("raw_tx", f"is not for wallet {wallet.id}: {why}")):
         plan(wallet, order.raw_tx)
+    return await sign_intent(order, wallet.chain, wallet.key_id, who, now_ms)
+
+
+async def sign_intent(order: Order, chain: str, key_id: str, who: Identity, now_ms: int) -> Prepared:
+    """Signs an intent dated `now_ms`, without interpreting its `raw_tx`."""
+    parse_selector(order.wallet)
+    check_idempotency_key(order.idempotency_key)
+    if not isinstance(order.lifetime, timedelta) or not MILLISECOND <= order.lifetime <= MAX_LIFETIME:
+        raise malformed("lifetime", "must be a timedelta from a millisecond to 30 days")
     encoded = (
         VERSION
         + fields(who.cluster_id)
-        + bytes.fromhex(wallet.key_id)
-        + fields(order.wallet, wallet.chain, order.raw_tx, who.initiator, order.idempotency_key)
+        + bytes.fromhex(key_id)
+        + fields(order.wallet, chain, order.raw_tx, who.initiator, order.idempotency_key)
         + now_ms.to_bytes(8)
         + (now_ms + order.lifetime // MILLISECOND).to_bytes(8)
         + fields(_composed(order.note))
     )
     return Prepared(encoded + await who.sign(tagged_hash("intent/signature", tagged_hash("intent", encoded))))
+
+
+def check_idempotency_key(key: str) -> str:
+    if not matches(key, r"[!-~]([ -~]{0,126}[!-~])?"):
+        raise malformed("idempotency_key", "must be 1 to 128 printable ASCII characters without a space at either end")
+    return key
 
 
 def _composed(note: str) -> bytes:

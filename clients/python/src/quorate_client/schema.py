@@ -35,6 +35,56 @@ class Approval(BaseModel):
     person: str
 
 
+class Balance(BaseModel):
+    """
+    A balance as a relayer reported it. It is not verified.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="In base units.")]
+    amount_text: Annotated[str, Field(description="The amount with its unit.")]
+    asset: str
+    block: Annotated[int, Field(ge=0)]
+    reported_by: str
+    reported_ms: Annotated[int, Field(ge=0)]
+    wallet: Annotated[str, Field(description="The wallet's id, or `ID/7` for a deposit address.")]
+
+
+class BalanceList(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: Annotated[
+        List[Balance], Field(description="With the `wallet` parameter, also those of its deposit addresses.")
+    ]
+
+
+class ChainReport(BaseModel):
+    """
+    The relayer's latest report about a transfer. It is not verified.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    block: Annotated[int | None, Field(ge=0)] = None
+    detail: str | None = None
+    fee: Annotated[str | None, Field(description="The fee paid, in base units of the chain's coin.")] = None
+    outcome: Annotated[str, Field(description="`blocked`, `sent`, `included`, `final` or `unpaid`.")]
+    problem: Annotated[
+        str | None,
+        Field(description="For `blocked` and `unpaid`: a code such as `no_gas`, `fee_above_cap` or `reverted`."),
+    ] = None
+    reported_by: str
+    round: Annotated[int, Field(ge=0)]
+    transaction_hash: Annotated[
+        str | None,
+        Field(description="The hash of an attempt; for `unpaid`, of the transaction that used the conflict key."),
+    ] = None
+
+
 ConvictedItem = TypeAliasType("ConvictedItem", Annotated[int, Field(ge=0)])
 
 
@@ -140,7 +190,9 @@ class Intent(BaseModel):
             max_length=256,
         ),
     ] = None
-    raw_tx: Annotated[Hex, Field(description="The unsigned transaction; 1 byte to 1 MiB.")]
+    raw_tx: Annotated[
+        Hex, Field(description="The unsigned transaction, or the payload of a transfer; 1 byte to 1 MiB.")
+    ]
     wallet: Annotated[
         str,
         Field(
@@ -252,6 +304,23 @@ class PolicyState(BaseModel):
         int | None, Field(description="The version that is accepted but not yet in force.", ge=0)
     ] = None
     version: Annotated[int, Field(ge=0)]
+
+
+class PreparedTransfer(BaseModel):
+    """
+    The fields of a transfer's payload. Compare `recipient` and `fee_cap` with your own values, and
+    put the written amount into the payload, so that the nodes check `asset` and `amount`.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="In base units.")]
+    asset: str
+    chain: str
+    fee_cap: Annotated[str | None, Field(description="In base units.")] = None
+    key_id: Hex
+    recipient: Annotated[str, Field(description="In its canonical spelling.")]
 
 
 class Problem(BaseModel):
@@ -461,6 +530,99 @@ class Transfer(BaseModel):
     asset: str
     kind: str
     to: str
+
+
+class TransferAttempt(BaseModel):
+    """
+    One transaction for a transfer. The chain confirms at most one per round.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    created_ms: Annotated[int, Field(ge=0)]
+    failure: Failure | None = None
+    id: Annotated[Hex, Field(description="Its request id.")]
+    round: Annotated[int, Field(ge=0)]
+    state: RequestState
+    transaction_hash: str | None = None
+
+
+class TransferDraft(BaseModel):
+    """
+    A transfer as a person writes it.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="A number and its unit, such as `25 USDC`.")]
+    fee_cap: Annotated[
+        str | None,
+        Field(description="The highest fee with its unit, such as `0.002 ETH`. Omit it for the wallet's default."),
+    ] = None
+    recipient: str
+    wallet: Annotated[
+        str,
+        Field(
+            description="The wallet's id. `ID/7` sends from its deposit address 7, and `ID/to/7` funds that address."
+        ),
+    ]
+
+
+TransferState = TypeAliasType(
+    "TransferState",
+    Annotated[
+        Literal["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"],
+        Field(description="`final` is paid. Only `void` means that a transfer can never be paid."),
+    ],
+)
+
+
+class TransferStatus(BaseModel):
+    """
+    A transfer as the coordinator sees it.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="In base units.")]
+    amount_text: Annotated[str, Field(description="The amount with its unit.")]
+    asset: str
+    attempts: Annotated[List[TransferAttempt], Field(description="Oldest first.")]
+    chain: str
+    created_ms: Annotated[int, Field(ge=0)]
+    detail: Annotated[str, Field(description="One sentence about the state.")]
+    expires_ms: Annotated[
+        int, Field(description="No attempt is signed from then on. Earlier ones can still be paid.", ge=0)
+    ]
+    explorer_url: str | None = None
+    fee_cap: Annotated[str | None, Field(description="The fee cap in force, in base units of the chain's coin.")] = None
+    id: Annotated[
+        Hex, Field(description="The digest of the intent. It is also the id of the request to approve or cancel.")
+    ]
+    idempotency_key: str
+    initiator: str
+    memo: str | None = None
+    needs: Needs | None = None
+    next_step: Annotated[str | None, Field(description="Left out if nobody has to act.")] = None
+    reasons: Annotated[List[Reason], Field(description="The reasons why it was denied or is waiting.")]
+    recipient: str
+    report: ChainReport | None = None
+    retry_id: Annotated[Hex | None, Field(description="The request id of a retry that waits for approvals.")] = None
+    revision: Annotated[str, Field(description="Changes whenever the status changes.")]
+    round: Annotated[int, Field(description="The current round, from 0.", ge=0)]
+    signed_intent: Annotated[Hex, Field(description="The encoded intent and its signature, as submitted.")]
+    state: Annotated[str, Field(description="A `TransferState`. Treat any other value as `unknown`.")]
+    transaction_hash: Annotated[
+        str | None, Field(description="The hash of the included attempt, or else of the latest signed one.")
+    ] = None
+    updated_ms: Annotated[int, Field(ge=0)]
+    vouched_by: Annotated[
+        str, Field(description="The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`.")
+    ]
+    wallet: str
 
 
 class WaitingChange(BaseModel):
@@ -872,6 +1034,14 @@ class SubmittedRemoval(BaseModel):
         Field(description="Every node. One with a `failure` lacks the removal and may still allow the recipients."),
     ]
     record: Annotated[Hex, Field(description="The tagged hash of the document.")]
+
+
+class TransferPage(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: List[TransferStatus]
+    next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
 
 
 class Wallet(BaseModel):

@@ -9205,12 +9205,28 @@ var MAX_AUTHENTICATOR_DATA = 512;
 var MAX_CLIENT_DATA = 2048;
 var AUTHENTICATOR_HEADER = 37;
 var P256_POINT = 65;
+var MAX_BATCH = 32;
 var USER_PRESENT = 1;
 var USER_VERIFIED = 1 << 2;
 var BACKUP_ELIGIBLE = 1 << 3;
 var BACKED_UP = 1 << 4;
 var ATTESTED_CREDENTIAL = 1 << 6;
 var EXTENSIONS = 1 << 7;
+async function verifyPasskeyApproval(passkey, hash, signature) {
+  const [, list, assertion] = /^webauthn-batch (\S+) (.*)$/.exec(signature) ?? [];
+  if (!list) return verifyPasskey(passkey, hash, signature);
+  const bytes = base64urlnopad.decode(list);
+  const count = bytes.length / hash.length;
+  ensure(Number.isInteger(count) && count >= 2 && count <= MAX_BATCH, "malformed batch approval");
+  const hashes = Array.from({ length: count }, (_, at) => bytes.subarray(at * hash.length, (at + 1) * hash.length));
+  ensure(
+    hashes.some((listed) => equalBytes(listed, hash)),
+    "the passkey signed a different challenge"
+  );
+  const tag = sha256Of("quorate/policy/v1/statement/batch");
+  const challenge2 = sha256Of(tag, tag, numberToBytesBE(count, 4), fields(...hashes));
+  return verifyPasskey(passkey, challenge2, `webauthn ${assertion}`);
+}
 async function verifyPasskey(passkey, challenge2, assertion) {
   const [, ...parts] = /^webauthn (\S+) (\S+) (\S+)$/.exec(assertion) ?? [];
   const [authenticatorData, clientData, signature] = parts.map((part) => base64urlnopad.decode(part));
@@ -9306,10 +9322,15 @@ function verifyEcdsa(point, message, signature) {
 // receipt-page/statements.ts
 var MAX_STATEMENTS = 256;
 var VERSION2 = 1;
+var TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 var RAW_SIGNATURE = 1;
 var TEXT_SIGNATURE = 2;
 async function verifyIntent(policy, bytes) {
   const request = Prepared.fromBytes(bytes);
+  ensure(
+    !request.intent.raw_tx.startsWith(TRANSFER_PAYLOAD),
+    "this page cannot verify the receipt of a transfer; use `quorate receipt verify`"
+  );
   const hash = taggedHash2("intent/signature", fromHex(request.id));
   await verifyInitiator(policy, request.intent.initiator, hash, fromHex(request.signature));
   return request;
@@ -9355,7 +9376,7 @@ async function verifySignature(policy, { person, credential, body, signature }) 
   }
   if (enrolled.kind === "ssh") return verifySsh(enrolled.key, body, signature);
   ensure(enrolled.kind === "passkey", mismatch);
-  await verifyPasskey(enrolled, hash, signature);
+  await verifyPasskeyApproval(enrolled, hash, signature);
   return "passkey";
 }
 async function verifyApproval(statement, context) {

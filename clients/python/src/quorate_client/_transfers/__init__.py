@@ -1,0 +1,1 @@
+"""Transfers: payments that a relayer builds, broadcasts and tracks."""

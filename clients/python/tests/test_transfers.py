@@ -1,0 +1,198 @@
+"""Transfers and the synchronous client: the shared vectors and a misbehaving coordinator."""
+
+import asyncio
+import inspect
+import json
+import multiprocessing
+import threading
+from dataclasses import replace
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
+from typing import Any
+
+import pytest
+from conftest import Reply, Servers
+from quorate_client import (
+    Client,
+    FixError,
+    LocalKey,
+    Prepared,
+    RetryError,
+    StopError,
+    SyncClient,
+    SyncTransfers,
+    TransferIntent,
+    TransferOrder,
+    Transfers,
+    TransferStatus,
+)
+from quorate_client._transfers.payload import encode_retry
+
+VECTORS, ETHEREUM = (
+    json.loads((Path(__file__).parents[3] / f"vectors/client/{name}.json").read_bytes())
+    for name in ("transfers", "ethereum")
+)
+*CASES, RETRY = VECTORS["cases"]
+WALLET = ETHEREUM["cases"][0]["wallet"]
+PAYMENT = {name: CASES[0]["transfer"][name] for name in ("asset", "amount", "recipient")}
+ID = Prepared(bytes.fromhex(RETRY["retry"]["signed_transfer"])).id
+ORDER = TransferOrder("hot", "25 USDC", PAYMENT["recipient"], idempotency_key="payout-7")
+CONVERSION = {"chain": WALLET["chain"], "key_id": WALLET["key_id"], **PAYMENT}
+ATTEMPT = {"id": ID, "state": "released", "round": 0, "created_ms": 1}
+STATUS = {
+    **PAYMENT,
+    **dict.fromkeys(("created_ms", "updated_ms", "expires_ms", "round"), 1),
+    "id": ID,
+    "state": "sent",
+    "vouched_by": "relayer",
+    "detail": "sent",
+    "revision": "01",
+    "signed_intent": RETRY["retry"]["signed_transfer"],
+    "wallet": "hot",
+    "chain": "ethereum:31337",
+    "initiator": "svc.payout",
+    "idempotency_key": "payout-7",
+    "amount_text": "25 USDC",
+    "reasons": [],
+    "attempts": [{**ATTEMPT, "transaction_hash": it} for it in RETRY["retry"]["earlier_hashes"]],
+}
+
+
+class Coordinator:
+    """Converts and reports as told. An answer with an `action` is a refusal."""
+
+    def __init__(self, servers: Servers) -> None:
+        self.conversion: dict[str, str] = {}
+        self.status: dict[str, str] = {}
+        self.submitted: list[dict[str, Any]] = []
+        url = servers.start(self._answer)
+        self.client = SyncClient(url, cluster_id="c-01", initiator="svc.payout", key=LocalKey(VECTORS["seed"]))
+        self.transfers = servers.enter_context(self.client).transfers
+
+    def _answer(self, call: BaseHTTPRequestHandler) -> Reply:
+        body = call.rfile.read(int(call.headers.get("content-length", 0)))
+        if call.path == "/v1/transfers" and body:
+            self.submitted.append(json.loads(body)["intent"])
+        status = {**STATUS, **self.status}
+        answers = {"/v1/wallets/hot": WALLET, "/v1/transfers/prepare": {**CONVERSION, **self.conversion}}
+        answer = answers.get(call.path, {"items": [status]} if call.path == "/v1/transfers" and not body else status)
+        return 400 if "action" in answer else 200, {}, json.dumps(answer).encode()
+
+
+@pytest.fixture
+def mock(servers: Servers) -> Coordinator:
+    return Coordinator(servers)
+
+
+def test_payloads_match_the_vectors() -> None:
+    for case in CASES:
+        fields, payload = case["transfer"], bytes.fromhex(case["payload"])
+        numbers = {name: int(fields[name]) for name in ("amount", "fee_cap") if fields[name]}
+        payment = TransferIntent(**{**fields, **numbers})
+        assert (payment.encode(), TransferIntent.decode(payload)) == (payload, payment)
+    retry = RETRY["retry"]
+    encoded = encode_retry(bytes.fromhex(retry["signed_transfer"]), retry["round"], retry["earlier_hashes"])
+    assert encoded.hex() == RETRY["payload"]
+
+
+def test_the_stated_amount_is_signed_and_an_earlier_transfer_is_returned(mock: Coordinator) -> None:
+    mock.conversion = {"fee_cap": "1"}
+    assert mock.transfers.send(replace(ORDER, recipient=PAYMENT["recipient"].lower())).id == ID
+    assert mock.submitted[0]["raw_tx"] == CASES[0]["payload"]
+    with pytest.raises(StopError, match="another payment"):
+        mock.transfers.send(replace(ORDER, memo="other"))
+
+
+def test_a_changed_recipient_fee_cap_or_key_is_not_signed(mock: Coordinator) -> None:
+    capped = replace(ORDER, fee_cap="0.0020 ETH")
+    for order, conversion in [
+        (ORDER, {"recipient": PAYMENT["asset"][6:]}),
+        (replace(ORDER, recipient=PAYMENT["recipient"].replace("aA", "Aa")), {}),
+        (ORDER, {"amount": "9" * 78}),
+        (ORDER, {"key_id": "00" * 32}),
+        (capped, {"fee_cap": "20000000000000000"}),
+        (capped, {}),
+    ]:
+        mock.conversion = conversion
+        with pytest.raises(StopError):
+            mock.transfers.send(order)
+    assert not mock.submitted
+    mock.conversion = {"fee_cap": "2000000000000000"}
+    mock.transfers.send(capped)
+
+
+def test_a_status_must_be_about_the_requested_transfer(mock: Coordinator) -> None:
+    with pytest.raises(StopError):
+        mock.transfers.get_by_key("other")
+    for status in ({"id": "00" * 32}, {"amount": "1"}, {"recipient": PAYMENT["asset"]}):
+        mock.status = status
+        with pytest.raises(StopError):
+            mock.transfers.get(ID)
+
+
+def test_neither_a_timeout_an_outage_nor_a_new_state_is_reported_as_failed(mock: Coordinator) -> None:
+    assert mock.transfers.wait(ID, patience=0.02).state == "sent"
+    mock.status = {"state": "newer"}
+    assert mock.transfers.wait(ID).state == "unknown"
+    for code, action in (("unknown", "fix"), ("unavailable", "retry")):
+        mock.status = {"code": code, "action": action}
+        with pytest.raises(RetryError, match=f"{ID} may have been paid"):
+            mock.transfers.wait(ID, patience=0.02)
+
+
+def test_a_transfer_that_no_longer_converts_is_still_found_by_its_key(mock: Coordinator) -> None:
+    mock.conversion = {"code": "malformed", "action": "fix"}
+    assert mock.transfers.send(ORDER).id == ID
+    with pytest.raises(FixError, match=f"{ID} has this idempotency key"):
+        mock.transfers.send(replace(ORDER, amount="26 USDC"))
+
+
+def test_a_retry_lists_the_earlier_hashes_and_expires_with_its_transfer(
+    mock: Coordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate_client._transfers.client.now_ms", lambda: VECTORS["now_ms"])
+    with pytest.raises(FixError, match="only a transfer in the state unknown"):
+        mock.transfers.retry(ID)
+    mock.status = {"state": "unknown"}
+    expires_ms = mock.transfers.retry(ID).intent.expires_ms
+    assert (mock.submitted[0]["raw_tx"], mock.submitted[0]["expires_ms"]) == (RETRY["payload"], expires_ms)
+
+
+@pytest.mark.parametrize(
+    ("field", "value"), [("amount", 25), ("recipient", None), ("memo", "é"), ("fee_cap", ""), ("idempotency_key", 7)]
+)
+def test_bad_input_is_named_before_anything_is_submitted(mock: Coordinator, field: str, value: Any) -> None:
+    with pytest.raises(FixError, match=f"^{field} "):
+        mock.transfers.send(replace(ORDER, **{field: value}))
+    assert not mock.submitted
+
+
+def test_the_synchronous_client_has_every_method() -> None:
+    for blocking, original in ((SyncClient, Client), (SyncTransfers, Transfers)):
+        names = {name.replace("aclose", "close") for name in vars(original) if not name.startswith("_")}
+        assert names == {name for name in vars(blocking) if not name.startswith("_")}
+    assert "order" in inspect.signature(SyncTransfers.send).parameters
+
+
+def test_callbacks_run_in_the_calling_thread_and_their_errors_name_the_transfer(mock: Coordinator) -> None:
+    threads = []
+
+    def fail(status: TransferStatus) -> None:
+        threads.append((threading.current_thread(), mock.transfers.get(status.id).id))
+        raise KeyError("mine")
+
+    with pytest.raises(RetryError) as caught:
+        mock.transfers.wait(ID, on_status=fail)
+    assert (threads, caught.value.request) == ([(threading.current_thread(), ID)], ID)
+    assert isinstance(caught.value.__cause__, KeyError)
+
+
+def test_the_synchronous_client_works_inside_an_event_loop_and_after_a_fork(mock: Coordinator) -> None:
+    async def ids() -> list[str]:
+        return [status.id for status in mock.transfers.list()]
+
+    assert asyncio.run(ids()) == [ID]
+    child = multiprocessing.get_context("fork").Process(target=mock.transfers.get, args=(ID,), daemon=True)
+    child.start()
+    child.join(60)
+    assert child.exitcode == 0

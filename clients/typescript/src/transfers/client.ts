@@ -1,0 +1,251 @@
+// Sends, awaits, lists, cancels and retries transfers.
+
+import { hexToBytes } from "@noble/hashes/utils.js";
+import { deadlineOf, isNotFound, MAX_POLL_MS, paginate, remainingMs, submit } from "../calls.js";
+import type { Client } from "../client.js";
+import { identifier, matches, requestId } from "../codec.js";
+import {
+  decoding,
+  ensure,
+  FixError,
+  keyTaken,
+  malformed,
+  NOT_PROOF,
+  outcomeUnknown,
+  RetryError,
+  wrongAnswer,
+} from "../errors.js";
+import { get, type Http, pauseMs, post, sleep } from "../http.js";
+import { checkIdempotencyKey, type Prepared, signIntent } from "../intent.js";
+import type { Identity } from "../key.js";
+import type { components, paths } from "../schema.js";
+import type { Call } from "../statement.js";
+import { checkOrder, isSameAddress, readConversion, recipientOf, type TransferOrder } from "./order.js";
+import { decodeTransfer, encodeRetry, encodeTransfer } from "./payload.js";
+import { hasReached, PROGRESS, readTransfer, type TransferAnswer, type TransferStatus } from "./status.js";
+
+const DAY_MS = 86_400_000;
+const MAX_EARLIER_HASHES = 64;
+
+export interface TransferWaiting {
+  /** The state to wait for; later ones count too. The wait also ends at `void`, `failed` and `unknown`. */
+  until?: Exclude<(typeof PROGRESS)[number], "waiting">;
+  /** Two minutes by default. At the timeout the current status is returned, and the transfer continues. */
+  patienceMs?: number;
+  /** Aborts the wait immediately, with the signal's reason. */
+  signal?: AbortSignal;
+  /** Called on each status change. */
+  onStatus?: (status: TransferStatus) => void;
+}
+
+/** `limit` is the size of a page. */
+export type TransferFilter = Omit<NonNullable<paths["/v1/transfers"]["get"]["parameters"]["query"]>, "cursor">;
+
+export type Balance = components["schemas"]["Balance"];
+
+/** The transfer calls of a `Client`. A denied transfer is not an error: its state is `void`. */
+export class Transfers {
+  readonly #client: Client;
+  readonly #http: Http;
+  readonly #who: Identity;
+
+  constructor(client: Client, http: Http, who: Identity) {
+    this.#client = client;
+    this.#http = http;
+    this.#who = who;
+  }
+
+  /**
+   * Prepares and submits a transfer, and with `until` waits for it. The same payment under the same idempotency key is
+   * the same transfer, also after a restart; another payment under that key is a `conflict`.
+   */
+  async send(order: TransferOrder, waiting: TransferWaiting = {}): Promise<TransferStatus> {
+    const { signal, until } = waiting;
+    const deadline = transferDeadline(waiting);
+    checkOrder(order);
+    const status = await this.prepare(order, signal).then(
+      (prepared) => this.submit(prepared, signal),
+      (error) => this.#findAfterRefusal(order, error, signal),
+    );
+    return until ? this.#follow(status.id, status, deadline, waiting) : status;
+  }
+
+  /** Converts the amount under the active policy, and signs the transfer. */
+  async prepare(order: TransferOrder, signal?: AbortSignal): Promise<Prepared> {
+    checkOrder(order);
+    const wallet = await this.#client.wallet(order.wallet, signal);
+    const draft: components["schemas"]["TransferDraft"] = {
+      wallet: order.wallet,
+      amount: order.amount,
+      recipient: recipientOf(order, wallet),
+      fee_cap: order.feeCap,
+    };
+    const answer = await this.#http.call<components["schemas"]["PreparedTransfer"]>(
+      post("/v1/transfers/prepare", draft),
+      signal,
+    );
+    const rawTx = encodeTransfer(readConversion(order, wallet, answer));
+    return signIntent({ ...order, rawTx, lifetimeMs: order.lifetimeMs ?? DAY_MS }, wallet, this.#who, Date.now());
+  }
+
+  /** Submits a signed transfer. Returns the earlier transfer if it has the same idempotency key and payment. */
+  async submit(prepared: Prepared, signal?: AbortSignal): Promise<TransferStatus> {
+    const { intent } = prepared;
+    const payment = decoding(
+      () => decodeTransfer(hexToBytes(intent.raw_tx)),
+      (why) => malformed("signed_intent", `is not a transfer: ${why}`),
+    );
+    const answer = await submit<TransferAnswer>(this.#http, "/v1/transfers", prepared, signal);
+    const status = readTransfer(answer.id, answer);
+    const isSame =
+      (["cluster_id", "wallet", "chain", "initiator", "idempotency_key"] as const).every(
+        (field) => status.intent[field] === intent[field],
+      ) &&
+      (["asset", "amount", "recipient", "memo"] as const).every((field) => status.payment[field] === payment[field]);
+    if (!isSame) throw wrongAnswer(`transfer ${status.id} is another payment than the submitted ${prepared.id}`);
+    return status;
+  }
+
+  async get(id: string, signal?: AbortSignal): Promise<TransferStatus> {
+    return readTransfer(id, await this.#read(get(pathOf(id)), signal, id));
+  }
+
+  /** Returns this initiator's transfer with the idempotency key. */
+  async getByKey(idempotencyKey: string, signal?: AbortSignal): Promise<TransferStatus> {
+    const { initiator } = this.#who;
+    const query = { initiator, idempotency_key: checkIdempotencyKey(idempotencyKey) };
+    const answer = await this.#read(get("/v1/transfers/lookup", query), signal);
+    const status = readTransfer(answer.id, answer);
+    if (status.initiator !== initiator || status.idempotency_key !== idempotencyKey) {
+      throw wrongAnswer(`transfer ${status.id} has another initiator or idempotency key`);
+    }
+    return status;
+  }
+
+  /** Waits for a transfer, by default until it is `final`. Check the `state` of the result. */
+  async wait(id: string, waiting: TransferWaiting = {}): Promise<TransferStatus> {
+    return this.#follow(requestId(id), undefined, transferDeadline(waiting), waiting);
+  }
+
+  /** Lists transfers, newest first. Pages are fetched on demand. */
+  async *list(filter: TransferFilter = {}): AsyncGenerator<TransferStatus> {
+    for await (const answer of paginate<TransferAnswer>(this.#http, "/v1/transfers", filter)) {
+      yield readTransfer(answer?.id, answer);
+    }
+  }
+
+  /** Cancels a transfer. Only its initiator may do so, and only before a transaction may have been signed. */
+  async cancel(id: string): Promise<TransferStatus> {
+    await this.get(id);
+    await this.#client.cancel(id);
+    return this.get(id);
+  }
+
+  /**
+   * Asks the approvers to allow a new round for an `unknown` transfer, which may already be paid. They
+   * approve the request `retry_id` of the result.
+   */
+  async retry(id: string, note = ""): Promise<TransferStatus> {
+    const status = await this.get(id);
+    if (status.retry_id) return status;
+    const { intent, round, state } = status;
+    if (state !== "unknown") {
+      const message = `transfer ${id} is ${state}; only a transfer in the state unknown can be retried`;
+      throw new FixError("conflict", message, { request: id });
+    }
+    const rawTx = decoding(() => {
+      ensure(Number.isInteger(round) && round >= 0 && round < 256, "its round is invalid");
+      const hashes = [...new Set(status.attempts.flatMap((attempt) => attempt.transaction_hash ?? []))];
+      ensure(
+        hashes.every((hash) => matches(hash, /^[0-9A-Za-z]{1,96}$/)),
+        "a transaction hash is invalid",
+      );
+      return encodeRetry(hexToBytes(status.signed_intent), round, hashes.slice(-MAX_EARLIER_HASHES));
+    }, wrongAnswer);
+    const nowMs = Date.now();
+    // Every later attempt needs the retry, so it expires with the transfer.
+    const lifetimeMs = intent.expires_ms - nowMs;
+    if (lifetimeMs <= 0) {
+      throw new FixError("ended", `transfer ${id} has expired and cannot be retried; ${NOT_PROOF}`, { request: id });
+    }
+    // The time in the key lets a rejected retry be requested again.
+    const order = { wallet: intent.wallet, rawTx, idempotencyKey: `retry/${id}/${round}/${nowMs}`, note, lifetimeMs };
+    const prepared = await signIntent(order, { chain: intent.chain, keyId: intent.key_id }, this.#who, nowMs);
+    return readTransfer(id, await submit(this.#http, "/v1/transfers", prepared));
+  }
+
+  /** Returns the balances that relayers last reported. Nobody has verified them. */
+  async balances(wallet?: string): Promise<Balance[]> {
+    const query = { wallet: wallet === undefined ? undefined : identifier("wallet", wallet) };
+    const { items } = await this.#http.call<components["schemas"]["BalanceList"]>(get("/v1/balances", query));
+    if (!Array.isArray(items)) throw wrongAnswer("it has no list of balances");
+    return items;
+  }
+
+  async #read(call: Call, signal?: AbortSignal, request?: string): Promise<TransferAnswer> {
+    return this.#http.call<TransferAnswer>(call, signal).catch((cause) => {
+      if (!isNotFound(cause)) throw cause;
+      // A coordinator that lost data does not know transfers that were paid.
+      throw new FixError("unknown", `${cause.message}; ${NOT_PROOF}`, { request, cause });
+    });
+  }
+
+  /** After a policy change, a transfer that was paid may no longer convert. Its repetition must not look refused. */
+  async #findAfterRefusal(order: TransferOrder, refusal: unknown, signal?: AbortSignal): Promise<TransferStatus> {
+    if (!(refusal instanceof FixError)) throw refusal;
+    const earlier = await this.getByKey(order.idempotencyKey, signal).catch((error) => {
+      throw error instanceof FixError ? refusal : error;
+    });
+    const { statedAmount, recipient, memo } = earlier.payment;
+    const isSame =
+      earlier.wallet === order.wallet &&
+      statedAmount === order.amount &&
+      memo === (order.memo ?? "") &&
+      isSameAddress(earlier.chain, order.recipient ?? recipient, recipient);
+    if (!isSame) throw keyTaken(earlier.id, refusal);
+    return earlier;
+  }
+
+  async #follow(
+    id: string,
+    first: TransferStatus | undefined,
+    deadline: number,
+    { until = "final", signal, onStatus }: TransferWaiting,
+  ): Promise<TransferStatus> {
+    let revision: string | undefined;
+    let idle = 0;
+    for (let status = first; ; status = undefined) {
+      let trouble: RetryError | undefined;
+      try {
+        const heldMs = revision ? Math.min(remainingMs(deadline), MAX_POLL_MS) : 0;
+        const poll = get(pathOf(id), { wait_ms: heldMs, revision });
+        status ??= readTransfer(id, await this.#http.once(poll, heldMs, signal));
+        if (status.revision !== revision) {
+          [revision, idle] = [status.revision, 0];
+          onStatus?.(status);
+        }
+        if (hasReached(status, until) || remainingMs(deadline) === 0) return status;
+      } catch (error) {
+        if (!(error instanceof RetryError) || remainingMs(deadline) === 0) throw outcomeUnknown(id, error);
+        trouble = error;
+      }
+      // Avoid a busy loop if the service fails, or responds immediately with no change.
+      const pause = trouble || idle > 0 ? pauseMs(idle, trouble) : 0;
+      await sleep(Math.min(pause, remainingMs(deadline)), signal);
+      idle++;
+    }
+  }
+}
+
+function pathOf(id: string): string {
+  return `/v1/transfers/${requestId(id)}`;
+}
+
+/** Validates the options before anything is submitted. */
+function transferDeadline(waiting: TransferWaiting): number {
+  const goals = PROGRESS.slice(1);
+  if (waiting.until !== undefined && !goals.includes(waiting.until)) {
+    throw malformed("until", `must be one of ${goals.join(", ")}`);
+  }
+  return deadlineOf(waiting);
+}

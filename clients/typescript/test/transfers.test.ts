@@ -1,0 +1,175 @@
+// Transfers: the shared vectors, a misbehaving coordinator, and a demo with a chain.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { describe, test } from "node:test";
+import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
+import { Client, localKey, Prepared, type TransferOrder } from "../src/index.js";
+import { decodeTransfer, encodeRetry, encodeTransfer } from "../src/transfers/payload.js";
+import { connect, demo, NEEDS_CHAIN } from "./demo.js";
+
+const vectors = (name: string) =>
+  JSON.parse(readFileSync(new URL(`../../../../vectors/client/${name}.json`, import.meta.url), "utf8"));
+const { cases, seed } = vectors("transfers");
+const { asset, amount, recipient } = cases[0].transfer;
+const { retry } = cases.at(-1);
+const WALLET = vectors("ethereum").cases[0].wallet;
+const ID = Prepared.fromBytes(hexToBytes(retry.signed_transfer)).id;
+const ORDER: TransferOrder = { wallet: "hot", amount: "25 USDC", recipient, idempotencyKey: "payout-7" };
+const CONVERSION = { chain: WALLET.chain, key_id: WALLET.key_id, asset, amount, recipient };
+const STATUS = {
+  id: ID,
+  state: "sent",
+  vouched_by: "relayer",
+  detail: "sent",
+  revision: "01",
+  signed_intent: retry.signed_transfer,
+  chain: "ethereum:31337",
+  initiator: "svc.payout",
+  idempotency_key: "payout-7",
+  asset,
+  amount,
+  recipient,
+  reasons: [],
+  round: 1,
+  attempts: retry.earlier_hashes.map((hash: string) => ({ transaction_hash: hash })),
+};
+const problem = (code: string, action = "fix") => Response.json({ code, action, detail: code }, { status: 400 });
+
+/** A client whose coordinator converts and reports as told. A function gives the whole response. */
+async function mocked(conversion: object = {}, status: object = {}) {
+  const submitted: { idempotency_key: string; raw_tx: string; expires_ms: number }[] = [];
+  const answer = (usual: object, change: object) =>
+    typeof change === "function" ? change() : Response.json({ ...usual, ...change });
+  const client = new Client({
+    url: "http://localhost",
+    clusterId: "c-01",
+    initiator: "svc.payout",
+    key: await localKey(seed),
+    async fetch(url, { body }) {
+      if (url.endsWith("/wallets/hot")) return Response.json(WALLET);
+      if (url.endsWith("/prepare")) return answer(CONVERSION, conversion);
+      if (body) submitted.push(JSON.parse(body).intent);
+      return answer(STATUS, status);
+    },
+  });
+  return { transfers: client.transfers, submitted };
+}
+
+test("payloads match the vectors", () => {
+  for (const { transfer, payload } of cases.slice(0, -1)) {
+    const { stated_amount: statedAmount, fee_cap: cap, ...rest } = transfer;
+    const payment = { ...rest, amount: BigInt(rest.amount), statedAmount, feeCap: cap ? BigInt(cap) : undefined };
+    assert.equal(bytesToHex(encodeTransfer(payment)), payload);
+    assert.deepEqual(decodeTransfer(hexToBytes(payload)), payment);
+  }
+  const encoded = encodeRetry(hexToBytes(retry.signed_transfer), retry.round, retry.earlier_hashes);
+  assert.equal(bytesToHex(encoded), cases.at(-1).payload);
+});
+
+test("the stated amount is signed, and an earlier transfer with the same payment is returned", async () => {
+  const { transfers, submitted } = await mocked({ fee_cap: "1" });
+  assert.equal((await transfers.send({ ...ORDER, recipient: recipient.toLowerCase() })).id, ID);
+  assert.equal(submitted[0]?.raw_tx, cases[0].payload);
+  await assert.rejects(transfers.send({ ...ORDER, memo: "other" }), { code: "wrong_answer" });
+});
+
+test("a changed recipient, fee cap or key is not signed", async () => {
+  const capped = { ...ORDER, feeCap: "0.0020 ETH" };
+  for (const [order, conversion] of [
+    [ORDER, { recipient: asset.slice(6) }],
+    [{ ...ORDER, recipient: recipient.replace("aA", "Aa") }, {}],
+    [ORDER, { amount: "9".repeat(78) }],
+    [ORDER, { key_id: "00".repeat(32) }],
+    [capped, { fee_cap: "20000000000000000" }],
+    [capped, {}],
+  ] as const) {
+    const { transfers, submitted } = await mocked(conversion);
+    await assert.rejects(transfers.send(order), { name: "StopError" });
+    assert.deepEqual(submitted, []);
+  }
+  await (await mocked({ fee_cap: "2000000000000000" })).transfers.send(capped);
+});
+
+test("a status must be about the requested transfer", async () => {
+  for (const status of [{ id: "00".repeat(32) }, { amount: "1" }, { recipient: asset }, { vouched_by: null }]) {
+    await assert.rejects((await mocked({}, status)).transfers.get(ID), { code: "wrong_answer" });
+  }
+  await assert.rejects((await mocked()).transfers.getByKey("other"), { code: "wrong_answer" });
+});
+
+test("neither a timeout, an outage nor a new state is reported as failed", async () => {
+  assert.equal((await (await mocked()).transfers.wait(ID, { patienceMs: 20 })).state, "sent");
+  assert.equal((await (await mocked({}, { state: "newer" })).transfers.wait(ID)).state, "unknown");
+  for (const response of [() => problem("unknown"), () => problem("unavailable", "retry")]) {
+    const { transfers } = await mocked({}, response);
+    await assert.rejects(transfers.wait(ID, { patienceMs: 20 }), { name: "RetryError", request: ID });
+  }
+});
+
+test("a transfer that no longer converts is still found by its key", async () => {
+  const { transfers } = await mocked(() => problem("malformed"));
+  assert.equal((await transfers.send(ORDER)).id, ID);
+  await assert.rejects(transfers.send({ ...ORDER, amount: "26 USDC" }), { code: "conflict", request: ID });
+});
+
+test("a retry lists the earlier hashes and expires with its transfer", async (t) => {
+  t.mock.method(Date, "now", () => vectors("transfers").now_ms);
+  await assert.rejects((await mocked()).transfers.retry(ID), { code: "conflict" });
+  const { transfers, submitted } = await mocked({}, { state: "unknown" });
+  const { intent } = await transfers.retry(ID);
+  assert.deepEqual([submitted[0]?.raw_tx, submitted[0]?.expires_ms], [cases.at(-1).payload, intent.expires_ms]);
+});
+
+test("bad input is named, and nothing is submitted", async () => {
+  const { transfers, submitted } = await mocked();
+  for (const [field, change] of [
+    ["amount", { amount: 25 }],
+    ["recipient", { recipient: undefined }],
+    ["memo", { memo: "é" }],
+    ["fee_cap", { feeCap: "" }],
+    ["idempotency_key", { idempotencyKey: undefined }],
+  ] as const) {
+    await assert.rejects(transfers.send({ ...ORDER, ...change } as TransferOrder), { field });
+  }
+  await assert.rejects(transfers.send(ORDER, { until: "paid" as "final" }), { field: "until" });
+  assert.deepEqual(submitted, []);
+});
+
+describe("a demo with a chain", { ...NEEDS_CHAIN, concurrency: true }, () => {
+  const order = (amount: string, recipient = demo("ethereum_to")) => ({
+    wallet: demo("ethereum_wallet"),
+    amount,
+    recipient,
+    idempotencyKey: `a "b" & ${randomUUID()}`,
+  });
+
+  test("concurrent and repeated calls make one transfer", async () => {
+    const client = await connect();
+    const { transfers } = client;
+    const payment = { ...order("0.0025 ETH"), feeCap: "0.005 ETH" };
+    const all = await Promise.all([1, 2, 3].map(() => transfers.send(payment, { until: "final" })));
+    const paid = await transfers.getByKey(payment.idempotencyKey);
+    assert.deepEqual([paid.state, paid.vouched_by, paid.amount], ["final", "relayer", "2500000000000000"]);
+    assert.deepEqual(new Set(all.map(({ id }) => id)), new Set([paid.id]));
+    assert.equal((await transfers.list({ transaction_hash: paid.transaction_hash }).next()).value.id, paid.id);
+    assert.ok((await transfers.balances(payment.wallet)).some((balance) => balance.asset === paid.asset));
+    await assert.rejects(transfers.send({ ...payment, amount: "0.003 ETH" }), { code: "conflict", request: paid.id });
+    await assert.rejects(transfers.cancel(paid.id), { code: "conflict" });
+    await assert.rejects(client.wait(paid.id), { field: "id" });
+  });
+
+  test("a waiting transfer can be cancelled, and a denied one is void", async () => {
+    const { transfers } = await connect();
+    const waiting = await transfers.send(order("1.5 ETH"), { until: "signed", patienceMs: 100 });
+    assert.deepEqual([waiting.state, waiting.needs?.groups.length], ["waiting", 1]);
+    const ended = transfers.wait(waiting.id);
+    assert.equal((await transfers.cancel(waiting.id)).state, "void");
+    assert.equal((await ended).state, "void");
+    const denied = await transfers.send(order("1 USDC", recipient), { until: "final" });
+    assert.deepEqual([denied.state, denied.reasons.length > 0], ["void", true]);
+    await assert.rejects(transfers.send(order("1 DOGE")), { code: "malformed" });
+    await assert.rejects(transfers.getByKey(randomUUID()), { code: "unknown", message: /no proof/ });
+  });
+});
