@@ -10,7 +10,7 @@ use crate::{
     engine::deadlines::Wake,
     error::from_store,
     state::State,
-    store::{RequestId, StoreError},
+    store::{RequestId, StoreError, transfers::is_ready},
 };
 
 /// Delay before checking a request that another coordinator is signing, in milliseconds.
@@ -48,6 +48,9 @@ impl Requests {
                 continue;
             };
             match record.state {
+                // The other coordinator may have found that this transfer must wait, and was the
+                // only one to check it again.
+                State::Announced if is_ready(&record.status) => self.schedule_recheck(id),
                 State::Announced => self.announce(&record),
                 State::Reserved | State::Signing => self.start_signing(id, None),
                 _ => {}

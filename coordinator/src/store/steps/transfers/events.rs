@@ -35,7 +35,7 @@ pub(super) fn log_changes(
         let retry = (awaited != transfer.request.status.request_id).then(|| hex::encode(&awaited));
         log("payment-needs-approval", json!({ "groups": groups, "retry": retry }))?;
     }
-    if let Some(signed) = signed {
+    if let Some(signed) = signed.filter(|_| !before.is_terminal()) {
         let hash = |is_new: bool| {
             let mut attempts =
                 transfer.attempts.iter().rev().filter(|it| (it.id == signed) == is_new);
