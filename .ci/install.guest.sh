@@ -60,7 +60,7 @@ test -s /usr/share/man/man1/quorate-node-run.1.gz
 same "$(bash -c '. /usr/share/bash-completion/completions/quorate && complete -p quorate' | grep -c _quorate)" 1
 
 say "units"
-for role in node coordinator; do
+for role in node coordinator relayer; do
   same "$(systemd-analyze verify --man=no "quorate-$role@1.service" 2>&1)" ""
   # The threshold is out of 100. The remaining exposure is the network, and the host's root directory and users.
   quietly systemd-analyze security --offline=yes --threshold=15 "/usr/lib/systemd/system/quorate-$role@.service"
@@ -155,7 +155,7 @@ quietly quorate policy activate custody/policy.toml --statement alice.statement 
 pay 1
 
 say "a scrape and an alert"
-cp /usr/share/quorate/ops/prometheus/{prometheus,alerts}.yml /etc/prometheus
+cp /usr/share/quorate/ops/prometheus/{prometheus,alerts,relayer-alerts}.yml /etc/prometheus
 sed -i 's/_interval: 15s/_interval: 1s/' /etc/prometheus/prometheus.yml
 jq -n '[{targets: [range(9464; 9468) | "127.0.0.1:\(.)"]}]' >/etc/prometheus/prometheus-targets.json
 systemctl restart prometheus

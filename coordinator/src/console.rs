@@ -9,10 +9,11 @@
 //! | `sessions`, `tickets`, `sign_in`, `audit` | sign-in, session lifetime, and their audit entries |
 //! | `layout`, `pages`, `assets` | rendering; the templates are in `templates/` |
 //! | `text`, `display`, `changes` | translations, and localised values and policy changes |
-//! | `statements` | texts to sign, and their signatures |
+//! | `statements`, `approvals`, `rejection` | texts to sign and their signatures; batches; reasons |
+//! | `transfers`, `transfer_status` | starting a transfer; its state on the chain |
 //! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
 //! | `addresses` | additions to the address book, and removals from it |
-//! | `filter`, `export` | payment filters and exports |
+//! | `filter`, `search_text`, `export` | payment filters, search and exports |
 //! | `workers` | bounded pools for CPU-heavy work |
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use self::visit::{call, governing_call, governing_page, open_call, open_page, pa
 use crate::http::{Pages, Problem, Site};
 
 mod addresses;
+mod approvals;
 mod assets;
 mod audit;
 mod changes;
@@ -35,11 +37,15 @@ mod layout;
 mod pages;
 mod proposals;
 mod quorum;
+mod rejection;
+mod search_text;
 mod sessions;
 mod sign_in;
 mod statements;
 mod text;
 mod tickets;
+mod transfer_status;
+mod transfers;
 mod visit;
 mod workers;
 
@@ -74,6 +80,13 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("invitations", call(enrolment::invite)),
         ("invitations/check", open_call(enrolment::check)),
         ("requests/{id}", page(pages::request::show)),
+        ("approvals", page(pages::batch::show)),
+        ("approvals/statements", call(approvals::draft_texts)),
+        ("approvals/signatures", call(approvals::submit_signed)),
+        ("overview", page(pages::overview::show)),
+        ("transfer", page(pages::new_transfer::show)),
+        ("transfers/prepare", call(transfers::prepare)),
+        ("transfers", call(transfers::submit_signed)),
         ("payments", page(pages::payments::show)),
         ("payments.csv", page(export::csv)),
         ("payments.json", page(export::json)),

@@ -3,6 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use quorate_policy::internal::passkeys::{challenge_of, is_batched};
 use quorate_policy::reading::Reading;
 use quorate_policy::statement::{SignedStatement, Statement};
 
@@ -18,5 +19,9 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(signed) = SignedStatement::decode(bytes) {
         assert_eq!(signed.encode(), bytes);
         assert_eq!(signed.statement().render(), signed.body());
+        if is_batched(&signed) && challenge_of(&signed).is_some() {
+            assert!(matches!(signed.statement(), Statement::Approval(_)));
+            assert!(signed.assertion().is_some());
+        }
     }
 });

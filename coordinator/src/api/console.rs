@@ -6,10 +6,11 @@ use quorate_policy::{
     amount::Amount,
     approval::Decision,
     document::PolicyHash,
-    meter::Metered,
+    meter::{Meter, Metered},
     passkey::{Assertion, Passkey},
     records::Book,
     statement::Common,
+    transaction::Transaction,
 };
 use quorate_proto::{
     convert::waiting::WaitingChange,
@@ -19,6 +20,7 @@ use quorate_proto::{
 use super::{Api, Calls};
 use crate::{
     collection::Collection,
+    engine::Spending,
     store::{Record, RequestId},
 };
 
@@ -76,6 +78,21 @@ impl Calls {
         record: &Record,
     ) -> Result<Vec<(Metered, Amount)>, Failure> {
         self.api.engine.queries.limits_used(record).await
+    }
+
+    /// Returns the spending on each of these limit counters.
+    pub(crate) async fn spending(&self, meters: Vec<Meter>) -> Result<Vec<Spending>, Failure> {
+        self.api.engine.queries.spending(meters).await
+    }
+
+    /// Decodes a request under the current policy.
+    pub(crate) fn transaction(&self, record: &Record) -> Option<Transaction> {
+        self.api.engine.queries.transaction(record)
+    }
+
+    /// Refuses unless every node counts batch approvals.
+    pub(crate) fn check_batch_support(&self) -> Result<(), Failure> {
+        self.api.engine.governance.check_batch_support()
     }
 
     /// Returns the text that an approver signs to vote on a request.

@@ -10,14 +10,16 @@ use sha2::{Digest as _, Sha256};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-const FILES: [(&str, &str, &str); 7] = [
+const FILES: [(&str, &str, &str); 9] = [
     ("addresses.js", SCRIPT, include_str!("assets/addresses.js")),
     ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
     ("console.js", SCRIPT, include_str!("assets/console.js")),
+    ("encoding.js", SCRIPT, include_str!("assets/encoding.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
     ("live.js", SCRIPT, include_str!("assets/live.js")),
     ("page.js", SCRIPT, include_str!("assets/page.js")),
     ("passkey.js", SCRIPT, include_str!("assets/passkey.js")),
+    ("transfer.js", SCRIPT, include_str!("assets/transfer.js")),
 ];
 
 /// The assets' URL prefix. It contains their hash, so browsers may cache them indefinitely.

@@ -10,7 +10,7 @@ use quorate_policy::{
         compare::{Action, Cautions, Difference, Direction, Value, cautions, compare},
     },
     governance::Change,
-    reading::amount_in_words,
+    internal::format_amount,
     time::format_utc,
 };
 
@@ -196,14 +196,19 @@ impl<'d> Wording<'d> {
     }
 
     fn asset(&self, asset: Asset) -> String {
-        self.chain
-            .map_or_else(|| asset.to_string(), |chain| display::asset(self.in_force, chain, asset))
+        match (self.chain, asset) {
+            (Some(chain), _) => display::asset(self.in_force, chain, asset),
+            (None, Asset::Native) => self.t.say("value.coin").to_owned(),
+            (None, _) => asset.to_string(),
+        }
     }
 
     fn amount(&self, asset: Option<Asset>, amount: Amount) -> String {
         match (self.chain, asset) {
-            (Some(chain), Some(asset)) => amount_in_words(self.in_force, chain, asset, amount),
-            (None, Some(asset)) => self.t.fill("value.of", &[&self.amount(None, amount), &asset]),
+            (Some(chain), Some(asset)) => format_amount(self.in_force, chain, asset, amount),
+            (None, Some(asset)) => {
+                self.t.fill("value.of", &[&self.amount(None, amount), &self.asset(asset)])
+            }
             (_, None) => self.t.one("value.base_units", amount),
         }
     }

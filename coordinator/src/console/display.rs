@@ -9,9 +9,10 @@ use askama::filters::HtmlSafe;
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain, Kind},
-    document::{Clause, Document, Requirement},
-    internal::kind_class,
-    reading::{Labels, amount_in_words, unit},
+    document::{Clause, Document, Requirement, Wallet},
+    id::WalletId,
+    internal::{deposit::wallet_id, format_amount, implementation, kind_class, network_unit},
+    reading::Labels,
     time::{Period, format_utc},
 };
 
@@ -64,7 +65,7 @@ impl Fact {
     }
 }
 
-/// A time, rendered as HTML. Always in UTC, like signed summaries and exported files.
+/// A time, rendered as HTML. It is in UTC until the script converts it to local time.
 pub(super) struct Time {
     ms: u64,
     counts_down: bool,
@@ -118,7 +119,7 @@ pub(super) fn period(t: Text, period: Period) -> String {
 }
 
 pub(super) fn requirement(t: Text, asked: &Requirement) -> String {
-    t.fill("value.quorum", &[&asked.min, &asked.group])
+    t.fill("value.quorum", &[&t.count("value.signatures", asked.min), &asked.group])
 }
 
 pub(super) fn clause(t: Text, clause: &Clause) -> String {
@@ -134,7 +135,61 @@ pub(super) fn candidates(t: Text, people: &[String]) -> String {
 }
 
 pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
-    unit(document, chain, asset).map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
+    network_unit(document, chain, asset)
+        .map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
+}
+
+/// Returns the coins of all wallets, and the tokens that the policy names or lists a recipient for.
+pub(super) fn assets(document: &Document) -> BTreeSet<(Chain, Asset)> {
+    let mut all: BTreeSet<_> =
+        document.wallets().values().map(|wallet| (wallet.chain, Asset::Native)).collect();
+    all.extend(document.assets().iter().map(|entry| (entry.chain, entry.asset)));
+    for entry in document.addresses() {
+        all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
+    }
+    all
+}
+
+/// Returns a network's name as signed summaries have it, such as `Base`.
+pub(super) fn network(chain: Chain) -> String {
+    implementation(chain.family()).network_name(chain)
+}
+
+/// Like [`network`]. A chain that this build lacks keeps its id.
+pub(super) fn network_named(chain: &str) -> String {
+    Chain::parse(chain).map_or_else(|_| chain.to_owned(), network)
+}
+
+/// Looks up the wallet of a selector such as `deposits/7`.
+pub(super) fn wallet<'d>(document: &'d Document, selector: &str) -> Option<&'d Wallet> {
+    document.wallets().get(&WalletId::parse(wallet_id(selector)).ok()?)
+}
+
+/// Returns a part of a whole in percent, rounded up, and at most 100.
+pub(super) fn percent(part: Amount, whole: Amount) -> usize {
+    (0..100).filter(|step| whole.scaled_floor(*step, 100) < Some(part)).count()
+}
+
+/// Returns whether a kind of transfer only moves an amount to its recipient.
+pub(super) fn is_payment(kind: Kind) -> bool {
+    matches!(kind_class(kind), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
+}
+
+/// Sums the amounts that payments move, by chain and asset.
+pub(super) fn totals<'p>(
+    document: &Document,
+    payments: impl IntoIterator<Item = &'p Payment>,
+) -> Vec<String> {
+    let mut sums = BTreeMap::new();
+    for payment in payments {
+        let Some(chain) = payment.chain else { continue };
+        for transfer in payment.transfers.iter().filter(|one| is_payment(one.kind)) {
+            let sum = sums.entry((chain, transfer.asset)).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+    }
+    let format = |((chain, asset), sum)| format_amount(document, chain, asset, sum);
+    sums.into_iter().map(format).collect()
 }
 
 /// A payment's amount and recipient in brief. The coordinator writes them for lists only; nobody
@@ -170,14 +225,15 @@ impl Summary {
         }
         let amounts = sums.into_iter().map(|((kind, asset), sum)| {
             let (amount, what) =
-                (amount_in_words(document, chain, asset, sum), t.name("kind", kind.as_str()));
-            match kind_class(kind) {
-                Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer => amount,
-                _ if sum.is_zero() => what.to_owned(),
-                _ if sum == Amount::MAX => {
-                    t.fill("value.named", &[&what, &t.say("value.unlimited")])
-                }
-                _ => t.fill("value.named", &[&what, &amount]),
+                (format_amount(document, chain, asset, sum), t.name("kind", kind.as_str()));
+            if is_payment(kind) {
+                amount
+            } else if sum.is_zero() {
+                what.to_owned()
+            } else if sum == Amount::MAX {
+                t.fill("value.named", &[&what, &t.say("value.unlimited")])
+            } else {
+                t.fill("value.named", &[&what, &amount])
             }
         });
         let recipient = match BTreeSet::from_iter(transfers.iter().map(|one| one.to)).len() {

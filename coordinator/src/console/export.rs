@@ -10,23 +10,32 @@ use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::export::inert;
 use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
     document::Document,
-    reading::{Labels, amount_in_words, unit},
+    internal::{format_amount, network_unit},
+    reading::Labels,
     time::format_utc,
 };
-use quorate_proto::v1::FailureCode;
+use quorate_proto::v1::{self, FailureCode};
 
 use super::{
+    display,
     filter::Filter,
     internal,
     layout::file,
-    refuse,
+    refuse, search_text,
+    text::Text,
+    transfer_status,
     visit::{Outcome, Visit},
 };
 use crate::{
     clock,
     http::Problem,
-    store::search::{MAX_LIMIT, Payment, Search, Transfer},
+    store::{
+        RequestId,
+        search::{MAX_LIMIT, Payment, Search, Transfer},
+    },
 };
 
 /// The running exports: at most one per person, so that a slow reader cannot block others.
@@ -43,7 +52,7 @@ impl RunningExports {
     }
 }
 
-const COLUMNS: [&str; 20] = [
+const COLUMNS: [&str; 30] = [
     "request",
     "created",
     "updated",
@@ -64,6 +73,16 @@ const COLUMNS: [&str; 20] = [
     "versions",
     "transaction_hashes",
     "conflicts_with",
+    "status",
+    "network",
+    "transfer_state",
+    "vouched_by",
+    "transaction_hash",
+    "explorer_url",
+    "block",
+    "fee",
+    "fee_unit",
+    "fee_base_units",
 ];
 
 type Row = [String; COLUMNS.len()];
@@ -85,7 +104,10 @@ pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
 /// taken for a complete one.
 async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Result<Body, Problem> {
     let search = Filter::read(visit.guest.uri.query())?.search(visit.document(), MAX_LIMIT);
-    let search = search.map_err(|fault| fault.problem(visit.guest.t))?;
+    let mut search = search.map_err(|fault| fault.problem(visit.guest.t))?;
+    if !search_text::widen(&visit, &mut search).await? {
+        return Err(Problem::malformed("text", visit.guest.t.say("payments.too_many")));
+    }
     let turn = visit.guest.console.exports.take(&visit.me.person);
     let turn = turn.ok_or_else(|| {
         refuse(
@@ -135,25 +157,67 @@ impl Export {
         }
         let found = visit.calls.search(search.clone()).await?;
         self.search = found.next.map(|place| Search { after: Some(place), ..search });
-        let rows = rows(visit.document(), &found.payments);
+        let ids = found.payments.iter().map(|payment| payment.id).collect();
+        let rows = rows(visit, &found.payments, &visit.calls.transfers_by_id(ids).await?);
         let bytes = (self.format)(&rows, self.first).map_err(internal)?;
         self.first &= rows.is_empty();
         Ok(Some(bytes))
     }
 }
 
-fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
+/// Returns an amount as a plain number and its unit; both empty if the policy names no unit.
+fn in_units(
+    document: &Document,
+    chain: Option<Chain>,
+    asset: Asset,
+    amount: Amount,
+) -> (String, String) {
+    let both = chain.and_then(|chain| {
+        let (name, _) = network_unit(document, chain, asset)?;
+        let words = format_amount(document, chain, asset, amount);
+        Some((words.split(' ').next()?.replace(',', ""), name.to_owned()))
+    });
+    both.unwrap_or_default()
+}
+
+/// Returns the columns from `status` on.
+fn chain_columns(
+    visit: &Visit,
+    payment: &Payment,
+    transfer: Option<&v1::TransferStatus>,
+) -> [String; 10] {
+    let hash = transfer_status::transaction(visit, payment, transfer);
+    let (hash, explorer_url) =
+        hash.map(|it| (it.hash, it.url.unwrap_or_default())).unwrap_or_default();
+    let paid_fee = transfer.and_then(transfer_status::paid_fee);
+    let fee = paid_fee.map(|fee| in_units(visit.document(), payment.chain, Asset::Native, fee));
+    let (fee, fee_unit) = fee.unwrap_or_default();
+    [
+        transfer_status::mark(Text::english(), payment.state, transfer).text,
+        payment.chain.map(display::network).unwrap_or_default(),
+        transfer.map(|it| it.state.clone()).unwrap_or_default(),
+        transfer.map(|it| it.vouched_by.clone()).unwrap_or_default(),
+        hash,
+        explorer_url,
+        spaced(transfer.and_then(transfer_status::block).into_iter()),
+        fee,
+        fee_unit,
+        spaced(paid_fee.into_iter()),
+    ]
+}
+
+fn rows(
+    visit: &Visit,
+    payments: &[Payment],
+    transfers: &BTreeMap<RequestId, v1::TransferStatus>,
+) -> Vec<Row> {
+    let document = visit.document();
     let labels = Labels::new(document).with_address_book(clock::now_ms());
     let mut rows = Vec::new();
     for payment in payments {
         let moved = |transfer: &Transfer| {
             let Transfer { kind, asset, to, amount, .. } = *transfer;
-            let in_units = payment.chain.and_then(|chain| {
-                let (name, _) = unit(document, chain, asset)?;
-                let words = amount_in_words(document, chain, asset, amount);
-                Some((words.split(' ').next()?.replace(',', ""), name.to_owned()))
-            });
-            let (whole, unit) = in_units.unwrap_or_default();
+            let (whole, unit) = in_units(document, payment.chain, asset, amount);
             let label =
                 payment.chain.and_then(|chain| labels.of(chain, asset, to)).unwrap_or_default();
             [
@@ -168,11 +232,12 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
         };
         let versions = spaced(payment.versions.iter().map(|one| one.id));
         let (hashes, conflicts) = (hashes(payment), spaced(payment.conflicts_with.iter()));
+        let on_chain = chain_columns(visit, payment, transfers.get(&payment.id));
         let undecoded = payment.transfers.is_empty().then(Default::default);
         for [kind, whole, unit, amount, asset, to, label] in
             payment.transfers.iter().map(moved).chain(undecoded)
         {
-            rows.push([
+            let columns = [
                 payment.id.to_string(),
                 format_utc(payment.created_ms),
                 format_utc(payment.updated_ms),
@@ -193,7 +258,9 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
                 versions.clone(),
                 hashes.clone(),
                 conflicts.clone(),
-            ]);
+            ];
+            let mut cells = columns.into_iter().chain(on_chain.iter().cloned());
+            rows.push(std::array::from_fn(|_| cells.next().unwrap_or_default()));
         }
     }
     rows

@@ -6,8 +6,7 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, Misspelt},
     document::Document,
-    internal::{UnitError, WrittenAmount},
-    reading::unit,
+    internal::{UnitError, WrittenAmount, network_unit},
     text::composed,
     time::parse_utc,
 };
@@ -102,7 +101,7 @@ impl Filter {
         })?;
         let amount = |name| match asset {
             Some((chain, asset)) => {
-                let unit = unit(document, chain, asset);
+                let unit = network_unit(document, chain, asset);
                 let amount = self.0.get(name).map(|text| base_units(text, unit)).transpose();
                 amount.map_err(|error| FieldError::new(name, message_key(&error)))
             }
@@ -134,6 +133,7 @@ impl Filter {
             })?,
             limit,
             group_versions: true,
+            alternatives: Vec::new(),
         };
         search.check().map_err(|bad| match bad.field {
             "until_ms" => FieldError::new("until", "fault.order"),

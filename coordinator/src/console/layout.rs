@@ -20,8 +20,9 @@ use crate::http::Problem;
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     ("inbox", "/"),
+    ("overview", "/console/overview"),
     ("payments", "/console/payments"),
     ("wallets", "/console/wallets"),
     ("addresses", "/console/addresses"),

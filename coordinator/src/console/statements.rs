@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    internal, quorum, refuse, run_blocking,
+    internal, quorum, refuse, rejection, run_blocking,
     sign_in::{self, Answer},
     visit::{Outcome, Visit, json},
 };
@@ -38,6 +38,9 @@ pub(super) struct DraftRequest {
     action: Action,
     /// The id of the request or the quorum, or `person/credential`; empty for a freeze.
     subject: String,
+    /// The reason for a rejection; may be empty.
+    #[serde(default)]
+    reason: String,
 }
 
 fn gone() -> Problem {
@@ -57,7 +60,9 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
     let rendered = |statement: Statement| String::from_utf8_lossy(&statement.render()).into_owned();
     let text = match draft.action {
         Action::Approve => vote(subject()?, Decision::Approve).await?,
-        Action::Reject => vote(subject()?, Decision::Reject).await?,
+        Action::Reject => {
+            rejection::with_reason(vote(subject()?, Decision::Reject).await?, &draft.reason)?
+        }
         Action::Freeze => rendered(Statement::Freeze(Freeze { common })),
         Action::Suspend => {
             let named = draft

@@ -51,6 +51,14 @@ impl Text {
         known.min_by_key(|(weight, _)| Reverse(*weight)).map_or(Self(ENGLISH), |(_, text)| text)
     }
 
+    pub(super) const fn english() -> Self {
+        Self(ENGLISH)
+    }
+
+    pub(super) fn is_english(self) -> bool {
+        self.0 == ENGLISH
+    }
+
     pub(super) const fn tag(self) -> &'static str {
         self.0
     }

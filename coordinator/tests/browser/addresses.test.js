@@ -104,7 +104,7 @@ test("the address book", async (t) => {
     await alice.page.goto(`/console/requests/${pending.id}`);
     await alice.sees("1 of 2 approvals");
     await alice.press("Approve");
-    await alice.sees("Released");
+    await alice.sees("Signed by nodes");
   });
 
   await t.test("a spreadsheet's file is imported, searched and paged", async () => {

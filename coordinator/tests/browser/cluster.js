@@ -21,13 +21,13 @@ export class Cluster {
   dir = mkdtempSync(join(tmpdir(), "quorate-console-"));
   /** The connection file. @type {Record<string, string>} */
   told = {};
-  /** The nodes, then the coordinator. @type {number[]} */
+  /** The processes of the cluster. @type {number[]} */
   pids = [];
   payments = 0;
 
-  /** Gives the ids of the payments that wait. @returns {Promise<string[]>} */
-  async start() {
-    const { waiting } = await this.run("demo --console --keep-running --dir c --connection connection.toml");
+  /** Gives the ids of the payments that wait. @param {string[]} flags @returns {Promise<string[]>} */
+  async start(...flags) {
+    const { waiting } = await this.run("demo --console --keep-running --dir c --connection connection.toml", ...flags);
     const lines = this.read("connection.toml").toString().matchAll(/^(\w+) = "(.*)"$/gm);
     this.told = Object.fromEntries([...lines].map(([, key, value]) => [key, value]));
     this.pids = this.told.pids.split(" ").map(Number);
@@ -80,7 +80,8 @@ export class Cluster {
   isUp = () => fetch(`${this.told.http}/console/sign-in`).then(Boolean, () => false);
 
   async killCoordinator() {
-    for (const pid of this.pids.splice(3)) process.kill(pid, "SIGKILL");
+    const at = this.pids.findIndex((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("\0coordinator\0"));
+    for (const pid of at < 0 ? [] : this.pids.splice(at, 1)) process.kill(pid, "SIGKILL");
     await until(async () => !(await this.isUp()));
   }
 

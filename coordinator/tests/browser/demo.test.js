@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { QUORATE } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
-test("a newcomer opens the address, makes a passkey, approves the payment and sees it released", async (t) => {
+test("a newcomer opens the address, makes a passkey, approves the payment and sees it signed", async (t) => {
   const demo = spawn(QUORATE, ["demo", "--console"], { stdio: ["ignore", "pipe", "pipe"] });
   demo.stderr.on("data", (said) => demo.killed || t.diagnostic(String(said)));
   t.after(() => demo.kill());
@@ -31,15 +31,15 @@ test("a newcomer opens the address, makes a passkey, approves the payment and se
   await carol.inspect("inbox");
 
   await carol.open("25,000 USDC to exchange-eth");
-  await carol.sees("3 of 3 nodes read:");
+  await carol.sees("Verified by 3 of 3 nodes");
   await carol.sees("1 of 2 approvals from treasury");
   await carol.sees("50,000 USDC per wallet in 1 day");
   await carol.inspect("request");
   await carol.press("Approve");
-  await carol.sees("Released");
-  await carol.inspect("released");
+  await carol.sees("Signed is not paid");
+  await carol.inspect("signed");
 
-  for (const section of ["Payments", "Wallets", "Policy", "Nodes"]) {
+  for (const section of ["Overview", "Payments", "Wallets", "Policy", "Nodes"]) {
     await carol.open(section);
     await carol.inspect(section.toLowerCase());
   }
@@ -47,9 +47,10 @@ test("a newcomer opens the address, makes a passkey, approves the payment and se
   await carol.open("简体中文", "button");
   await carol.open("待办");
   await carol.open("5 SOL");
-  await carol.sees("3 个节点中有 3 个解读为");
+  await carol.sees("3 个节点中有 3 个已核验");
   await carol.inspect("request-chinese");
   await carol.press("拒绝");
+  await carol.press("使用通行密钥拒绝");
   await carol.sees("已有人拒绝");
   await carol.open("待办");
   await carol.sees("全部处理完毕");

@@ -54,7 +54,7 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
   const { post } = alice;
 
   await t.test("a stranger reads nothing, and bad input is refused by the name of its field", async () => {
-    const paths = ["", "payments", "payments.csv", "payments.json", "wallets", "policy", "policy/next.toml", "nodes", "freeze", "quorums.json"];
+    const paths = ["", "payments", "payments.csv", "payments.json", "overview", "transfer", "approvals", "wallets", "policy", "policy/next.toml", "nodes", "freeze", "quorums.json"];
     for (const path of [request, ...paths.map((path) => `/console/${path}`)]) {
       const answer = await fetch(origin + path, { headers: { cookie: "quorate-session=00", "accept-language": "zh-CN" } });
       assert.match(await answer.text(), /<h1>登录/, path);
@@ -154,6 +154,18 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     await alice.signIn();
     await alice.page.goto(request);
     await alice.sees("0 of 2 approvals");
+  });
+
+  await t.test("a server lies about a fact beside the folded details, and nothing is signed", async () => {
+    await alice.page.route(`**${request}`, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replace(/(data-quoted>)settlement/, "$1hot") });
+    });
+    await alice.page.reload();
+    await alice.press("Approve");
+    await alice.sees("something other than this page shows");
+    await alice.page.unrouteAll({ behavior: "wait" });
+    await alice.page.reload();
   });
 
   await t.test("a server lies about the recipient, and the approval counts at no node", async (t) => {

@@ -23,8 +23,8 @@ export class Person {
   assertions = 0;
 
   /** @param {import("playwright-core").Browser} browser @param {string} baseURL */
-  static async at(browser, baseURL, locale = "en-GB") {
-    const page = await browser.newPage({ baseURL, locale, viewport: DESKTOP });
+  static async at(browser, baseURL, locale = "en-GB", timezoneId = "Europe/London") {
+    const page = await browser.newPage({ baseURL, locale, timezoneId, viewport: DESKTOP });
     const cdp = await page.context().newCDPSession(page);
     await cdp.send("WebAuthn.enable");
     const { authenticatorId } = await cdp.send("WebAuthn.addVirtualAuthenticator", {

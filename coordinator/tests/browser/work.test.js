@@ -68,6 +68,7 @@ test("people at work", async (t) => {
       assert.match(String(await bob.page.textContent("main")), /<b>supplier<\/b>/);
       assert.equal(await bob.page.locator("main img, main b").count(), 0);
     }
+    for (const folded of ["Signed details", "What each node verified"]) await bob.page.locator("summary", { hasText: folded }).press("Enter");
     await bob.sees(`note by the initiator: ${MARKUP}`);
     await bob.page.getByText("Node 2").press("Enter");
     await bob.page.focus("#approve");
@@ -76,13 +77,14 @@ test("people at work", async (t) => {
     await bob.sees("1 of 2 approvals");
     await bob.sees("node: 2");
     await bob.page.keyboard.press("Enter");
-    await bob.sees("Released");
+    await bob.sees("Signed by nodes");
     assert.equal((await cluster.run(`request status ${id}`)).state, "released");
   });
 
   await t.test("one rejection ends a request", async () => {
     await bob.page.goto(`/console/requests/${tokens}`);
     await bob.press("Reject");
+    await bob.press("Reject with");
     await bob.sees("Somebody has rejected it");
     assert.equal(await bob.page.locator("#approve, #reject").count(), 0);
   });
@@ -104,7 +106,7 @@ test("people at work", async (t) => {
     const exported = JSON.parse(String(await alice.download("Export JSON")));
     assert.deepEqual([exported.length, exported[0].note], [26, '=SUM(1,"2") batch']);
 
-    const found = { "wallet=hot": 3, "state=denied": 2, "recipient=exchange-eth": 2, "text=发票": 1, "until=2001-01-01": 0, "from=2999-01-01": 0 };
+    const found = { "wallet=hot": 3, "state=denied": 2, "recipient=exchange-eth": 2, "text=发票": 1, "text=exchange-eth": 2, "text=0xEeee": 2, "text=25,000": 1, "text=usdc": 2, "until=2001-01-01": 0, "from=2999-01-01": 0 };
     for (const [query, count] of Object.entries(found)) {
       assert.equal((await (await alice.page.request.get(`/console/payments.json?${query}`)).json()).length, count, query);
     }
@@ -113,10 +115,10 @@ test("people at work", async (t) => {
       assert.deepEqual([refused.status(), (await refused.json()).field], [400, field]);
     }
     await alice.page.goto("/console/payments?text=exchange");
-    for (const text of [MARKUP, "Show the payments to exchange", "more than 400 days ago"]) await alice.sees(text);
+    for (const text of [MARKUP, "25,000 USDC", "more than 400 days ago"]) await alice.sees(text);
     await alice.page.goto("/console/payments?min_amount=1,000");
     await alice.sees("Lowest amount: choose an asset too");
-    await alice.page.getByLabel("Asset").selectOption("USDC (ethereum:31337)");
+    await alice.page.getByLabel("Asset").selectOption("USDC (EVM chain 31337)");
     await alice.open("Apply", "button");
     assert.deepEqual(await alice.page.locator("td.amount").allInnerTexts(), ["25,000 USDC"]);
     await alice.inspect("filters");
@@ -178,7 +180,7 @@ test("people at work", async (t) => {
     await bob.inspect("policy-waiting");
     const second = String(await bob.download("Download a draft")).replace('max = "50000000000"', 'max = "90000000000"');
     assert.match((await bob.post("proposals", { document: second })).detail, /version 6 is pending until 2/);
-    assert.match(await (await bob.page.request.get("/")).text(), /id="waiting"[^]*Version 6 is signed and pending[^]*Takes effect at 2/);
+    assert.match(await (await bob.page.request.get("/")).text(), /id="waiting"[^]*Version 6 is signed and pending[^]*Takes effect<.bdi> <time/);
     await bob.open("Withdraw", "button");
     assert.equal((await discard(bob)).status, 403, "it is a withdrawal");
     await bob.open("Sign with", "button");

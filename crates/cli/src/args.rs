@@ -27,12 +27,15 @@ mod pair;
 pub(crate) mod people;
 pub(crate) mod proposal;
 pub(crate) mod receipt;
+pub(crate) mod relayer;
 mod request;
 pub(crate) mod retire;
 mod roles;
+pub(crate) mod rpc;
 pub(crate) mod setup;
 pub(crate) mod signer;
 pub(crate) mod sink;
+pub(crate) mod transfer;
 pub(crate) mod tree;
 pub(crate) mod trial;
 

@@ -38,12 +38,15 @@ pub mod fail;
 mod host_port;
 mod incident;
 pub mod init;
+#[doc(hidden)]
+pub mod internal;
 mod interrupt;
 pub mod layout;
 pub mod local;
 mod node_inbox;
 mod offline;
 pub mod output;
+mod payouts;
 pub mod people;
 mod profile;
 mod receipt;

@@ -25,18 +25,21 @@ mod person;
 pub mod policy;
 mod proposal;
 mod receipt;
+mod relayer;
 mod report;
 pub mod request;
+mod rpc;
 pub mod services;
 mod setup;
 mod sink;
 pub mod suspend;
+mod transfer;
 mod trial;
 mod waiting;
 
 use std::pin::Pin;
 
-pub(crate) use self::dispatch::start;
+pub(crate) use self::{dispatch::start, transfer::report::transfer_of};
 use crate::{
     args::{Cli, Command},
     bench, demo, drill,

@@ -100,10 +100,16 @@ mod readings;
 mod receipts;
 #[path = "end_to_end/record.rs"]
 mod record;
+#[path = "end_to_end/relayed_chains.rs"]
+mod relayed_chains;
+#[path = "end_to_end/relayer.rs"]
+mod relayer;
 #[path = "end_to_end/replacements.rs"]
 mod replacements;
 #[path = "end_to_end/requests.rs"]
 mod requests;
+#[path = "end_to_end/rpc_endpoint.rs"]
+mod rpc_endpoint;
 #[path = "end_to_end/runbooks.rs"]
 mod runbooks;
 #[path = "end_to_end/seals.rs"]
@@ -114,6 +120,8 @@ mod sinks;
 mod skip;
 #[path = "end_to_end/tour.rs"]
 mod tour;
+#[path = "end_to_end/transfer_commands.rs"]
+mod transfer_commands;
 #[path = "end_to_end/verbs.rs"]
 mod verbs;
 #[path = "end_to_end/verdicts.rs"]

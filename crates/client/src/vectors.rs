@@ -3,6 +3,7 @@
 
 mod answers;
 mod transactions;
+mod transfers;
 mod wallets;
 
 use std::{env, fs, path::Path, time::Duration};
@@ -191,6 +192,7 @@ fn checked_in_vectors_match_this_client() {
         ("intents", intents()),
         ("statements", statements()),
         ("tokens", tokens()),
+        ("transfers", transfers::cases()),
         ("solana", payments("solana:devnet", Purpose::Ed25519, solana)),
         ("ethereum", payments("ethereum:31337", Purpose::Ecdsa, ethereum)),
         ("segwit", payments("bitcoin:mainnet", Purpose::Ecdsa, bitcoin)),

@@ -1,8 +1,9 @@
 // The actions of buttons and forms. Each names its action in `data-do`.
 import * as addresses from "./addresses.js";
-import { follow, pause, refresh } from "./live.js";
-import { Refusal, element, notify, post, say } from "./page.js";
-import { create, sign, signIn } from "./passkey.js";
+import { follow, localizeTimes, pause, refresh } from "./live.js";
+import { Refusal, dialog, element, notify, post, say } from "./page.js";
+import { create, sign, signBatch, signIn } from "./passkey.js";
+import { reviewTransfer, sendTransfer, showUnits } from "./transfer.js";
 
 const YEAR_S = 365 * 24 * 3600;
 
@@ -33,6 +34,26 @@ const DEEDS = {
     notify(message);
     await refresh();
   },
+  async reject({ subject = "" }) {
+    dialog("rejection").close();
+    notify((await sign("reject", subject, input("reason").value.trim().normalize())).message);
+    await refresh();
+  },
+  async approveAll() {
+    const requests = Array.from(document.querySelectorAll("[data-request]"), (part) => part.getAttribute("data-request") ?? "");
+    const { message, failures } = await signBatch(requests);
+    notify(failures ? new Refusal("script.approved_partly", failures) : message);
+    await refresh();
+  },
+  selectAll() {
+    const boxes = [.../** @type {HTMLFormElement} */ (element("batch")).elements].filter((box) => box instanceof HTMLInputElement);
+    const checked = !boxes.every((box) => box.checked);
+    for (const box of boxes) box.checked = checked;
+  },
+  reviewTransfer,
+  sendTransfer,
+  openDialog: (data) => dialog(data.dialog ?? "").showModal(),
+  closeDialog: () => /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog[open]"))?.close(),
   suspend: () => DEEDS.sign({ action: "suspend", subject: input("credential").value }),
   async signIn({ next = "/", despite }) {
     await signIn(Boolean(despite)).catch((error) => {
@@ -56,7 +77,7 @@ const DEEDS = {
   },
   async invite({ person }) {
     element("link").textContent = (await post("invitations", { person })).link ?? "";
-    /** @type {HTMLDialogElement} */ (element("invitation")).showModal();
+    dialog("invitation").showModal();
   },
   async propose() {
     const bytes = await input("file").files?.[0]?.arrayBuffer();
@@ -110,4 +131,9 @@ async function act(event, selector) {
 
 document.addEventListener("click", (event) => act(event, "button[data-do]"));
 document.addEventListener("submit", (event) => act(event, "form[data-do]"));
+localizeTimes(document);
+if (document.getElementById("source")) {
+  element("source").addEventListener("change", showUnits);
+  showUnits();
+}
 if ("follow" in document.body.dataset) void follow();

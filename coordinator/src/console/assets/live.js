@@ -37,6 +37,23 @@ function patch(node, wanted) {
   for (const gone of old) gone.remove();
 }
 
+/** Formats a time in the browser's time zone. @param {number | string} time */
+export function localTime(time) {
+  const { lang } = document.documentElement;
+  const locale = navigator.languages.find((tag) => tag.split("-")[0] === lang.split("-")[0]) ?? lang;
+  const date = new Date(time);
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
+  return date.toLocaleString(locale, { year, month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short" });
+}
+
+/** The server's text, in UTC, becomes the tooltip. @param {Document} page */
+export function localizeTimes(page) {
+  for (const time of page.querySelectorAll("time")) {
+    time.title = time.textContent ?? "";
+    time.textContent = localTime(time.dateTime);
+  }
+}
+
 /** @param {Document} page */
 function countDown(page) {
   for (const clock of page.querySelectorAll("[data-until]")) {
@@ -76,6 +93,7 @@ export async function refresh() {
   }
   etag = tag;
   document.title = page.title;
+  localizeTimes(page);
   countDown(page);
   const focused = document.activeElement;
   for (const part of document.querySelectorAll("[data-live]")) {

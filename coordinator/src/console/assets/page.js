@@ -2,11 +2,12 @@
 
 /** An error in the user's language, with the server's detail. */
 export class Refusal extends Error {
-  /** @param {string} key @param {string} [detail] */
-  constructor(key, detail = "") {
+  /** @param {string} key @param {string} [detail] @param {string} [field] The invalid input. */
+  constructor(key, detail = "", field = "") {
     super(say(key));
     this.key = key;
     this.detail = detail;
+    this.field = field;
   }
 }
 
@@ -16,6 +17,9 @@ export function element(id) {
   if (!found) throw new Error(`the page has no #${id}`);
   return found;
 }
+
+/** @param {string} id */
+export const dialog = (id) => /** @type {HTMLDialogElement} */ (element(id));
 
 /** @type {Record<string, string>} */
 const WORDS = JSON.parse(document.body.dataset.words ?? "{}");
@@ -32,7 +36,7 @@ export function notify(what) {
   element("dismiss").hidden = !what;
 }
 
-/** @param {string} path @param {object} body @returns {Promise<Record<string, string>>} */
+/** @template [T=Record<string, string>] @param {string} path @param {object} body @returns {Promise<T>} */
 export async function post(path, body) {
   const response = await fetch(`/console/${path}`, {
     method: "POST",
@@ -45,5 +49,5 @@ export async function post(path, body) {
   if (response.ok) return answer;
   const exact = `script.${answer.code}.${answer.field}`;
   if (exact in WORDS) throw new Refusal(exact);
-  throw new Refusal(`script.${answer.code}`, [answer.detail, answer.hint].filter(Boolean).join("; "));
+  throw new Refusal(`script.${answer.code}`, [answer.detail, answer.hint].filter(Boolean).join("; "), answer.field);
 }

@@ -1,11 +1,10 @@
-// All passkey operations. The server supplies no challenge: each is hashed here, from checked text.
+// All passkey operations. The server supplies no challenge: each is hashed here, from checked bytes.
+import { hex, sha256, tagged, taggedList, unhex } from "./encoding.js";
 import { Refusal, element, post } from "./page.js";
 
 // Layout of the authenticator data: WebAuthn, section 6.1.
 const FLAGS_AT = 32;
 const BACKUP_ELIGIBLE = 1 << 3;
-
-const utf8 = new TextEncoder();
 
 /** The kinds of statement that each button may sign. @type {Record<string, string[]>} */
 const KINDS = {
@@ -16,24 +15,6 @@ const KINDS = {
   reject: ["approval"],
   suspend: ["suspend"],
 };
-
-/** @param {ArrayBuffer} bytes */
-const hex = (bytes) => Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
-
-/** @param {string} text */
-const unhex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));
-
-/** @param {BlobPart[]} parts */
-const sha256 = async (...parts) => crypto.subtle.digest("SHA-256", await new Blob(parts).arrayBuffer());
-
-/** The tagged hash of one field, as in crates/policy/src/digest.rs. @param {string} tag @param {string} text */
-async function tagged(tag, text) {
-  const prefix = await sha256(`quorate/policy/v1/${tag}`);
-  const bytes = utf8.encode(text);
-  const length = new DataView(new ArrayBuffer(4));
-  length.setUint32(0, bytes.length);
-  return sha256(prefix, prefix, length, bytes);
-}
 
 /** @param {ArrayBuffer} challenge @param {string} [id] The only passkey that may answer. */
 async function assertion(challenge, id) {
@@ -68,27 +49,55 @@ function parse(text) {
   return { kind, says };
 }
 
-/** Returns whether a statement matches the button and the page. @param {string} text @param {string} action @param {string} subject */
-async function isOnDisplay(text, action, subject) {
-  const { kind, says } = parse(text);
-  /** @param {string} selector */
-  const shown = (selector) => Array.from(document.querySelectorAll(selector), (line) => line.textContent);
+/** Returns whether a line contains a text as whole words, like `quotes` in pages/review.rs. @param {string} line @param {string} text */
+function quotes(line, text) {
+  const spaced = (/** @type {string} */ words) => ` ${words.replace(/[()]/g, " ")} `;
+  return spaced(line).includes(spaced(text));
+}
 
+/** Returns the text of the elements in the part of the page that shows a request. @param {string} request @param {string} selector */
+function shown(request, selector) {
+  const parts = document.querySelectorAll(`[data-request="${CSS.escape(request)}"] ${selector}`);
+  return Array.from(parts, (part) => part.textContent ?? "");
+}
+
+/** Returns whether a statement matches the button and the page. @param {string} text @param {string} action @param {string} subject */
+async function isOnDisplay(text, action, subject, reason = "") {
+  const { kind, says } = parse(text);
   if (!KINDS[action]?.some((name) => kind === `quorate/${name}/v1`) || !says("person", [document.body.dataset.person])) return false;
   if (action === "policy") return says("policy", [hex(await tagged("policy", element("document").textContent ?? ""))]);
   if (action === "suspend") return ["holder", "suspended"].every((key, at) => says(key, [subject.split("/")[at]]));
   if (action === "freeze" || action === "lift") return true;
   if (!says("request", [subject]) || !says("decision", [action])) return false;
-  // A rejection counts whatever its summary lines are.
-  return action === "reject" || says("line", shown("[data-line]"));
+  if (action === "reject") {
+    // A rejection counts whatever its lines are, but they must not put a reason into the user's mouth.
+    const encoded = String(new URLSearchParams({ reason })).slice("reason=".length).replaceAll("+", " ");
+    return reason ? says("line", [`reason: ${encoded}`]) : !text.includes("\nline: reason: ");
+  }
+  const lines = shown(subject, "[data-line]");
+  return says("line", lines) && shown(subject, "[data-quoted]").every((value) => lines.some((line) => quotes(line, value)));
 }
 
 /** @param {string} action @param {string} subject */
-export async function sign(action, subject) {
-  const { text = "", credential_id } = await post("statements", { action, subject });
-  if (!(await isOnDisplay(text, action, subject))) throw new Refusal("script.differs");
+export async function sign(action, subject, reason = "") {
+  const { text = "", credential_id } = await post("statements", { action, subject, reason });
+  if (!(await isOnDisplay(text, action, subject, reason))) throw new Refusal("script.differs");
   return post("signatures", { text, answer: await assertion(await tagged("statement", text), credential_id) });
 }
+
+/** Approves exactly these requests with one prompt. @param {string[]} requests */
+export async function signBatch(requests) {
+  if (requests.length === 1) return sign("approve", requests[0]);
+  /** @type {{ texts: string[], credential_id?: string }} */
+  const { texts, credential_id } = await post("approvals/statements", { requests });
+  const matches = await Promise.all(texts.map((text, at) => isOnDisplay(text, "approve", requests[at] ?? "")));
+  if (texts.length !== requests.length || !matches.every(Boolean)) throw new Refusal("script.differs");
+  const challenge = await taggedList("statement/batch", await Promise.all(texts.map((text) => tagged("statement", text))));
+  return post("approvals/signatures", { texts, answer: await assertion(challenge, credential_id) });
+}
+
+/** @param {ArrayBuffer} intent Encoded by this page. @param {string} [credential] */
+export const authorizeTransfer = async (intent, credential) => assertion(await tagged("transfer/authorization", intent), credential);
 
 /** Signs the removal of one recipient or addition, and of nothing else. @param {Record<string, string>} target */
 export async function signRemoval(target) {

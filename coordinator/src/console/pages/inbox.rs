@@ -4,27 +4,32 @@
 use std::{fmt::Display, sync::Arc};
 
 use askama::Template;
-use quorate_policy::{reading::Labels, time::format_utc};
+use quorate_policy::{
+    chain::{Chain, Kind},
+    intent::SignedIntent,
+    internal::{passkeys::MAX_BATCH, transfers::Payload},
+    reading::Labels,
+};
 use quorate_proto::v1;
 
-use super::proposal;
+use super::{proposal, review::transfer_in};
 use crate::{
     collection::Subject,
     console::{
-        display::{self, Mark, Summary, Tone},
+        display::{self, Mark, Summary, Time, Tone},
         quorum::{self, Quorum},
         text::Text,
         visit::{Outcome, Visit},
     },
     store::{
-        Record, RequestId,
-        search::{MAX_LIMIT, Payment, Search},
+        Record,
+        search::{MAX_LIMIT, Payment, Search, Transfer},
     },
 };
 
 /// Maximum payments listed as waiting for this approver, and for others. This keeps the page below
 /// 100 kB.
-const MINE: usize = 30;
+const MINE: usize = MAX_BATCH;
 const OTHERS: usize = 10;
 /// Maximum changes listed as waiting for their delay or for signatures in a terminal.
 const CHANGES: usize = 30;
@@ -34,6 +39,9 @@ const CHANGES: usize = 30;
 struct Page {
     t: Text,
     count: usize,
+    /// The sums of the listed payments that wait for this approver.
+    totals: Vec<String>,
+    may_start_transfer: bool,
     mine: Vec<Item>,
     others: Vec<Item>,
     more: bool,
@@ -48,6 +56,52 @@ pub(super) struct Item {
     pub(super) about: String,
     pub(super) state: Mark,
     pub(super) expires_ms: Option<u64>,
+    /// The time at which a signed change takes effect.
+    pub(super) effective: Option<Time>,
+    /// Whether it can be selected for a batch approval.
+    pub(super) is_selectable: bool,
+}
+
+impl Page {
+    fn has_selectable(&self) -> bool {
+        self.mine.iter().any(|item| item.is_selectable)
+    }
+}
+
+/// Returns the time at which a waiting request expires.
+pub(super) fn deadline_ms(record: &Record) -> u64 {
+    let needs = record.status.needs.as_ref();
+    needs.map(|needs| needs.expires_ms).filter(|ms| *ms > 0).unwrap_or(record.expires_ms)
+}
+
+/// Returns the signed intent of a request, and its payload if it is a retry.
+fn retry_of(record: &Record) -> Option<(SignedIntent, Payload)> {
+    let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
+    let payload = Payload::decode(&signed.intent().raw_tx).ok()??;
+    matches!(payload, Payload::Retry(_)).then_some((signed, payload))
+}
+
+/// Describes the payment that a retry would repeat. The index lists only the transfer itself.
+fn retried_payment(record: &Record) -> Option<Payment> {
+    let (signed, payload) = retry_of(record)?;
+    let (intent, transfer) = (signed.intent(), transfer_in(&payload)?);
+    let (asset, to, amount) = (transfer.asset, transfer.recipient, transfer.amount);
+    Some(Payment {
+        id: record.id,
+        state: record.state,
+        wallet: intent.wallet.clone(),
+        chain: Chain::parse(&intent.chain).ok(),
+        initiator: intent.initiator.clone(),
+        idempotency_key: intent.idempotency_key.clone(),
+        note: intent.note.clone(),
+        created_ms: record.status.created_ms,
+        updated_ms: record.status.updated_ms,
+        expires_ms: record.expires_ms,
+        transfers: vec![Transfer { kind: Kind::Transfer, asset, to, amount }],
+        approvers: Vec::new(),
+        versions: Vec::new(),
+        conflicts_with: Vec::new(),
+    })
 }
 
 pub(super) fn addition_title(t: Text, entries: impl Display, list: &str) -> String {
@@ -83,6 +137,8 @@ impl Item {
             about,
             state,
             expires_ms: collection.proposal().map(|it| it.expires_ms),
+            effective: None,
+            is_selectable: false,
         }
     }
 
@@ -100,43 +156,49 @@ impl Item {
                 t.one("inbox.missing", t.list(&change.missing)),
                 t.count("inbox.signatures", change.signed.len()),
             ),
-            ms => (t.one("inbox.effective", format_utc(ms)), t.say("quorum.signed").to_owned()),
+            _ => (t.say("inbox.effective").to_owned(), t.say("quorum.signed").to_owned()),
         };
         let expires_ms = Some(change.expires_ms).filter(|ms| *ms > 0);
         let (path, state) = (format!("/console/{path}"), Tone::Wait.says(state));
-        Self { id, path, title, about, state, expires_ms }
+        let effective = (change.effective_ms > 0).then(|| Time::at(change.effective_ms));
+        Self { id, path, title, about, state, expires_ms, effective, is_selectable: false }
     }
 
     /// Builds a request's item. A request that is not indexed yet is listed without details.
-    fn of_request(
-        visit: &Visit,
-        labels: &Labels<'_>,
+    pub(super) fn of_request(
+        t: Text,
         record: &Record,
+        summary: &Summary,
         payment: Option<&Payment>,
     ) -> Self {
-        let (t, needs) = (visit.guest.t, record.status.needs.as_ref());
-        let summary = payment
-            .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, visit.document(), labels, it));
+        let (needs, is_retry) = (record.status.needs.as_ref(), retry_of(record).is_some());
         let note = payment.map_or("", |it| &it.note);
         let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
+            _ if is_retry => Tone::Bad.says(t.say("retry.may_be_paid")),
             Some([group]) => Tone::Wait.says(t.fill("inbox.approvals", &[&group.have, &group.min])),
             _ => display::state(t, record.state),
         };
         Self {
             id: record.id.to_string(),
             path: format!("/console/requests/{}", record.id),
-            title: summary.sentence(t),
+            title: if is_retry {
+                t.one("retry.title", summary.sentence(t))
+            } else {
+                summary.sentence(t)
+            },
             about: if note.is_empty() { about } else { format!("{about} · {note:.80}") },
             state,
-            expires_ms: needs.map(|needs| needs.expires_ms).filter(|ms| *ms > 0),
+            expires_ms: Some(deadline_ms(record)),
+            effective: None,
+            is_selectable: false,
         }
     }
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document, waiting) = (visit.guest.t, visit.document(), visit.calls.waiting_requests());
-    let (mut mine, mut others): (Vec<_>, Vec<_>) =
+    let (mine, others): (Vec<_>, Vec<_>) =
         waiting.iter().partition(|record| visit.is_asked(&record.status));
     let more = mine.len() > MINE || others.len() > OTHERS;
     let mut changes = visit.calls.waiting_without_proposals();
@@ -144,6 +206,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let mut page = Page {
         t,
         count: mine.len(),
+        totals: Vec::new(),
+        may_start_transfer: visit.may_start_transfer(),
         mine: Vec::new(),
         others: Vec::new(),
         more,
@@ -155,39 +219,56 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         list.push(Item::of_quorum(t, &quorum));
     }
     page.count = page.count.saturating_add(page.mine.len());
-    for (records, most, list) in
-        [(&mut mine, MINE, &mut page.mine), (&mut others, OTHERS, &mut page.others)]
+    let may_batch = mine.len() > 1 && visit.calls.check_batch_support().is_ok();
+    let (mine, others) =
+        (most_urgent(&visit, mine, MINE).await?, most_urgent(&visit, others, OTHERS).await?);
+    if mine.len() > 1 {
+        page.totals = display::totals(document, mine.iter().filter_map(|(_, it)| it.as_ref()));
+    }
+    for (found, list, may_batch) in
+        [(mine, &mut page.mine, may_batch), (others, &mut page.others, false)]
     {
-        // Oldest first, so that a new request does not shift the item that the user is about to
-        // tap.
-        records.sort_by_key(|record| record.status.created_ms);
-        let mut found = Vec::new();
-        for record in records.iter().take(most) {
-            found.push((record, visit.payment(record.id, &record.status).await?));
-        }
         let labels = Labels::new(document).with_address_book(crate::clock::now_ms());
-        list.extend(
-            found.iter().map(|(record, payment)| {
-                Item::of_request(&visit, &labels, record, payment.as_ref())
-            }),
-        );
+        list.extend(found.iter().map(|(record, payment)| {
+            let payment = payment.as_ref();
+            let summary = payment
+                .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it));
+            let is_selectable = may_batch && retry_of(record).is_none();
+            Item { is_selectable, ..Item::of_request(t, record, &summary, payment) }
+        }));
+        // An unfreeze has no expiry and comes first.
+        list.sort_by_key(|item| item.expires_ms);
     }
     visit.show("inbox", t.say("inbox.title"), &page).await
+}
+
+/// Returns the requests that expire first, with their payments.
+async fn most_urgent<'r>(
+    visit: &Visit,
+    mut records: Vec<&'r Arc<Record>>,
+    most: usize,
+) -> Result<Vec<(&'r Record, Option<Payment>)>, v1::Failure> {
+    records.sort_by_key(|record| (deadline_ms(record), record.id));
+    let mut found = Vec::new();
+    for record in records.into_iter().take(most) {
+        found.push((&**record, visit.payment(record).await?));
+    }
+    Ok(found)
 }
 
 impl Visit {
     /// Returns a request's transfers from the index, so that large transactions are not decoded on
     /// every view.
-    pub(super) async fn payment(
-        &self,
-        id: RequestId,
-        status: &v1::RequestStatus,
-    ) -> Result<Option<Payment>, v1::Failure> {
-        let (from_ms, until_ms) = (Some(status.created_ms), status.created_ms.checked_add(1));
+    pub(super) async fn payment(&self, record: &Record) -> Result<Option<Payment>, v1::Failure> {
+        if let Some(payment) = retried_payment(record) {
+            return Ok(Some(payment));
+        }
+        let created_ms = record.status.created_ms;
+        let (from_ms, until_ms) = (Some(created_ms), created_ms.checked_add(1));
         let found = self
             .calls
             .search(Search { from_ms, until_ms, limit: MAX_LIMIT, ..Search::default() })
             .await?;
-        Ok(found.payments.into_iter().find(|payment| payment.id == id))
+        Ok(found.payments.into_iter().find(|payment| payment.id == record.id))
     }
 }

@@ -4,19 +4,16 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
-use quorate_policy::{
-    chain::Asset,
-    document::{AddressEntry, Document},
-    reading::Labels,
-    time::Period,
-};
+use quorate_policy::{document::Document, reading::Labels, time::Period};
 
 use crate::{
     clock,
     console::{
-        display::{self, Fact, Summary, Time},
+        display::{self, Fact, Mark, Summary, Time},
         filter::Filter,
+        search_text,
         text::Text,
+        transfer_status::{self, TransactionLink},
         visit::{Outcome, Visit},
     },
     http::Problem,
@@ -37,30 +34,61 @@ struct Page<'a> {
     states: Vec<Fact>,
     assets: Vec<Fact>,
     labels: BTreeSet<&'a str>,
-    /// The recipients whose label matches the search text. The store knows only addresses.
-    named: Vec<&'a AddressEntry>,
+    may_start_transfer: bool,
+    /// Whether the search text stands for more recipients or assets than were searched.
+    is_too_broad: bool,
     retention: String,
     fault: Option<String>,
-    rows: Vec<(Payment, Summary)>,
+    rows: Vec<Row>,
     searched_to: Option<Time>,
     next: Option<String>,
 }
 
-/// The coins of all wallets, and the tokens that the policy names or lists a recipient for.
+struct Row {
+    payment: Payment,
+    summary: Summary,
+    state: Mark,
+    /// Who reports the state, if it describes the chain.
+    source: Option<String>,
+    fee: Option<String>,
+    transaction: Option<TransactionLink>,
+}
+
 fn assets(document: &Document) -> Vec<Fact> {
-    let mut all: BTreeSet<_> =
-        document.wallets().values().map(|wallet| (wallet.chain, Asset::Native)).collect();
-    all.extend(document.assets().iter().map(|entry| (entry.chain, entry.asset)));
-    for entry in document.addresses() {
-        all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
-    }
     let choice = |(chain, asset)| {
-        Fact::new(
-            format!("{} ({chain})", display::asset(document, chain, asset)),
-            format!("{chain}/{asset}"),
-        )
+        let (name, network) = (display::asset(document, chain, asset), display::network(chain));
+        Fact::new(format!("{name} ({network})"), format!("{chain}/{asset}"))
     };
-    all.into_iter().map(choice).collect()
+    display::assets(document).into_iter().map(choice).collect()
+}
+
+/// The filter selects by request state, and a transfer's request passes through fewer states than
+/// the transfer.
+fn state_choice(t: Text, state: State) -> Fact {
+    match state {
+        State::Announced => Fact::new(t.say("payments.open"), state),
+        State::Released => Fact::new(t.say("payments.signed"), state),
+        _ => Fact::new(display::state(t, state).text, state),
+    }
+}
+
+async fn rows(visit: &Visit, payments: Vec<Payment>) -> Result<Vec<Row>, Problem> {
+    let (t, document) = (visit.guest.t, visit.document());
+    let ids = payments.iter().map(|payment| payment.id).collect();
+    let transfers = visit.calls.transfers_by_id(ids).await?;
+    let labels = Labels::new(document).with_address_book(clock::now_ms());
+    let row = |payment: Payment| {
+        let transfer = transfers.get(&payment.id);
+        Row {
+            summary: Summary::of(t, document, &labels, &payment),
+            state: transfer_status::mark(t, payment.state, transfer),
+            source: transfer.and_then(|it| transfer_status::source(t, it)),
+            fee: transfer.and_then(|it| transfer_status::fee_text(document, it)),
+            transaction: transfer_status::transaction(visit, &payment, transfer),
+            payment,
+        }
+    };
+    Ok(payments.into_iter().map(row).collect())
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
@@ -68,15 +96,12 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let filter = Filter::read(visit.guest.uri.query())?;
     let mut page = Page {
         t,
-        named: document
-            .addresses()
-            .iter()
-            .filter(|entry| entry.label.eq_ignore_ascii_case(filter.get("text")))
-            .collect(),
+        may_start_transfer: visit.may_start_transfer(),
+        is_too_broad: false,
         retention: display::period(t, Period::from_ms(visit.api().config().retention.requests_ms)),
         filter,
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
-        states: State::ALL.map(|state| Fact::new(display::state(t, state).text, state)).into(),
+        states: State::ALL.map(|state| state_choice(t, state)).into(),
         assets: assets(document),
         labels: document
             .addresses()
@@ -90,14 +115,15 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         next: None,
     };
     let search = page.filter.search(document, ROWS).map_err(|fault| fault.problem(t));
-    let found = async { visit.calls.search(search?).await.map_err(Problem::from) };
+    let found = async {
+        let mut search = search?;
+        let is_complete = search_text::widen(&visit, &mut search).await?;
+        Ok::<_, Problem>((visit.calls.search(search).await?, is_complete))
+    };
     let status = match found.await {
-        Ok(found) => {
-            let labels = Labels::new(document).with_address_book(clock::now_ms());
-            for payment in found.payments {
-                let summary = Summary::of(t, document, &labels, &payment);
-                page.rows.push((payment, summary));
-            }
+        Ok((found, is_complete)) => {
+            page.is_too_broad = !is_complete;
+            page.rows = rows(&visit, found.payments).await?;
             page.searched_to =
                 found.next.filter(|_| found.partial).map(|place| Time::at(place.created_ms));
             page.next = found.next.map(|place| hex::encode(place.to_bytes()));

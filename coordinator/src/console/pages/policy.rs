@@ -102,7 +102,12 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
     let (t, document) = (visit.guest.t, visit.document());
     let credentials = person.credentials.iter().map(|(id, key)| {
         let counts = document.credential(person.id.as_str(), id.as_str()).is_some();
-        format!("{id} ({})", t.name("credential", if counts { key.kind() } else { "suspended" }))
+        let kind = t.name("credential", key.kind());
+        let name = match id.as_str() {
+            "key" | "passkey" => kind.to_owned(),
+            _ => t.fill("credential.named", &[&kind, id]),
+        };
+        if counts { name } else { t.one("credential.suspended", name) }
     });
     Person {
         id: person.id.to_string(),

@@ -8,22 +8,24 @@ use quorate_policy::{
     chain::{Asset, Chain},
     document::{Document, Scope},
     evaluate::Code,
-    internal::{SummaryVersion, summary::version_of},
+    internal::{format_amount, transfers::Payload},
     ledger::ScopeKey,
     meter::{Counted, Metered},
-    reading::{Labels, amount_in_words},
 };
 use quorate_proto::v1;
 
 use super::{
-    reading::Reading,
+    inbox::deadline_ms,
+    review::Review,
     versions::{self, VersionRow},
 };
 use crate::{
     clock,
     console::{
-        display::{self, Fact, Mark, Summary, Time, Tone},
+        display::{self, Fact, Mark, Time, Tone},
+        rejection::{self, MAX_REASON},
         text::Text,
+        transfer_status::{self, Progress, TransactionLink},
         visit::{Outcome, Visit},
     },
     state::State,
@@ -34,28 +36,32 @@ use crate::{
 #[template(path = "request.html")]
 struct Page<'a> {
     t: Text,
-    id: RequestId,
-    status: &'a v1::RequestStatus,
-    summary: Summary,
-    reading: Reading,
-    facts: Vec<Fact>,
+    review: &'a Review,
     state: Mark,
     why: Vec<Fact>,
     votes: Vec<Vote<'a>>,
     inherited_approvers: Option<String>,
-    transaction_hash: Option<&'a str>,
+    progress: Option<Progress>,
+    transaction: Option<TransactionLink>,
+    /// The other signed transactions of a transfer, or those that a retry lists.
+    other_transactions: Vec<TransactionLink>,
+    /// The transfers that an attempt or a retry belongs to.
+    transfers: Vec<String>,
     versions: Vec<VersionRow>,
     conflicts: &'a [RequestId],
     times: Vec<(&'static str, Time)>,
     limits: Vec<Limit>,
     may_approve: bool,
     may_reject: bool,
+    /// The most urgent other request that waits for this approver.
+    next: Option<RequestId>,
 }
 
 struct Vote<'a> {
     person: &'a str,
     decision: Mark,
     time: Time,
+    reason: Option<String>,
 }
 
 struct Limit {
@@ -71,9 +77,9 @@ fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
 }
 
 /// Explains why a request is waiting, or how it ended.
-fn why(t: Text, record: &Record) -> Vec<Fact> {
+fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
     let status = &record.status;
-    if record.state == State::Released {
+    if record.state == State::Released && is_raw {
         return vec![Fact::new(
             t.one("request.signed_by", t.list(&status.signers)),
             t.say("request.broadcast"),
@@ -114,6 +120,8 @@ fn is_missing(record: &Record, person: &String) -> bool {
 
 /// Returns each person's latest vote.
 fn votes(t: Text, record: &Record) -> Vec<Vote<'_>> {
+    let mut reasons =
+        BTreeMap::from_iter(record.approvals.iter().filter_map(|it| rejection::reason_of(it)));
     let votes = record.status.approvals.iter().filter_map(|vote| {
         let (tone, key) = match vote.decision.as_str() {
             "approve" if is_missing(record, &vote.person) => (Tone::Calm, "request.void"),
@@ -127,6 +135,7 @@ fn votes(t: Text, record: &Record) -> Vec<Vote<'_>> {
                 person: &vote.person,
                 decision: tone.says(t.say(key)),
                 time: Time::at(vote.issued_ms),
+                reason: if vote.decision == "reject" { reasons.remove(&vote.person) } else { None },
             },
         ))
     });
@@ -139,34 +148,17 @@ fn times(t: Text, record: &Record) -> Vec<(&'static str, Time)> {
     if record.state.is_final() {
         times.push((t.say("request.ended"), Time::at(status.updated_ms)));
     } else {
-        let (from_ms, until_ms) =
-            status.needs.as_ref().map_or((0, 0), |needs| (needs.not_before_ms, needs.expires_ms));
+        let from_ms = status.needs.as_ref().map_or(0, |needs| needs.not_before_ms);
         times.extend(
             (from_ms > now_ms).then(|| (t.say("request.not_before"), Time::until(from_ms))),
         );
-        times.push((
-            t.say("inbox.expires"),
-            Time::until(if until_ms > 0 { until_ms } else { record.expires_ms }),
-        ));
+        times.push((t.say("inbox.expires"), Time::until(deadline_ms(record))));
     }
     times.extend(
         (status.booked_until_ms > now_ms)
             .then(|| (t.say("request.booked"), Time::at(status.booked_until_ms))),
     );
     times
-}
-
-fn facts(t: Text, payment: &Payment) -> Vec<Fact> {
-    let all = [
-        ("payment.wallet", &payment.wallet),
-        ("payment.initiator", &payment.initiator),
-        ("payment.note", &payment.note),
-        ("payment.reference", &payment.idempotency_key),
-    ];
-    all.into_iter()
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(key, value)| Fact::new(t.say(key), value))
-        .collect()
 }
 
 /// Maps the scope text of each limit counter that a payment can affect to its scope and asset.
@@ -204,7 +196,7 @@ fn limits(
         let Metered { meter, asked, limit, .. } = metered;
         let (scope, asset) = scopes.get(meter.scope())?;
         let said = |amount| match (meter.counted(), asset) {
-            (Counted::Amounts, Some(asset)) => amount_in_words(document, chain, *asset, amount),
+            (Counted::Amounts, Some(asset)) => format_amount(document, chain, *asset, amount),
             _ => t.count("value.payments", amount),
         };
         let percent =
@@ -228,59 +220,78 @@ fn limits(
     used.iter().filter_map(limit).collect()
 }
 
+fn other_transactions(
+    visit: &Visit,
+    review: &Review,
+    transfer: Option<&v1::TransferStatus>,
+) -> Vec<TransactionLink> {
+    let listed = review.retry().into_iter().flat_map(|retry| &retry.earlier_hashes);
+    let signed = transfer.into_iter().flat_map(|transfer| {
+        let hashes = transfer.attempts.iter().map(|attempt| &attempt.transaction_hash);
+        hashes.filter(|hash| !hash.is_empty() && **hash != transfer.transaction_hash)
+    });
+    listed.chain(signed).map(|hash| TransactionLink::new(visit, review.chain, hash)).collect()
+}
+
+fn transfers_of(payload: Option<&Payload>) -> Vec<String> {
+    match payload {
+        Some(Payload::Attempt(attempt)) => {
+            attempt.claims.iter().map(|claim| hex::encode(claim.transfer.digest())).collect()
+        }
+        Some(Payload::Retry(retry)) => vec![hex::encode(retry.transfer.digest())],
+        Some(Payload::Transfer(_)) | None => Vec::new(),
+    }
+}
+
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, calls, document) = (visit.guest.t, &visit.calls, visit.document());
     let id = RequestId::from_bytes(visit.id()?);
     let record = calls.record(id).await?;
-    let (status, waits) = (&record.status, record.state == State::Announced);
-    let reading = match calls.readings(id, SummaryVersion::V2).await {
-        Ok(readings) if version_of(readings.lines()) == SummaryVersion::V1 => {
-            let lines_v2 = calls.lines_v2(id).await?.all().to_vec();
-            Reading { lines_v2, ..Reading::new(t, &readings) }
-        }
-        Ok(readings) => Reading::new(t, &readings),
-        // It does not decode, or its wallet or initiator is no longer in the policy.
-        Err(_) => Reading { details: status.intent_lines.clone(), ..Reading::default() },
+    let review = Review::load(&visit, &record).await?;
+    let transfer = match review.payload {
+        Some(Payload::Transfer(_)) => calls.transfers_by_id(vec![id]).await?.remove(&id),
+        _ => None,
     };
+    let (transfer, payment) = (transfer.as_ref(), review.payment.as_ref());
+    let waiting = calls.waiting_requests();
+    let is_open = record.state == State::Announced;
+    // The request of a transfer or retry stays open while the relayer pays it.
+    let is_approved_retry =
+        is_open && review.retry().is_some() && waiting.iter().all(|other| other.id != id);
+    let is_asked = is_open && visit.is_asked(&record.status);
+    let waits = is_open && !is_approved_retry && transfer.is_none_or(transfer_status::is_unsigned);
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
-    let payment = visit.payment(id, status).await?;
-    let payment = payment.as_ref();
-    let mut why = why(t, &record);
-    let is_asked = waits && visit.is_asked(status);
+    let mut why = why(t, &record, transfer.is_none() && review.retry().is_none());
     if !is_asked && is_missing(&record, &visit.me.person) {
         why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
     }
+    let is_done =
+        is_approved_retry || (review.retry().is_some() && record.state == State::Released);
+    let state = if is_done { State::Approved } else { record.state };
+    let others = waiting.iter().filter(|other| other.id != id && visit.is_asked(&other.status));
+    let next = others.min_by_key(|other| (deadline_ms(other), other.id)).map(|other| other.id);
     let version = payment.and_then(Payment::own_version);
     let page = Page {
         t,
-        id,
-        status,
-        summary: payment.map_or_else(
-            || Summary::unknown(t),
-            |it| {
-                Summary::of(
-                    t,
-                    document,
-                    &Labels::new(document).with_address_book(clock::now_ms()),
-                    it,
-                )
-            },
-        ),
-        facts: payment.map(|it| facts(t, it)).unwrap_or_default(),
-        state: display::state(t, record.state),
+        review: &review,
+        state: transfer_status::mark(t, state, transfer),
         why,
         votes: votes(t, &record),
         inherited_approvers: version
             .filter(|it| it.approvals_from.is_some())
             .and_then(|it| versions::approvers(t, it)),
-        transaction_hash: version.and_then(|it| it.transaction_hash.as_deref()),
+        progress: transfer.and_then(|it| Progress::new(t, document, it)),
+        transaction: payment.and_then(|it| transfer_status::transaction(&visit, it, transfer)),
+        other_transactions: other_transactions(&visit, &review, transfer),
+        transfers: transfers_of(review.payload.as_ref()),
         versions: payment.map(|it| versions::rows(t, document, it)).unwrap_or_default(),
         conflicts: payment.map(|it| it.conflicts_with.as_slice()).unwrap_or_default(),
-        times: times(t, &record),
+        // A signed transaction can be paid after its transfer has expired.
+        times: if is_open && !waits { Vec::new() } else { times(t, &record) },
         limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
-        may_approve: reading.allows_approval && is_asked,
-        may_reject: waits,
-        reading,
+        may_approve: review.reading.allows_approval && is_asked,
+        may_reject: waits || is_asked,
+        next: next.filter(|_| !is_asked),
     };
-    visit.show("payments", &page.summary.sentence(t), &page).await
+    visit.show("payments", &review.summary.sentence(t), &page).await
 }

@@ -2,14 +2,19 @@
 //!
 //! A counter that does not increase indicates a cloned authenticator. Nodes cannot check this,
 //! because they verify a statement repeatedly, long afterwards and in any order. They need no
-//! counter against replay, since the challenge identifies one statement.
+//! counter against replay, since the challenge identifies what is signed.
 
 use quorate_policy::{
     approval::Decision,
+    intent::SignedIntent,
+    internal::passkeys::{authorization, challenge_of},
     passkey::{Assertion, Passkey},
-    statement::{SignedStatement, Statement, signed_hash},
+    statement::{SignedStatement, Statement},
 };
-use quorate_proto::v1::{Failure, FailureCode};
+use quorate_proto::{
+    v1::{Failure, FailureCode},
+    versions,
+};
 
 use super::Governance;
 use crate::{clock, error::from_store};
@@ -28,8 +33,35 @@ impl Governance {
         self.advance_sign_count(passkey, assertion, None).await
     }
 
+    /// Records the counter of the passkey that has authorized a new transfer, if one has.
+    ///
+    /// # Errors
+    /// `REPLAYED` if the counter has not increased.
+    pub(in crate::engine) async fn record_initiator_sign_count(
+        &self,
+        signed: &SignedIntent,
+    ) -> Result<(), Failure> {
+        match authorization(self.policy()?.document(), signed) {
+            Some((passkey, assertion)) => self.record_sign_count(&passkey, &assertion).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that every node counts batch approvals. An older one would ignore them.
+    ///
+    /// # Errors
+    /// `VERSION`.
+    pub(crate) fn check_batch_support(&self) -> Result<(), Failure> {
+        if self.links.all_support(versions::TRANSFERS) {
+            return Ok(());
+        }
+        let message = "not every node is known to support batch approvals";
+        Err(Failure::new(FailureCode::Version, message)
+            .hint("approve each request separately, or upgrade and connect every node"))
+    }
+
     /// Records the counters of the statements signed by an enrolled passkey. Does not check whether
-    /// a statement is authorised.
+    /// a statement is authorised. The approvals of a batch repeat one assertion.
     ///
     /// # Errors
     /// `REPLAYED` if a counter has not increased.
@@ -78,7 +110,7 @@ impl Governance {
         let policy = self.policy().ok()?;
         let (_, key) = policy.document().enrolled(signed.person(), signed.credential())?;
         let passkey = key.passkey()?;
-        passkey.verify(&signed_hash(signed.body()), &assertion).ok()?;
+        passkey.verify(&challenge_of(signed)?, &assertion).ok()?;
         Some((passkey, assertion))
     }
 

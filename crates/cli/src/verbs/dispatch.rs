@@ -86,7 +86,7 @@ fn send(context: Context, expected: Expected, path: PathBuf) -> Running {
 fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Running {
     match command {
         Command::Demo(FullDemoArgs { args, console: true, chain }) => {
-            Box::pin(async move { demo::console::run_with(&args, chain, context.output).await })
+            Box::pin(async move { demo::console::run(&args, chain, context.output).await })
         }
         Command::Demo(FullDemoArgs { args, chain: true, .. }) => {
             Box::pin(async move { demo::chain::run(&args, context.output).await })

@@ -165,7 +165,8 @@ fn pages() -> Vec<String> {
     let names = entries.map(|entry| entry.expect("an entry").file_name().into_string());
     let mut names: Vec<String> = names.map(|name| name.expect("a plain name")).collect();
     names.retain(|name| {
-        name.ends_with(".md") && !["README.md", "alerts.md"].contains(&name.as_str())
+        let without_exercise = ["README.md", "alerts.md", "transfer-stuck.md"];
+        name.ends_with(".md") && !without_exercise.contains(&name.as_str())
     });
     names
 }

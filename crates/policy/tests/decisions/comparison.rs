@@ -32,7 +32,7 @@ fn each_difference_is_reported_with_its_direction() {
             (", { group = \"risk\", min = 1 }", ""),
         ]),
         [
-            "neutral: ledger, quota holders: now also 4",
+            "tightens: ledger, quota holders: now also 4",
             "tightens: wallet cold-sol, maximum fee: was 0.00005 SOL; now 0.00004 SOL",
             "tightens: rule cold, signing delay: was 12h; now 13h",
             "loosens: rule hot-large, approvals: no longer 1 of risk",
@@ -105,15 +105,7 @@ fn every_section_and_key_has_an_english_name() {
                 max_fee = '2000000'\nfee_allowance = '1000000'\nkey_id = \
                 '4444444444444444444444444444444444444444444444444444444444444444'\n";
     let has_tron = cfg!(feature = "tron");
-    let [relayer, observer] = ["relayer", "observer"].map(|name| hex::encode(public(name, "key")));
-    let transfers = format!(
-        "[[relayer]]\nid = 'relayer'\nkey = '{relayer}'\nwallets = ['cold-sol']\nobservers = 1\n\
-         retry_approvals = [{{ group = 'risk', min = 1 }}]\n\
-         cancellations = {{ count = 1, window = '1d' }}\n\
-         [[observer]]\nid = 'observer'\nkey = '{observer}'\n\
-         [[rule]]\nid = 'strict'\neffect = 'allow'\nmatch = {{}}\nacknowledgements = 'strict'\n"
-    );
-    let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1) + &transfers;
+    let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1);
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());

@@ -1,13 +1,21 @@
 //! Passkeys in a policy, and groups' credential options.
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64URL, Engine as _};
+use quorate_policy::amount::Amount;
 use quorate_policy::approval::Decision;
+use quorate_policy::chain::Asset;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, Matter, SignedDocument, authorise, classify, install};
 use quorate_policy::id::CredentialId;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::passkeys::{
+    MAX_BATCH, authorize, batch_challenge, is_authorized, sign_batch, transfer_challenge,
+};
+use quorate_policy::internal::transfers::TransferIntent;
 use quorate_policy::lint::{self, Level};
-use quorate_policy::passkey::{Passkey, SoftwareAuthenticator};
+use quorate_policy::passkey::{Assertion, Passkey, SoftwareAuthenticator};
 use quorate_policy::records::{Book, Moment, Record};
 use quorate_policy::statement::{
     Freeze, PolicyConsent, Signature, SignedStatement, Statement, Suspend, Unfreeze, signed_hash,
@@ -440,4 +448,99 @@ fn lint_warns_where_passkeys_alone_can_loosen_reshare_or_export() {
             format!("[governance]\n{key} = {{ quorum = [{{ group = 'security', min = 2 }}] }}");
         assert_eq!(warned(&guarded.replace("[governance]", &quorum)), [action]);
     }
+}
+
+fn bobs_assertion(challenge: &[u8; 32], flags: u8) -> Assertion {
+    answer("bob", &authenticator_data(RP_ID, flags), client_data(challenge).as_bytes()).unwrap()
+}
+
+fn batch_assertion(bodies: &[Vec<u8>]) -> Assertion {
+    let hashes = Vec::from_iter(bodies.iter().map(|body| signed_hash(body)));
+    bobs_assertion(&batch_challenge(&hashes), BOUND)
+}
+
+#[test]
+fn one_assertion_approves_exactly_the_requests_that_it_lists() {
+    let policy = installed(&text(""));
+    let intents = Vec::from_iter((1..=33).map(|lamports| pay(place(1), lamports)));
+    let approval = |intent: &SignedIntent| {
+        let vote = vote(intent.intent(), policy.hash(), "bob", "passkey", Decision::Approve);
+        Statement::Approval(vote).render()
+    };
+    let counts = |intent: &SignedIntent, bobs: &SignedStatement| {
+        let bobs = SignedStatement::decode(&bobs.encode()).unwrap();
+        is_approved(&Case::new(&policy).decide(intent, &[bobs, approve(intent, &policy, "alice")]))
+    };
+    let all = Vec::from_iter(intents.iter().map(approval));
+    let (bodies, other) = (&all[..MAX_BATCH], &intents[MAX_BATCH]);
+    let batch = sign_batch(bodies.to_vec(), &batch_assertion(bodies)).unwrap();
+    assert!(intents.iter().zip(&batch).all(|(intent, bobs)| counts(intent, bobs)));
+
+    let unlisted = SignedStatement::new(approval(other), batch[0].signature().clone()).unwrap();
+    assert!(!counts(other, &unlisted));
+    let swapped = sign_batch(all[1..].to_vec(), &batch_assertion(bodies)).unwrap();
+    assert!(!counts(other, swapped.last().unwrap()));
+    let alone = SignedStatement::with_assertion(approval(other), &batch_assertion(bodies));
+    assert!(!counts(other, &alone.unwrap()));
+    for size in [0, 1, MAX_BATCH + 1] {
+        assert!(sign_batch(all[..size].to_vec(), &batch_assertion(&all[..size])).is_err());
+    }
+}
+
+#[test]
+fn a_batch_signs_nothing_but_approvals() {
+    let (policy, intent) = (installed(&text("")), pay(place(1), SOL));
+    let vote = |decision| {
+        Statement::Approval(vote(intent.intent(), policy.hash(), "bob", "passkey", decision))
+    };
+    let freeze = Statement::Freeze(Freeze { common: common("bob", "passkey", NOW) });
+    for other in [freeze, vote(Decision::Reject)] {
+        let bodies = vec![vote(Decision::Approve).render(), other.render()];
+        let assertion = batch_assertion(&bodies);
+        let hashes = Vec::from_iter(bodies.iter().flat_map(|body| signed_hash(body)));
+        let (data, json) = (assertion.authenticator_data(), assertion.client_data_json());
+        let words = [&hashes, data, json, assertion.signature()].map(|it| BASE64URL.encode(it));
+        let signature = Signature::Ssh(format!("webauthn-batch {}", words.join(" ")));
+        let verifies = |body: &Vec<u8>| {
+            let signed = SignedStatement::new(body.clone(), signature.clone()).unwrap();
+            signed.verify(&(&passkey("bob")).into()).is_ok()
+        };
+        assert!(verifies(&bodies[0]) && !verifies(&bodies[1]));
+        assert!(sign_batch(bodies, &assertion).is_err());
+    }
+}
+
+#[test]
+fn a_passkey_authorizes_one_whole_transfer() {
+    let transfer = |lamports| TransferIntent {
+        asset: Asset::Native,
+        amount: Amount::from_u64(lamports),
+        stated_amount: String::new(),
+        recipient: place(1),
+        memo: String::new(),
+        fee_cap: None,
+        authorization: Vec::new(),
+    };
+    let intent = intent_of(transfer(7).encode(), "bob");
+    let assertion = |flags| bobs_assertion(&transfer_challenge(&intent), flags);
+    let signed = |flags| authorize(intent.clone(), &assertion(flags)).unwrap();
+    let document = parse(&text(""));
+    assert!(is_authorized(&document, &signed(SYNCED)));
+
+    let base = || intent.clone();
+    for other in [
+        Intent { raw_tx: transfer(8).encode(), ..base() },
+        Intent { initiator: "erin".to_owned(), ..base() },
+        Intent { idempotency_key: "payout 2".to_owned(), ..base() },
+        Intent { expires_ms: intent.expires_ms + 1, ..base() },
+        Intent { wallet: "cold".to_owned(), ..base() },
+    ] {
+        assert!(!is_authorized(&document, &authorize(other, &assertion(BOUND)).unwrap()));
+    }
+    // 0x01: the user is present but not verified.
+    assert!(!is_authorized(&document, &signed(0x01)));
+    assert!(!is_authorized(&document, &submit(signed(BOUND).intent().clone())));
+    assert!(authorize(signed(BOUND).intent().clone(), &assertion(BOUND)).is_none());
+    let strict = parse(&text(&group("treasury", NO_SYNCED)));
+    assert!(is_authorized(&strict, &signed(BOUND)) && !is_authorized(&strict, &signed(SYNCED)));
 }

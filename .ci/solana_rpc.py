@@ -1,0 +1,174 @@
+"""Solana's JSON-RPC API in front of LiteSVM, with the methods that the relayer calls.
+
+The runtime verifies and executes every transaction. Slots advance with time, and the blockhash changes only on request. Accounts are
+always read at the latest slot. Methods that start with `test` set up the chain.
+"""
+
+import base64
+import time
+from dataclasses import dataclass
+
+from json_server import Json, serve
+from solana_world import TOKEN_RENT, token_account, token_state
+from solders.account import Account
+from solders.hash import Hash
+from solders.litesvm import LiteSVM
+from solders.pubkey import Pubkey
+from solders.token.state import Mint, TokenAccount, TokenAccountState
+from solders.transaction import VersionedTransaction
+from solders.transaction_metadata import FailedTransactionMetadata
+
+SLOT_SECONDS = 0.1
+FINALITY_SLOTS = 5
+PREFLIGHT_FAILURE, METHOD_NOT_FOUND = -32002, -32601
+
+
+class RpcError(Exception):
+    """The code and message of an error response."""
+
+
+@dataclass
+class Executed:
+    slot: int
+    error: str | None
+    accounts: list[Pubkey]
+    balances_before: list[int]
+
+
+class Chain:
+    def __init__(self) -> None:
+        self.svm = LiteSVM()
+        self.started = time.monotonic()
+        self.executed: dict[str, Executed] = {}
+        self.priority_fee = 0
+        # While this is a list, it collects the transactions that are sent, and none is executed.
+        self.held: list[VersionedTransaction] | None = None
+
+    def slot(self, commitment: str = "confirmed") -> int:
+        latest = 100 + int((time.monotonic() - self.started) / SLOT_SECONDS)
+        return latest - FINALITY_SLOTS if commitment == "finalized" else latest
+
+    def value(self, value: Json, config: Json = None) -> Json:
+        return {"context": {"slot": self.slot((config or {}).get("commitment", "confirmed"))}, "value": value}
+
+    def account(self, address: str) -> Json:
+        account = self.svm.get_account(Pubkey.from_string(address))
+        if account is None or account.lamports == 0:
+            return None
+        return {"lamports": account.lamports, "owner": str(account.owner), "data": [base64.b64encode(account.data).decode(), "base64"]}
+
+    def status(self, signature: str) -> Json:
+        if (it := self.executed.get(signature)) is None:
+            return None
+        level = "finalized" if it.slot <= self.slot("finalized") else "confirmed"
+        return {"slot": it.slot, "err": it.error, "confirmationStatus": level}
+
+    def final_history(self, address: Pubkey) -> list[Json]:
+        found = [signature for signature, it in self.executed.items() if address in it.accounts and it.slot <= self.slot("finalized")]
+        return [{"signature": it, **self.status(it)} for it in reversed(found)]
+
+    def execute(self, transaction: VersionedTransaction) -> None:
+        accounts = list(transaction.message.account_keys)
+        before = [self.svm.get_balance(it) or 0 for it in accounts]
+        result = self.svm.send_transaction(transaction)
+        error = str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
+        # A transaction is in a block exactly if it paid its fee.
+        if self.svm.get_balance(accounts[0]) != before[0]:
+            self.executed[str(transaction.signatures[0])] = Executed(self.slot(), error, accounts, before)
+
+    def simulate(self, transaction: VersionedTransaction) -> Json:
+        """Ignores signatures and the blockhash, as `replaceRecentBlockhash` does."""
+        self.svm.with_sigverify(False).with_blockhash_check(False)
+        result = self.svm.simulate_transaction(transaction)
+        self.svm.with_sigverify(True).with_blockhash_check(True)
+        error = str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
+        return {"err": error, "unitsConsumed": result.meta().compute_units_consumed(), "logs": result.meta().logs()}
+
+    def send(self, transaction: VersionedTransaction, config: Json) -> str:
+        if not config.get("skipPreflight") and isinstance(result := self.svm.simulate_transaction(transaction), FailedTransactionMetadata):
+            raise RpcError(PREFLIGHT_FAILURE, f"Transaction simulation failed: {result.err()}")
+        if self.held is None:
+            self.execute(transaction)
+        elif transaction not in self.held:
+            self.held.append(transaction)
+        return str(transaction.signatures[0])
+
+    def set_tokens(self, owner: Pubkey, mint: Pubkey, program: Pubkey, amount: int, is_frozen: bool) -> None:
+        self.svm.set_account(mint, Account(TOKEN_RENT, bytes(Mint(None, 10**15, 6, True)), program))
+        state = TokenAccount(mint, owner, amount, None, TokenAccountState.Frozen if is_frozen else TokenAccountState.Initialized, None, 0)
+        self.svm.set_account(token_account(owner, mint, program), Account(TOKEN_RENT, bytes(state), program))
+
+    def call(self, method: str, params: list[Json]) -> Json:
+        request: list[Json] = [method, *params]
+        match request:
+            case ["getGenesisHash"]:
+                return str(Hash.hash(b"test chain"))
+            case ["getSlot", config]:
+                return self.slot(config["commitment"])
+            case ["getLatestBlockhash", config]:
+                return self.value({"blockhash": str(self.svm.latest_blockhash()), "lastValidBlockHeight": self.slot() + 150}, config)
+            case ["isBlockhashValid", blockhash, config]:
+                return self.value(blockhash == str(self.svm.latest_blockhash()), config)
+            case ["getMultipleAccounts", addresses, config]:
+                return self.value([self.account(it) for it in addresses], config)
+            case ["getRecentPrioritizationFees", _]:
+                return [{"slot": self.slot(), "prioritizationFee": self.priority_fee}]
+            case ["getSignatureStatuses", signatures, _]:
+                return self.value([self.status(it) for it in signatures])
+            case ["getSignaturesForAddress", address, _]:
+                return self.final_history(Pubkey.from_string(address))
+            case ["getTransaction", signature, _]:
+                it = self.executed[signature]
+                message = {"accountKeys": [{"pubkey": str(account)} for account in it.accounts]}
+                return {"slot": it.slot, "transaction": {"message": message}, "meta": {"preBalances": it.balances_before}}
+            case ["simulateTransaction", transaction, _]:
+                return self.value(self.simulate(VersionedTransaction.from_bytes(base64.b64decode(transaction))))
+            case ["sendTransaction", transaction, config]:
+                return self.send(VersionedTransaction.from_bytes(base64.b64decode(transaction)), config)
+        return self.control(method, params)
+
+    def control(self, method: str, params: list[Json]) -> Json:
+        key = Pubkey.from_string
+        request: list[Json] = [method, *params]
+        match request:
+            case ["testAirdrop", address, lamports]:
+                before = self.svm.get_balance(key(address)) or 0
+                self.svm.airdrop(key(address), lamports)
+                signature = f"airdrop{len(self.executed)}"
+                self.executed[signature] = Executed(self.slot(), None, [self.svm.airdrop_pubkey(), key(address)], [1, before])
+            case ["testBalance", address]:
+                return self.svm.get_balance(key(address)) or 0
+            case ["testSetTokens", owner, mint, program, amount, is_frozen]:
+                self.set_tokens(key(owner), key(mint), key(program), amount, is_frozen)
+            case ["testTokens", owner, mint, program]:
+                state = token_state(self.svm.get_account(token_account(key(owner), key(mint), key(program))))
+                return state.amount if state else None
+            case ["testSetPriorityFee", micro_lamports]:
+                self.priority_fee = micro_lamports
+            case ["testExpireBlockhash"]:
+                self.svm.expire_blockhash()
+            case ["testHold"]:
+                self.held = []
+            case ["testHeldMarkers"]:
+                return [str(it.message.account_keys[it.message.instructions[0].accounts[1]]) for it in self.held or []]
+            case ["testRelease"]:
+                # Expired transactions are executed too, so only the marker prevents a second payment.
+                self.svm.with_blockhash_check(False)
+                for transaction in self.held or []:
+                    self.execute(transaction)
+                self.svm.with_blockhash_check(True)
+                self.held = None
+            case _:
+                raise RpcError(METHOD_NOT_FOUND, "Method not found")
+        return None
+
+    def answer(self, _: str, request: Json) -> Json:
+        response = {"jsonrpc": "2.0", "id": request["id"]}
+        try:
+            return response | {"result": self.call(request["method"], request.get("params") or [])}
+        except RpcError as error:
+            return response | {"error": dict(zip(("code", "message"), error.args, strict=True))}
+
+
+if __name__ == "__main__":
+    serve(Chain().answer)

@@ -1,0 +1,93 @@
+// The transfer form. The intent is encoded here from what the user typed, so the server cannot change the payment.
+import { concat, fields, hex, integer, unhex } from "./encoding.js";
+import { localTime } from "./live.js";
+import { Refusal, dialog, element, post } from "./page.js";
+import { authorizeTransfer } from "./passkey.js";
+
+const INTENT_VERSION = 1;
+const DAY_MS = 86_400_000;
+
+/** The transfer that the confirmation shows. @type {{ intent: ArrayBuffer, credential?: string } | undefined} */
+let reviewed;
+
+const source = () => /** @type {HTMLSelectElement} */ (element("source")).selectedOptions[0]?.dataset ?? {};
+
+export function showUnits() {
+  const { symbol = "", coin = "", balance = "" } = source();
+  for (const [id, text] of Object.entries({ symbol, coin, balance })) element(id).textContent = text;
+}
+
+/** Adds the symbol to a number, unless the user has typed one. @param {string} text @param {string} symbol */
+const withUnit = (text, symbol) => (text === "" || text.includes(" ") ? text : `${text} ${symbol}`);
+
+/** Converts an amount such as `1,250.5 USDC`, without rounding. @param {string} text @param {string} symbol @param {number} decimals */
+function baseUnits(text, symbol, decimals) {
+  const [, whole, fraction = "", unit] = /^(\d+|\d{1,3}(?:,\d{3})+)(?:\.(\d+))? (\S+)$/.exec(text) ?? [];
+  const digits = fraction.replace(/0+$/, "");
+  if (unit?.toLowerCase() !== symbol.toLowerCase() || digits.length > decimals) throw new Refusal("script.amount");
+  return BigInt(whole.replaceAll(",", "") + digits.padEnd(decimals, "0"));
+}
+
+/** Only hexadecimal and Bech32 addresses keep their meaning in another case. @param {string} typed @param {string} canonical */
+const isSameAddress = (typed, canonical) =>
+  typed === canonical || (/^(0x[0-9a-f]{40}|(bc|tb|bcrt)1\w+)$/i.test(typed) && typed.toLowerCase() === canonical.toLowerCase());
+
+/** Shows the confirmation. Rows without a value are left out. @param {Record<string, string>} values */
+function confirm(values) {
+  for (const [name, text] of Object.entries(values)) {
+    const place = element(`confirm-${name}`);
+    place.textContent = text;
+    if (place.matches("dd")) for (const part of [place, place.previousElementSibling]) part?.toggleAttribute("hidden", !text);
+  }
+  dialog("confirmation").showModal();
+}
+
+export async function reviewTransfer() {
+  const form = /** @type {HTMLFormElement} */ (element("transfer"));
+  const typed = Object.fromEntries(Array.from(new FormData(form), ([name, value]) => [name, String(value).trim().normalize()]));
+  const { asset = "", symbol = "", decimals, coin = "", coinDecimals } = source();
+  const { wallet, recipient, memo, reference, note } = typed;
+  const [amount, fee_cap] = [withUnit(typed.amount, symbol), withUnit(typed.fee_cap, coin)];
+  const prepared = await post("transfers/prepare", { wallet, amount, recipient, fee_cap, memo, reference, note }).catch((error) => {
+    const invalid = form.elements.namedItem(error.field ?? "");
+    if (invalid instanceof HTMLElement) {
+      invalid.closest("details")?.setAttribute("open", "");
+      invalid.focus();
+    }
+    throw error;
+  });
+  if (!isSameAddress(recipient, prepared.recipient) || !/^[0-9a-f]{64}$/.test(prepared.key_id)) throw new Refusal("script.differs");
+  const payload = await concat(
+    "\0quorate/transfer/v1\0",
+    fields(asset),
+    integer(baseUnits(amount, symbol, Number(decimals)), 32),
+    fields(amount, prepared.recipient, memo, fee_cap && integer(baseUnits(fee_cap, coin, Number(coinDecimals)), 32), ""),
+  );
+  const created = Number(prepared.created_ms);
+  const expires = created + Number(typed.days) * DAY_MS;
+  const intent = await concat(
+    integer(INTENT_VERSION, 1),
+    fields(prepared.cluster),
+    unhex(prepared.key_id),
+    fields(wallet, prepared.chain, payload, document.body.dataset.person ?? "", reference),
+    integer(created, 8),
+    integer(expires, 8),
+    fields(note),
+  );
+  reviewed = { intent, credential: prepared.credential_id };
+  const { label, network } = prepared;
+  confirm({ amount, label, recipient: prepared.recipient, wallet, network, fee: fee_cap || prepared.fee_cap, memo, note, reference, expires: localTime(expires) });
+}
+
+export async function sendTransfer() {
+  dialog("confirmation").close();
+  if (!reviewed) return;
+  const { intent, credential } = reviewed;
+  const answer = await authorizeTransfer(intent, credential);
+  const sent = await post("transfers", { intent: hex(intent), answer }).catch((error) => {
+    // Without a clear refusal the transfer may exist, and a new reference would pay twice.
+    const isRefused = ["malformed", "not_authorised", "denied", "frozen", "conflict", "replayed"].includes(error.key.split(".")[1]);
+    throw isRefused ? error : new Refusal("script.transfer_unknown", error.detail);
+  });
+  location.assign(sent.location ?? "/");
+}

@@ -1,0 +1,204 @@
+// Transfers against anvil: the form, batch approvals, chain status, retries, and a server that lies.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Cluster, until } from "./cluster.js";
+import { Person, launch } from "./person.js";
+
+const OTHER_PAYEE = `0x${"1".repeat(40)}`;
+const EXPLORER = "https://explorer.example/tx/";
+/** Contract code that reverts every call. */
+const REVERT = "0x60006000fd";
+
+test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {
+  const cluster = new Cluster();
+  t.after(() => cluster.stop());
+  const [, browser] = await Promise.all([cluster.start("--chain"), launch()]);
+  t.after(() => browser.close());
+  const { http, rpc_url, token, ethereum_payee: payee } = cluster.told;
+  const config = "c/coordinator/coordinator.toml";
+  cluster.write(config, `${cluster.read(config)}\n[explorers]\n"ethereum:31337" = "${EXPLORER}{hash}"\n`);
+  await cluster.killCoordinator();
+  await cluster.startCoordinator();
+  const [alice, bob] = [await Person.at(browser, http), await Person.at(browser, http, "en-GB", "Asia/Tokyo")];
+  const [withAlice, withBob] = [await alice.makePasskey("alice"), await bob.makePasskey("bob")];
+  await cluster.changePolicy((text) => withAlice(withBob(text)));
+  await Promise.all([alice.signIn(), bob.signIn()]);
+
+  /** @param {string} method @param {unknown[]} params */
+  async function rpc(method, ...params) {
+    const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method, params });
+    return (await (await fetch(rpc_url, { method: "POST", headers: { "content-type": "application/json" }, body })).json()).result;
+  }
+  /** Whole USDC that the payee holds on the chain. */
+  const received = async () => BigInt(await rpc("eth_call", { to: token, data: `0x70a08231${payee.slice(2).padStart(64, "0")}` }, "latest")) / 10n ** 6n;
+  const backend = "--initiator backend --initiator-key c/client/initiator.key";
+  /** @param {string} amount @param {string} key @returns {Promise<string>} */
+  const send = async (amount, key) =>
+    (await cluster.run(`transfer send --wallet eth-hot --to ${payee} --idempotency-key ${key} --wait 0 ${backend}`, `--amount=${amount}`)).transfer_id;
+  /** @param {Person} who @param {string} state */
+  const reaches = (who, state) => who.page.locator("#state", { hasText: state }).waitFor();
+
+  /** @param {string} amount */
+  async function fillIn(amount) {
+    await alice.page.getByLabel("Pay with").selectOption({ label: "USDC from eth-hot (EVM chain 31337)" });
+    await alice.page.getByLabel("Amount").fill(amount);
+    await alice.page.getByLabel("Recipient").fill(payee.toLowerCase());
+    await alice.page.getByLabel("Note for approvers").fill("Invoice 发票 7");
+  }
+
+  await t.test("a transfer from the form is paid once, although the answer is lost and it is sent again", async () => {
+    await alice.open("New transfer");
+    const form = alice.page.url();
+    await fillIn("1.2345678");
+    await alice.press("Review");
+    await alice.sees(/decimal/);
+    await fillIn("25");
+    await alice.inspect("transfer-form");
+    await alice.press("Review");
+    await alice.sees("You are sending");
+    await alice.inspect("transfer-confirmation");
+    await alice.page.route("**/console/transfers", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await alice.press("Send with");
+    await alice.sees("may have been submitted");
+    await alice.press("Review");
+    await alice.open("Send with", "button");
+    await reaches(alice, "Paid");
+    for (const text of ["Reported by relayer-1", "Fee paid"]) await alice.sees(text);
+    const hash = await alice.page.innerText("#transaction");
+    assert.equal(await alice.page.getByRole("link", { name: "View in the explorer" }).getAttribute("href"), EXPLORER + hash);
+    await alice.inspect("transfer-paid");
+    assert.equal(await received(), 25n);
+    await alice.page.goto(form);
+    await alice.sees("already submitted");
+
+    const { gasUsed, effectiveGasPrice } = await rpc("eth_getTransactionReceipt", hash);
+    for (const text of [hash, "25", "25 usdc", "USDC"]) {
+      const rows = await (await alice.page.request.get("/console/payments.json", { params: { text } })).json();
+      const found = rows.map((/** @type {Record<string, string>} */ row) => [row.status, row.vouched_by, row.explorer_url, row.fee_base_units, row.fee_unit]);
+      assert.deepEqual(found, [["Paid", "relayer", EXPLORER + hash, String(BigInt(gasUsed) * BigInt(effectiveGasPrice)), "ETH"]], text);
+    }
+  });
+
+  await t.test("a server cannot change a transfer's recipient, asset or amount", async () => {
+    await alice.page.goto("/console/transfer");
+    await fillIn("3");
+    /** @param {import("playwright-core").Route} route */
+    const redirect = async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), recipient: OTHER_PAYEE } });
+    await alice.page.route("**/transfers/prepare", redirect, { times: 1 });
+    await alice.press("Review");
+    await alice.sees("something other than this page shows");
+
+    /** @param {import("playwright-core").Route} route */
+    const tamper = (route) => route.continue({ postData: route.request().postData()?.replace(Buffer.from("3 USDC").toString("hex"), "392055534443") });
+    await alice.page.route("**/console/transfers", tamper, { times: 1 });
+    await alice.press("Review");
+    await alice.press("Send with");
+    await alice.sees(/different challenge/);
+
+    // The page lies about the decimals. The signed text "3 USDC" then contradicts the base units.
+    await alice.page.locator("option:checked[data-decimals]").evaluate((option) => option.setAttribute("data-decimals", "9"));
+    await alice.press("Review");
+    await alice.open("Send with", "button");
+    await reaches(alice, "Refused");
+    await alice.inspect("transfer-refused");
+  });
+
+  await t.test("one prompt approves several payments, and only those shown; an initiator cannot approve", async () => {
+    await alice.page.goto("/console/transfer");
+    await fillIn("11,000");
+    await alice.press("Review");
+    await alice.open("Send with", "button");
+    await alice.sees("0 of 2 approvals");
+    assert.equal(await alice.page.locator("#approve").count(), 0);
+    const ids = [alice.page.url().slice(-64), await send("12000 USDC", "payroll"), await send("13000 USDC", "rent")];
+    await Promise.all(ids.map((id) => cluster.as("carol", `approve ${id} --yes`)));
+
+    await bob.page.goto("/");
+    await bob.sees("36,000 USDC");
+    assert.match(await bob.page.title(), /^\(3\) /);
+    assert.match(await bob.page.innerText("#mine li:last-child"), /11,000 USDC/, "it expires last");
+    await bob.press("Select all");
+    await bob.inspect("inbox-selected");
+    await bob.open("Review selected", "button");
+    const later = await send("14000 USDC", "later");
+    await bob.inspect("batch");
+    const { text: unseen } = await bob.post("statements", { action: "approve", subject: later });
+    const prompts = bob.assertions;
+    /** @type {((texts: string[]) => string[])[]} */
+    const lies = [
+      (texts) => [...texts, unseen],
+      (texts) => [unseen, ...texts.slice(1)],
+      (texts) => texts.map((text) => text.replace("13,000", "31,000")),
+    ];
+    for (const lie of lies) {
+      /** @param {import("playwright-core").Route} route */
+      const answer = async (route) => route.fulfill({ json: { texts: lie((await (await route.fetch()).json()).texts) } });
+      await bob.page.route("**/approvals/statements", answer, { times: 1 });
+      await Promise.all([bob.page.waitForResponse("**/approvals/statements"), bob.press("Approve 3")]);
+      await bob.sees("something other than this page shows");
+    }
+    assert.equal(bob.assertions, prompts);
+
+    /** @param {import("playwright-core").Route} route */
+    const append = (route) => {
+      const { texts, answer } = route.request().postDataJSON();
+      return route.continue({ postData: JSON.stringify({ texts: [...texts, unseen], answer }) });
+    };
+    await bob.page.route("**/approvals/signatures", append, { times: 1 });
+    await bob.press("Approve 3");
+    await bob.sees(/different challenge/);
+    await bob.press("Approve 3");
+    await bob.sees("You have approved 3 payments");
+    assert.equal(bob.assertions, prompts + 2);
+    await until(async () => (await received()) === 36_025n);
+
+    await bob.page.goto(`/console/requests/${later}`);
+    await bob.sees("0 of 2 approvals");
+    await bob.sees(/GMT\+9|JST/);
+    await bob.page.setViewportSize({ width: 375, height: 740 });
+    const button = await bob.page.locator("#approve").boundingBox();
+    assert.ok(button && button.y + button.height < 740, "Approve is in view on a phone");
+    await bob.inspect("transfer-waiting");
+    await bob.press("Reject");
+    await bob.page.getByLabel("Reason").fill("<b>重复</b> = 100% + tax");
+    await bob.inspect("rejection");
+    await bob.press("Reject with");
+    await bob.sees("<b>重复</b> = 100% + tax");
+    await bob.inspect("rejected");
+  });
+
+  await t.test("a reverted transfer needs checking, and its retry warns that it may be paid", async () => {
+    const code = await rpc("eth_getCode", token, "latest");
+    await rpc("evm_setIntervalMining", 0);
+    await rpc("evm_setAutomine", false);
+    const id = await send("7 USDC", "reverted");
+    await bob.page.goto(`/console/requests/${id}`);
+    await reaches(bob, "Sent");
+    await rpc("anvil_setCode", token, REVERT);
+    await rpc("anvil_mine", 8);
+    await reaches(bob, "Needs checking");
+    await bob.sees("Do not start a new one");
+    await bob.inspect("transfer-unknown");
+    const hash = await bob.page.innerText("#transaction");
+    await rpc("anvil_setCode", token, code);
+    await rpc("evm_setAutomine", true);
+    await cluster.run(`transfer retry ${id} ${backend}`);
+    await bob.page.goto("/");
+    await bob.open("Retry: 7 USDC");
+    for (const text of ["This payment may already be paid", hash]) await bob.sees(text);
+    await bob.inspect("retry");
+    await bob.press("Approve");
+    await until(async () => (await received()) === 36_032n);
+  });
+
+  await t.test("the overview marks balances as reported and charts the spending", async () => {
+    await alice.open("Overview");
+    for (const text of ["The signer nodes do not verify them", "Reported by relayer-1"]) await alice.sees(text);
+    await alice.page.getByRole("img", { name: /The highest bar is [\d,]+ USDC/ }).waitFor();
+    await alice.inspect("overview");
+    await alice.open("Payments");
+    await alice.inspect("payments-on-chain");
+  });
+
+  assert.deepEqual([...alice.faults, ...bob.faults], []);
+});

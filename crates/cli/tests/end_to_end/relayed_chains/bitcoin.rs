@@ -1,0 +1,147 @@
+//! Bitcoin's consensus and mempool rules, as litecoind enforces them.
+
+use std::time::Duration;
+
+use bitcoin::{
+    Address, Block, Network, ScriptBuf, Transaction, address::NetworkUnchecked,
+    consensus::encode::deserialize_hex,
+};
+use cli::internal::LocalRelayer;
+use quorate_client::{TransferState, TransferStatus};
+use serde_json::json;
+
+use super::{
+    Backend, TestWallet,
+    server::{Server, eventually},
+    transfer,
+};
+
+pub(super) const CHAIN: &str = "bitcoin:regtest";
+/// litecoind has no fee estimate.
+pub(super) const SETTINGS: &str = "confirmations = 2\nreplace_after = \"1s\"\nbatch_wait = \"3s\"\nmax_batch = 3\nmin_fee_rate = 2";
+const SUBSIDY: u64 = 50 * 100_000_000;
+
+pub(super) fn wallets() -> [TestWallet<'static>; 2] {
+    [("p2wpkh", "ecdsa"), ("taproot", "bip340")].map(|(id, scheme)| TestWallet {
+        id,
+        scheme,
+        chain: CHAIN,
+        max_fee: "10000",
+        tokens: None,
+    })
+}
+
+fn payee(number: u8) -> String {
+    let script = ScriptBuf::from_bytes([&[0, 20][..], &[number; 20]].concat());
+    Address::from_script(&script, Network::Regtest).expect("an address").to_string()
+}
+
+fn script(address: &str) -> ScriptBuf {
+    address
+        .parse::<Address<NetworkUnchecked>>()
+        .expect("an address")
+        .assume_checked()
+        .script_pubkey()
+}
+
+/// litecoind knows no Bitcoin addresses.
+fn descriptor(address: &str) -> String {
+    format!("raw({})", script(address).to_hex_string())
+}
+
+fn mine(node: &Server, blocks: u32) {
+    node.call("generatetodescriptor", &json!([blocks, descriptor(&payee(0))]));
+}
+
+fn mine_empty(node: &Server, blocks: u32) {
+    for _ in 0..blocks {
+        node.call("generateblock", &json!([descriptor(&payee(255)), []]));
+    }
+}
+
+fn mempool(node: &Server) -> Vec<String> {
+    serde_json::from_value(node.call("getrawmempool", &json!([]))).expect("txids")
+}
+
+/// Returns the confirmed transactions other than coinbases.
+fn confirmed(node: &Server) -> Vec<Transaction> {
+    let height = node.call("getblockcount", &json!([])).as_u64().expect("a height");
+    let block = |height: u64| {
+        let text = node.call("getblock", &json!([node.call("getblockhash", &json!([height])), 0]));
+        deserialize_hex::<Block>(text.as_str().expect("hex")).expect("a block")
+    };
+    (100..=height).flat_map(|height| block(height).txdata.into_iter().skip(1)).collect()
+}
+
+fn fee(status: &TransferStatus) -> u64 {
+    status.fee.as_ref().expect("a fee").parse().expect("satoshi")
+}
+
+pub(super) async fn fund(backend: &Backend, node: &Server) {
+    for wallet in ["p2wpkh", "taproot", "taproot/7"] {
+        node.call("generatetodescriptor", &json!([1, descriptor(&backend.address(wallet).await)]));
+    }
+    mine(node, 100);
+}
+
+pub(super) async fn pay(backend: &Backend, node: &Server, relayer: &mut LocalRelayer) {
+    // Three transfers form one batch.
+    let order =
+        |number: u8| transfer("p2wpkh", "0.5 BTC", &payee(number), &format!("btc-{number}"));
+    let orders = [1, 2, 3].map(order);
+    let [one, two, three] = &orders;
+    let batch: [_; 3] =
+        tokio::join!(backend.send(one), backend.send(two), backend.send(three)).into();
+    let first = backend.reaches(&batch[0], TransferState::Sent).await.transaction_hash;
+    assert_eq!(mempool(node), [first.as_str()]);
+
+    // A relayer that was killed replaces it after miners have passed it over.
+    relayer.crash().expect("a running relayer");
+    relayer.start().expect("a process");
+    eventually("a replacement", || {
+        mine_empty(node, 1);
+        mempool(node) != [first.as_str()]
+    })
+    .await;
+    mine(node, 1);
+    backend.reaches(&batch[0], TransferState::Included).await;
+
+    // A reorg leads back to `sent`.
+    node.call("invalidateblock", &json!([node.call("getbestblockhash", &json!([]))]));
+    mine_empty(node, 2);
+    backend.reaches(&batch[0], TransferState::Sent).await;
+    mine(node, 2);
+    let mut fees = 0;
+    for transfer in &batch {
+        let paid = backend.reaches(transfer, TransferState::Final).await;
+        assert_eq!(paid.transaction_hash, confirmed(node)[0].compute_txid().to_string());
+        assert_ne!(paid.transaction_hash, first);
+        fees += fee(&paid);
+    }
+    backend.has_balance("p2wpkh", "native", SUBSIDY - 150_000_000 - fees).await;
+
+    // A sweep from a deposit address, beside a transfer that expires unconfirmed and two that wait.
+    let main = backend.address("taproot").await;
+    let sweep = backend.send(&transfer("taproot/7", "49 BTC", &main, "btc-sweep")).await;
+    let mut short_lived = transfer("taproot", "1 BTC", &payee(4), "btc-short-lived");
+    short_lived.lifetime = Duration::from_secs(12);
+    let short_lived = backend.send(&short_lived).await;
+    let too_large = backend.send(&transfer("p2wpkh", "60 BTC", &payee(5), "btc-too-large")).await;
+    let mut low_cap = order(6);
+    "0.000001 BTC".clone_into(&mut low_cap.fee_cap);
+    backend.is_blocked(&backend.send(&low_cap).await, "fee_above_cap").await;
+    backend.is_blocked(&too_large, "no_funds").await;
+    backend.reaches(&sweep, TransferState::Sent).await;
+    let stuck = backend.reaches(&short_lived, TransferState::Sent).await.transaction_hash;
+    eventually("a cancellation", || !mempool(node).contains(&stuck)).await;
+    mine(node, 2);
+    backend.reaches(&sweep, TransferState::Final).await;
+    let failed = backend.reaches(&short_lived, TransferState::Failed).await;
+    assert_eq!(failed.vouched_by, "observers");
+
+    let outputs: Vec<_> = confirmed(node).into_iter().flat_map(|it| it.output).collect();
+    let payments = [1, 2, 3, 4, 5, 6].map(|number| {
+        outputs.iter().filter(|it| it.script_pubkey == script(&payee(number))).count()
+    });
+    assert_eq!(payments, [1, 1, 1, 0, 0, 0]);
+}

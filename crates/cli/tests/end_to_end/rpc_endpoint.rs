@@ -1,0 +1,151 @@
+//! `quorate rpc serve` against a real chain. `.ci/integrations.sh` covers the third-party tools.
+
+use std::{
+    io::{BufRead as _, BufReader},
+    process::{Child, Stdio},
+    time::{Duration, Instant},
+};
+
+use cli::internal::ChainCluster;
+use quorate_service::outbound::{Caller, Target};
+use serde_json::{Value, json};
+
+use crate::{
+    transfer_commands::{Backend, text},
+    world::WAIT_TIMEOUT,
+};
+
+/// An amount that needs approvals: 2 ETH.
+const LARGE: u64 = 2_000_000_000_000_000_000;
+
+struct Endpoint {
+    process: Child,
+    url: String,
+    from: String,
+}
+
+impl Drop for Endpoint {
+    fn drop(&mut self) {
+        let _gone = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+impl Endpoint {
+    async fn start(backend: &Backend, wait: u64) -> Self {
+        let from = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
+        let upstream = backend.chain.anvil.url();
+        let line = format!(
+            "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen 127.0.0.1:0 --wait {wait}"
+        );
+        let process = backend.command(&line).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let mut endpoint = Self { process: process.expect("it starts"), url: String::new(), from };
+        let mut log = BufReader::new(endpoint.process.stderr.as_mut().expect("a pipe")).lines();
+        let address = log.find_map(|line| {
+            Some(line.ok()?.strip_prefix("listening on ")?.split_once("TOKEN")?.0.to_owned())
+        });
+        endpoint.url = address.expect("it listens") + &backend.read("token");
+        endpoint
+    }
+
+    async fn post(&self, body: &Value, timeout: Duration) -> Option<Value> {
+        let caller = Caller::new(Target::new(&self.url, None).expect("a URL"), timeout);
+        let answer =
+            caller.expect("a caller").post(&[], body.to_string().into_bytes()).await.ok()?;
+        Some(serde_json::from_slice(&answer.body).expect("JSON"))
+    }
+
+    async fn call(&self, body: &Value) -> Value {
+        self.post(body, WAIT_TIMEOUT).await.expect("an answer")
+    }
+
+    /// Repeats a call while it is pending, and returns its result.
+    async fn result(&self, body: &Value) -> Value {
+        let mut answer = Value::Null;
+        for _ in 0..30 {
+            answer = self.call(body).await;
+            if answer["error"]["code"] != -32002 {
+                break;
+            }
+        }
+        assert!(answer["error"].is_null(), "{answer}");
+        answer["result"].take()
+    }
+
+    fn payment(&self, customer: u8, wei: u64, nonce: Option<u64>) -> Value {
+        let (to, nonce) = (ChainCluster::customer(customer), nonce.map(|it| format!("{it:#x}")));
+        let fields =
+            json!({"from": self.from, "to": to, "value": format!("{wei:#x}"), "nonce": nonce});
+        call("eth_sendTransaction", &json!([fields]))
+    }
+}
+
+fn call(method: &str, params: &Value) -> Value {
+    json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+}
+
+async fn balance(backend: &Backend, customer: u8) -> u64 {
+    let anvil = &backend.chain.anvil;
+    anvil.call("evm_mine", json!([])).await.expect("a block");
+    let params = json!([ChainCluster::customer(customer), "latest"]);
+    anvil.number("eth_getBalance", params).await.expect("a balance").to()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
+    let Some(backend) = Backend::start().await else { return };
+    let rpc = Endpoint::start(&backend, 60).await;
+
+    // The denied call leaves no gap, and equal calls share a transaction until it is delivered.
+    let batch = [(1, 1), (250, 2), (1, 4), (1, 4)].map(|(to, wei)| rpc.payment(to, wei, None));
+    let answers = rpc.call(&json!(batch)).await;
+    assert_eq!(answers[1]["error"]["code"], 4001, "{answers}");
+    assert_eq!(text(&answers[2]["result"]), text(&answers[3]["result"]));
+    assert_ne!(rpc.result(&batch[3]).await, answers[3]["result"]);
+    // Explicit nonces may arrive in any order.
+    rpc.call(&json!([rpc.payment(1, 16, Some(4)), rpc.payment(1, 16, Some(3))])).await;
+    assert_eq!(balance(&backend, 1).await, 1 + 4 + 4 + 16 + 16);
+
+    let stranger = ChainCluster::customer(9);
+    for (body, code) in [
+        (rpc.payment(1, 1, Some(0)), -32003),
+        (call("eth_sign", &json!([stranger, "0x61"])), 4100),
+        (call("personal_sign", &json!(["0xff", rpc.from])), 4200),
+        (call("evm_mine", &json!([])), 4200),
+        (call("eth_signTypedData_v4", &json!([rpc.from, "0x02c0"])), -32602),
+    ] {
+        assert_eq!(rpc.call(&body).await["error"]["code"], code, "{body}");
+    }
+
+    // The caller gives up on a batch whose first call is broadcast and whose second needs approval.
+    let (small, large) = (rpc.payment(2, 7, None), rpc.payment(3, LARGE, None));
+    let batch = json!([small, large]);
+    let started = Instant::now();
+    let pending = loop {
+        assert!(started.elapsed() < WAIT_TIMEOUT, "no request is pending");
+        assert_eq!(rpc.post(&batch, Duration::from_secs(1)).await, None);
+        if let Some(pending) = backend.run("request list --state announced", 0)["requests"].get(0) {
+            break pending["request_id"].clone();
+        }
+    };
+    rpc.result(&small).await;
+    assert_eq!(balance(&backend, 2).await, 7);
+    drop(rpc);
+
+    // After a restart the call finds its request, which keeps its nonce.
+    let rpc = Endpoint::start(&backend, 3).await;
+    assert_eq!(rpc.call(&large).await["error"]["data"]["request_id"], pending);
+    let blocked = rpc.call(&small).await;
+    assert_eq!(blocked["error"]["data"]["request_id"], pending, "{blocked}");
+    for person in ["alice", "bob"] {
+        backend.decide("approve", text(&pending), person);
+    }
+    rpc.result(&large).await;
+    assert_eq!(balance(&backend, 3).await, LARGE);
+
+    // A rejection is reported to the repeated call.
+    let second = rpc.call(&large).await["error"]["data"]["request_id"].take();
+    backend.decide("reject", text(&second), "alice");
+    assert_eq!(rpc.call(&large).await["error"]["code"], 4001);
+    rpc.result(&small).await;
+    assert_eq!([balance(&backend, 2).await, balance(&backend, 3).await], [14, LARGE]);
+}

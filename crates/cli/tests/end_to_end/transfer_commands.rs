@@ -1,0 +1,208 @@
+//! `quorate transfer` against a real chain: single transfers, payout files, retries and receipts.
+
+use std::{fs, path::Path, process::Command};
+
+use cli::internal::{ChainCluster, find_anvil};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{skip, world::QUORATE};
+
+/// A cluster on a chain, and a profile of its backend.
+pub(crate) struct Backend {
+    pub(crate) chain: ChainCluster,
+    dir: TempDir,
+}
+
+impl Backend {
+    pub(crate) async fn start() -> Option<Self> {
+        let Some(anvil) = find_anvil() else {
+            skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
+            return None;
+        };
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let chain = ChainCluster::start(Path::new(QUORATE), &anvil, &dir.path().join("c")).await;
+        let backend = Self { chain: chain.expect("a cluster"), dir };
+        backend.run("login --initiator-key client/initiator.key", 0);
+        Some(backend)
+    }
+
+    /// Builds a command from words; `_` in a word stands for a space.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(QUORATE);
+        command.args(line.split_whitespace().map(|word| word.replace('_', " "))).arg("--json");
+        command.env_remove("QUORATE_PROFILE").env("XDG_CONFIG_HOME", self.dir.path());
+        command.current_dir(self.dir.path().join("c"));
+        command
+    }
+
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str, exit: i32) -> Value {
+        let output = self.command(line).output().expect("the binary runs");
+        let said =
+            String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(exit), "{line}: {said}");
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    }
+
+    pub(crate) fn decide(&self, decision: &str, id: &str, person: &str) {
+        let signer =
+            format!("--person {person} --credential key --signing-key people/{person}.key");
+        self.run(&format!("{decision} {id} {signer} --yes"), 0);
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.dir.path().join("c").join(name)).expect("a file")
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.dir.path().join("c").join(name), text).expect("a file");
+    }
+
+    async fn tokens(&self, customer: u8) -> u64 {
+        let account = ChainCluster::customer(customer);
+        self.chain.anvil.tokens(&self.chain.token, &account).await.expect("a balance")
+    }
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
+}
+
+fn send(amount: &str, customer: u8) -> String {
+    format!("transfer --wallet eth-hot --amount {amount} --to {}", ChainCluster::customer(customer))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_transfer_commands_pay_once() {
+    let Some(mut backend) = Backend::start().await else { return };
+    single_transfers(&backend).await;
+    approvals_and_receipts(&backend).await;
+    payout_files(&backend).await;
+    retry(&mut backend).await;
+}
+
+async fn single_transfers(backend: &Backend) {
+    let first = backend.run(&format!("{} --until included", send("25_USDC", 1)), 0);
+    assert_eq!(
+        (&first["vouched_by"], &first["transaction_verified"]),
+        (&json!("relayer"), &json!(true))
+    );
+    let again = backend.run(&format!("{} --until included", send("25.00_usdc", 1)), 0);
+    assert_eq!(again["transfer_id"], first["transfer_id"]);
+    let key = format!("--idempotency-key {}", text(&first["idempotency_key"]));
+    for other in ["26_USDC", "25_DAI"] {
+        backend.run(&format!("{} {key}", send(other, 1)), 8);
+    }
+    let found = backend.run(&format!("transfer status {key} --until sent"), 0);
+    assert_eq!(found["transfer_id"], first["transfer_id"]);
+    let hash = text(&first["transaction_hash"]);
+    let listed = backend.run(&format!("transfer list --transaction-hash {hash}"), 0);
+    assert_eq!(listed["transfers"][0]["transfer_id"], first["transfer_id"]);
+    assert_eq!(backend.tokens(1).await, 25_000_000);
+
+    assert_eq!(backend.run(&send("1_USDC", 250), 4)["state"], "void");
+    backend.run(&send("25", 1), 3);
+    let waiting = backend.run(&format!("{} --wait 0", send("20,000_USDC", 1)), 5);
+    let cancel = format!("transfer cancel {}", text(&waiting["transfer_id"]));
+    assert_eq!(backend.run(&cancel, 0)["state"], "void");
+
+    backend.run(&format!("{} --out t.intent", send("1_USDC", 1)), 0);
+    backend.write("active.toml", text(&backend.run("policy show", 0)["document"]));
+    assert_eq!(backend.run("policy eval active.toml --intent t.intent", 0)["verdict"], "ready");
+}
+
+async fn approvals_and_receipts(backend: &Backend) {
+    let waiting = backend.run(&format!("{} --wait 0", send("15,000_USDC", 2)), 5);
+    let id = text(&waiting["transfer_id"]);
+    backend.run(&format!("receipt get {id} --out r.json"), 5);
+    for person in ["alice", "bob"] {
+        backend.decide("approve", id, person);
+    }
+    let request = backend.run(&format!("request status {id} --wait 60"), 0);
+    assert_eq!(request["transfer"]["state"], "final");
+    assert_eq!(backend.tokens(2).await, 15_000_000_000);
+    backend.run(&format!("transfer cancel {id}"), 8);
+    backend.run(&format!("transfer retry {id}"), 8);
+
+    backend.run(&format!("receipt get {id} --out r.json"), 0);
+    let receipt = backend.run("receipt verify r.json", 0);
+    assert_eq!(receipt["transfers"][0]["transfer_id"], id);
+    assert_eq!(receipt["approvals"][1]["given_to"], id);
+    let mut forged: Value = serde_json::from_str(&backend.read("r.json")).expect("JSON");
+    forged["statements"].as_array_mut().expect("a list").pop();
+    backend.write("forged.json", &forged.to_string());
+    backend.run("receipt verify forged.json", 10);
+}
+
+async fn payout_files(backend: &Backend) {
+    let [a, b, unlisted] = [3, 4, 251].map(ChainCluster::customer);
+    let import = |file: &str, flags: &str, exit| {
+        backend.write("pay.csv", file);
+        let line = "transfer import pay.csv --wallet eth-hot --asset USDC --until included";
+        backend.run(&format!("{line} {flags}"), exit)
+    };
+    for (rows, cause) in [
+        (format!("{a},1,234.50"), "one amount or two cells"),
+        (format!("{a},\"1,234\""), "ambiguous"),
+        (format!("{a},1\n{a},2"), "same recipient"),
+        (format!("{a},1\n0x12,2"), "line 3"),
+    ] {
+        let error = import(&format!("to,amount,note\n{rows}"), "--batch x --yes", 3);
+        assert!(text(&error["error"]["message"]).contains(cause), "{error}");
+    }
+    let file = format!(
+        "\u{feff}Payroll\r\nName;Address;Amount\r\n=Ann;{a};1.234,50\r\nBo;{b};2\r\nTotal;;1.236,50\r\n"
+    );
+    assert_eq!(import(&file, "--batch dec --dry-run", 0)["totals"][0]["amount"], "1236500000");
+    import(&file, "--batch dec", 2);
+    import(&file, "--batch dec --yes --out pay.csv", 3);
+    assert_eq!(import(&format!("to,amount\n{b},2"), "--batch dec --yes", 0)["sent_earlier"], 0);
+    assert_eq!(import(&file, "--batch dec --yes --out results.csv", 0)["sent_earlier"], 1);
+    assert!(backend.read("results.csv").contains("\"'=Ann\""));
+    assert_eq!(import(&backend.read("results.csv"), "", 0)["sent_earlier"], 2);
+    import(&file, "--batch december --yes", 8);
+    import(&format!("to,amount\n{b},3"), "--batch dec --yes", 8);
+
+    let denied = format!("to,amount,reference\n{unlisted},7,inv-7");
+    import(&denied, "--yes", 9);
+    let corrected = denied.replace(&unlisted, &b);
+    import(&corrected, "--yes", 8);
+    for flags in ["--yes --resend-unpaid", "--yes --resend-unpaid", ""] {
+        assert_eq!(
+            import(&corrected, flags, 0)["rows"][0]["transfer"]["idempotency_key"],
+            "inv-7#2"
+        );
+    }
+    assert_eq!([backend.tokens(3).await, backend.tokens(4).await], [1_234_500_000, 9_000_000]);
+}
+
+/// Something else uses the nonce of a transaction that was sent.
+async fn retry(backend: &mut Backend) {
+    let hot = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
+    let anvil = &backend.chain.anvil;
+    anvil.call("evm_setAutomine", json!([false])).await.expect("anvil");
+    anvil.set_mining(false).await.expect("anvil");
+    let sent = backend.run(&format!("{} --until sent", send("5_USDC", 5)), 0);
+    let id = text(&sent["transfer_id"]);
+    backend.chain.relayer.crash().expect("it runs");
+    let next = anvil.call("eth_getTransactionCount", json!([hot, "pending"])).await.expect("anvil");
+    anvil.call("anvil_dropAllTransactions", json!([])).await.expect("anvil");
+    anvil.call("anvil_setNonce", json!([hot, next])).await.expect("anvil");
+    anvil.set_mining(true).await.expect("anvil");
+    backend.chain.relayer.start().expect("it starts");
+    assert_eq!(backend.run(&format!("transfer status {id} --wait 60"), 5)["state"], "unknown");
+
+    let [first, again] = [(); 2].map(|()| backend.run(&format!("transfer retry {id}"), 5));
+    assert_eq!(first["retry_id"], again["retry_id"]);
+    backend.run(&format!("transfer status {}", text(&first["retry_id"])), 3);
+    backend.decide("approve", text(&first["retry_id"]), "carol");
+    backend.run(&format!("transfer status {id} --wait 60 --until included"), 0);
+    assert_eq!(backend.tokens(5).await, 5_000_000);
+    let receipt = backend.run(&format!("receipt get {id} --out retried.json"), 0);
+    assert_eq!(receipt["approvals"][0]["given_to"], first["retry_id"]);
+    assert_eq!(
+        backend.run("transfer balances --wallet eth-hot", 0)["balances"][0]["reported_by"],
+        "relayer-1"
+    );
+}
