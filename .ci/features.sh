@@ -24,6 +24,8 @@ hex = "0.4"
 tokio = "1"
 toml = { version = "1", default-features = false }
 END
+# With our profiles, it reuses many dependencies that the tests have built.
+sed -n '/^\[profile.dev\]/,$p' Cargo.toml >>"$work/Cargo.toml"
 
 # Cargo shows warnings only for our crates. Denying them with a flag would recompile every dependency.
 silent() {
