@@ -120,5 +120,12 @@ describe("adapters", { ...NEEDS_CHAIN, concurrency: true }, () => {
     const signed = await sign(late, lamports);
     assert.deepEqual(signed.lifetimeConstraint, latest);
     assert.deepEqual((await sign(late, lamports)).signatures, signed.signatures);
+
+    // Only the coordinator says that a request ended unsigned, so a repetition must not get another blockhash.
+    const noBlockhash = () => Promise.reject(new Error("offline"));
+    const offline = await quorateLateBlockhashSigner(client, demo("solana_wallet"), noBlockhash, { patienceMs: 0 });
+    const request = await sign(offline, lamports + 1).catch((error) => error.request);
+    await client.cancel(request);
+    await assert.rejects(sign(late, lamports + 1), { code: "ended", request });
   });
 });

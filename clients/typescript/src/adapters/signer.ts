@@ -28,7 +28,8 @@ export async function walletOn(family: string, client: Client, selector: string)
 
 /**
  * Signs under an idempotency key derived from the bytes, so that a repeated call joins the earlier request. If that
- * request has already ended unsigned, the bytes are submitted again under the next key.
+ * request has already ended without a signature, the bytes are submitted again under the next key. That is safe only
+ * for fixed bytes: the earlier request may have been signed, and another blockhash would make a second payment.
  */
 export async function signContent(
   client: Client,
@@ -36,12 +37,12 @@ export async function signContent(
   rawTx: Uint8Array,
   options: AdapterOptions & Waiting,
 ): Promise<Released> {
-  const { note, lifetimeMs, onStatus } = options;
+  const { note, lifetimeMs, onStatus, recentBlockhash } = options;
   const digest = bytesToHex(sha256(fields(wallet.id, wallet.chain, wallet.keyId, rawTx)));
   for (let count = 0; ; count++) {
     const order = { wallet: wallet.id, rawTx, idempotencyKey: `content:${digest}:${count}`, note, lifetimeMs };
     const startedMs = Date.now();
-    let isCurrent = false;
+    let isCurrent = recentBlockhash !== undefined;
     try {
       return await client.sign(order, {
         ...options,

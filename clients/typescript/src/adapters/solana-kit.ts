@@ -47,7 +47,7 @@ export async function quorateSigner(
 
 /**
  * Returns a signer that sets the blockhash after approval. Transactions that differ only in their blockhash are then
- * one request and are paid once, so give each payment its own memo.
+ * one request, whatever its outcome, and are paid once. Give each payment its own memo.
  */
 export async function quorateLateBlockhashSigner(
   client: Client,
