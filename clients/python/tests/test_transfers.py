@@ -17,6 +17,7 @@ from quorate_client import (
     FixError,
     LocalKey,
     Prepared,
+    QuorateError,
     RetryError,
     StopError,
     SyncClient,
@@ -64,6 +65,7 @@ class Coordinator:
     def __init__(self, servers: Servers) -> None:
         self.conversion: dict[str, str] = {}
         self.status: dict[str, str] = {}
+        self.submission: dict[str, str] = {}
         self.submitted: list[dict[str, Any]] = []
         url = servers.start(self._answer)
         self.client = SyncClient(url, cluster_id="c-01", initiator="svc.payout", key=LocalKey(VECTORS["seed"]))
@@ -71,9 +73,10 @@ class Coordinator:
 
     def _answer(self, call: BaseHTTPRequestHandler) -> Reply:
         body = call.rfile.read(int(call.headers.get("content-length", 0)))
+        status = {**STATUS, **self.status}
         if call.path == "/v1/transfers" and body:
             self.submitted.append(json.loads(body)["intent"])
-        status = {**STATUS, **self.status}
+            status |= self.submission
         answers = {"/v1/wallets/hot": WALLET, "/v1/transfers/prepare": {**CONVERSION, **self.conversion}}
         answer = answers.get(call.path, {"items": [status]} if call.path == "/v1/transfers" and not body else status)
         return 400 if "action" in answer else 200, {}, json.dumps(answer).encode()
@@ -147,6 +150,28 @@ def test_a_transfer_that_no_longer_converts_is_still_found_by_its_key(mock: Coor
         mock.transfers.send(replace(ORDER, amount="26 USDC"))
 
 
+def test_a_refused_repetition_never_looks_unpaid(mock: Coordinator) -> None:
+    for code, action in (("denied", "fix"), ("frozen", "ask")):
+        mock.status, mock.submission = {}, {"code": code, "action": action, "detail": code}
+        assert mock.transfers.send(ORDER).id == ID
+        mock.status = {"code": "unknown", "action": "fix"}
+        with pytest.raises(QuorateError, match=f"^{code}$"):
+            mock.transfers.send(ORDER)
+    mock.status, mock.submission = {"code": "not_authorised", "action": "fix"}, {}
+    with pytest.raises(FixError, match="may have paid"):
+        mock.transfers.send(ORDER)
+
+
+def test_a_state_that_allows_a_refund_must_be_consistent_and_the_amount_is_the_signed_one(mock: Coordinator) -> None:
+    for source, state in (("relayer", "unknown"), ("observers", "failed")):
+        mock.status = {"state": "failed", "vouched_by": source, "amount_text": "1 USDC"}
+        status = mock.transfers.get(ID)
+        assert (status.state, status.amount_text) == (state, "25 USDC")
+    mock.status = {"state": "void"}
+    with pytest.raises(StopError, match="has a signed transaction"):
+        mock.transfers.get(ID)
+
+
 def test_a_retry_lists_the_earlier_hashes_and_expires_with_its_transfer(
     mock: Coordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,7 +184,9 @@ def test_a_retry_lists_the_earlier_hashes_and_expires_with_its_transfer(
 
 
 @pytest.mark.parametrize(
-    ("field", "value"), [("amount", 25), ("recipient", None), ("memo", "é"), ("fee_cap", ""), ("idempotency_key", 7)]
+    ("field", "value"),
+    [("amount", 25), ("recipient", None), ("memo", "é"), ("idempotency_key", 7)]
+    + [("fee_cap", cap) for cap in ("", "0,002 ETH", "20 gwei")],
 )
 def test_bad_input_is_named_before_anything_is_submitted(mock: Coordinator, field: str, value: Any) -> None:
     with pytest.raises(FixError, match=f"^{field} "):

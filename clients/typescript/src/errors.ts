@@ -85,7 +85,7 @@ export function outcomeUnknown(request: string, cause: unknown, status?: Status)
   return new RetryError(code, message, { request, status, field, afterMs, cause });
 }
 
-export function keyTaken(request: string, cause: FixError): FixError {
+export function keyTaken(request: string, cause: QuorateError): FixError {
   const message = `request ${request} has this idempotency key and may have been paid, whatever its state`;
   return new FixError("conflict", message, { request, cause });
 }

@@ -1418,7 +1418,7 @@ export interface components {
             next_cursor?: string;
         };
         /**
-         * @description `final` is paid. Only `void` means that a transfer can never be paid.
+         * @description `final` is paid. Only `void` and `failed` can never be paid.
          * @enum {string}
          */
         TransferState: "waiting" | "approved" | "signed" | "sent" | "included" | "final" | "void" | "failed" | "unknown";

@@ -38,7 +38,7 @@ const STATUS = {
 const problem = (code: string, action = "fix") => Response.json({ code, action, detail: code }, { status: 400 });
 
 /** A client whose coordinator converts and reports as told. A function gives the whole response. */
-async function mocked(conversion: object = {}, status: object = {}) {
+async function mocked(conversion: object = {}, status: object = {}, submission = status) {
   const submitted: { idempotency_key: string; raw_tx: string; expires_ms: number }[] = [];
   const answer = (usual: object, change: object) =>
     typeof change === "function" ? change() : Response.json({ ...usual, ...change });
@@ -51,7 +51,7 @@ async function mocked(conversion: object = {}, status: object = {}) {
       if (url.endsWith("/wallets/hot")) return Response.json(WALLET);
       if (url.endsWith("/prepare")) return answer(CONVERSION, conversion);
       if (body) submitted.push(JSON.parse(body).intent);
-      return answer(STATUS, status);
+      return answer(STATUS, body ? submission : status);
     },
   });
   return { transfers: client.transfers, submitted };
@@ -114,6 +114,24 @@ test("a transfer that no longer converts is still found by its key", async () =>
   await assert.rejects(transfers.send({ ...ORDER, amount: "26 USDC" }), { code: "conflict", request: ID });
 });
 
+test("a refused repetition never looks unpaid", async () => {
+  for (const refusal of [() => problem("denied"), () => problem("frozen", "ask")]) {
+    assert.equal((await (await mocked({}, {}, refusal)).transfers.send(ORDER)).id, ID);
+    const { transfers } = await mocked({}, () => problem("unknown"), refusal);
+    await assert.rejects(transfers.send(ORDER), { message: /^(denied|frozen)$/ });
+  }
+  const { transfers } = await mocked({}, () => problem("not_authorised"));
+  await assert.rejects(transfers.send(ORDER), { code: "not_authorised", message: /may have paid/ });
+});
+
+test("a state that allows a refund must be consistent, and the amount shown is the signed one", async () => {
+  const get = async (status: object) => (await mocked({}, status)).transfers.get(ID);
+  assert.equal((await get({ state: "failed" })).state, "unknown");
+  assert.equal((await get({ state: "failed", vouched_by: "observers" })).state, "failed");
+  await assert.rejects(get({ state: "void", attempts: [{ state: "released" }] }), { code: "wrong_answer" });
+  assert.equal((await get({ amount_text: "1 USDC" })).amount_text, "25 USDC");
+});
+
 test("a retry lists the earlier hashes and expires with its transfer", async (t) => {
   t.mock.method(Date, "now", () => vectors("transfers").now_ms);
   await assert.rejects((await mocked()).transfers.retry(ID), { code: "conflict" });
@@ -129,6 +147,8 @@ test("bad input is named, and nothing is submitted", async () => {
     ["recipient", { recipient: undefined }],
     ["memo", { memo: "é" }],
     ["fee_cap", { feeCap: "" }],
+    ["fee_cap", { feeCap: "0,002 ETH" }],
+    ["fee_cap", { feeCap: "20 gwei" }],
     ["idempotency_key", { idempotencyKey: undefined }],
   ] as const) {
     await assert.rejects(transfers.send({ ...ORDER, ...change } as TransferOrder), { field });

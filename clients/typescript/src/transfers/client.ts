@@ -1,10 +1,11 @@
 // Sends, awaits, lists, cancels and retries transfers.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
-import { deadlineOf, isNotFound, MAX_POLL_MS, paginate, remainingMs, submit } from "../calls.js";
+import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submit } from "../calls.js";
 import type { Client } from "../client.js";
 import { identifier, matches, requestId } from "../codec.js";
 import {
+  AskError,
   decoding,
   ensure,
   FixError,
@@ -63,10 +64,9 @@ export class Transfers {
     const { signal, until } = waiting;
     const deadline = transferDeadline(waiting);
     checkOrder(order);
-    const status = await this.prepare(order, signal).then(
-      (prepared) => this.submit(prepared, signal),
-      (error) => this.#findAfterRefusal(order, error, signal),
-    );
+    const status = await this.prepare(order, signal)
+      .then((prepared) => this.submit(prepared, signal))
+      .catch((error) => this.#findAfterRefusal(order, error, signal));
     return until ? this.#follow(status.id, status, deadline, waiting) : status;
   }
 
@@ -190,11 +190,14 @@ export class Transfers {
     });
   }
 
-  /** After a policy change, a transfer that was paid may no longer convert. Its repetition must not look refused. */
+  /** A policy change or a freeze can refuse the repetition of a paid transfer, which must not look unpaid. */
   async #findAfterRefusal(order: TransferOrder, refusal: unknown, signal?: AbortSignal): Promise<TransferStatus> {
-    if (!(refusal instanceof FixError)) throw refusal;
+    if (isConflict(refusal) || !(refusal instanceof FixError || refusal instanceof AskError)) throw refusal;
     const earlier = await this.getByKey(order.idempotencyKey, signal).catch((error) => {
-      throw error instanceof FixError ? refusal : error;
+      if (!(error instanceof FixError)) throw error;
+      if (error.code === "unknown") throw refusal;
+      const message = `${refusal.message}; the idempotency key cannot be looked up, so an earlier call may have paid`;
+      throw new FixError(refusal.code, message, { field: refusal.field, cause: refusal });
     });
     const { statedAmount, recipient, memo } = earlier.payment;
     const isSame =

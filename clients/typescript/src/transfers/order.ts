@@ -10,7 +10,10 @@ import type { TransferIntent } from "./payload.js";
 
 const TEXT = /^[ -~]{1,192}$/;
 const COIN_DECIMALS = new Map(Object.entries({ bitcoin: 8, ethereum: 18, solana: 9, tron: 6 }));
-const BASE_UNIT = /^(|base units.*|lamports|satoshi|sun|wei)$/i;
+/** Base units, or a number and a symbol. Commas separate thousands only. */
+const FEE_CAP = /^(\d+|(\d+|[1-9]\d{0,2}(,\d{3})+)(\.\d+)? [\w.+-]+)$/;
+/** The policy names the coin, so any other symbol is read as the coin. These would then be far too large. */
+const SUBUNIT = / ([gkm]?wei|lamports?|sat(oshi)?s?|sun)$/i;
 
 /** A payment for the relayer to make. */
 export interface TransferOrder {
@@ -40,8 +43,8 @@ export function checkOrder({ wallet, amount, recipient, idempotencyKey, memo = "
     throw malformed("recipient", "must be an address, without spaces");
   }
   if (!matches(memo, /^[ -~]{0,80}$/)) throw malformed("memo", "must be at most 80 printable ASCII characters");
-  if (feeCap !== undefined && !matches(feeCap, TEXT)) {
-    throw malformed("fee_cap", 'must be an ASCII string such as "0.002 ETH"');
+  if (feeCap !== undefined && !(matches(feeCap, TEXT) && FEE_CAP.test(feeCap) && !SUBUNIT.test(feeCap))) {
+    throw malformed("fee_cap", `must be an amount of the chain's coin, such as "0.002 ETH"`);
   }
 }
 
@@ -95,9 +98,10 @@ function readAmount(text: unknown): bigint {
 
 /** Converts a written amount of the chain's coin to base units. */
 function coinAmount(chain: string, text: string): bigint {
-  const [, whole, fraction = "", unit = ""] = /^([\d,]+)(?:\.(\d+))?(?: (.+))?$/.exec(text) ?? [];
-  const decimals = BASE_UNIT.test(unit) ? 0 : COIN_DECIMALS.get(chain.replace(/:.*/, ""));
+  const [number = "", symbol] = text.split(" ");
+  const [whole = "", fraction = ""] = number.split(".");
+  const decimals = symbol ? COIN_DECIMALS.get(chain.replace(/:.*/, "")) : 0;
   const digits = fraction.replace(/0+$/, "");
-  ensure(whole && decimals !== undefined && digits.length <= decimals, `it accepts the invalid fee cap ${text}`);
+  ensure(decimals !== undefined && digits.length <= decimals, `it accepts the invalid fee cap ${text}`);
   return BigInt(whole.replaceAll(",", "") + digits.padEnd(decimals, "0"));
 }

@@ -8,7 +8,7 @@ import { decodeTransfer, type TransferIntent } from "./payload.js";
 
 export type TransferAnswer = components["schemas"]["TransferStatus"];
 
-/** Only `void` means that a transfer can never be paid. */
+/** Only `void` and `failed` can never be paid. */
 export type TransferState = components["schemas"]["TransferState"];
 
 /** The states on the way to payment, in order. */
@@ -41,10 +41,19 @@ export function readTransfer(id: string, answer: TransferAnswer): TransferStatus
         Array.isArray(answer.attempts),
       "its state is malformed",
     );
-    // A newer coordinator may have more states.
-    const state = STATES.includes(answer.state) ? (answer.state as TransferState) : "unknown";
-    return { ...answer, wallet: intent.wallet, state, intent, payment };
+    ensure(
+      answer.state !== "void" || answer.attempts.every((attempt) => attempt.state !== "released"),
+      "a void transfer has a signed transaction",
+    );
+    const local = { wallet: intent.wallet, amount_text: payment.statedAmount || answer.amount_text };
+    return { ...answer, ...local, state: stateOf(answer), intent, payment };
   }, wrongAnswer);
+}
+
+/** A state of a newer coordinator is `unknown`, and so is a failure that observers have not confirmed. */
+function stateOf({ state, vouched_by: source }: TransferAnswer): TransferState {
+  const isKnown = state === "failed" ? source === "observers" : STATES.includes(state);
+  return isKnown ? (state as TransferState) : "unknown";
 }
 
 /** Returns whether a transfer has come as far as `goal`, or cannot get there without someone acting. */

@@ -29,7 +29,7 @@ impl TransferState {
 
 impl PartialSchema for TransferState {
     fn schema() -> RefOr<Schema> {
-        let about = "`final` is paid. Only `void` means that a transfer can never be paid.";
+        let about = "`final` is paid. Only `void` and `failed` can never be paid.";
         let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(STATES));
         words.description(Some(about)).into()
     }

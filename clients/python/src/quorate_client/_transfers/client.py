@@ -13,6 +13,7 @@ from .._calls import MAX_POLL, deadline_of, notify, paginate, remaining, submit
 from .._codec import identifier, matches, now_ms, request_id
 from .._errors import (
     NOT_PROOF,
+    AskError,
     FixError,
     RetryError,
     decoding,
@@ -78,11 +79,11 @@ class Transfers:
         deadline = _deadline(waiting)
         check_order(order)
         try:
-            prepared = await self.prepare(order)
-        except FixError as refusal:
+            status = await self.submit(await self.prepare(order))
+        except (AskError, FixError) as refusal:
+            if refusal.code == "conflict":
+                raise
             status = await self._find_after_refusal(order, refusal)
-        else:
-            status = await self.submit(prepared)
         return await self._follow(status.id, status, deadline, waiting) if "until" in waiting else status
 
     async def prepare(self, order: TransferOrder) -> Prepared:
@@ -176,12 +177,15 @@ class Transfers:
             # A coordinator that lost data does not know transfers that were paid.
             raise FixError("unknown", f"{error}; {NOT_PROOF}", request=transfer) from error
 
-    async def _find_after_refusal(self, order: TransferOrder, refusal: FixError) -> TransferStatus:
-        """After a policy change, a transfer that was paid may no longer convert. A repetition must not look refused."""
+    async def _find_after_refusal(self, order: TransferOrder, refusal: AskError | FixError) -> TransferStatus:
+        """A policy change or a freeze can refuse the repetition of a paid transfer, which must not look unpaid."""
         try:
             earlier = await self.get_by_key(order.idempotency_key)
-        except FixError:
-            raise refusal from refusal.__cause__
+        except FixError as error:
+            if error.code == "unknown":
+                raise refusal from refusal.__cause__
+            message = f"{refusal}; the idempotency key cannot be looked up, so an earlier call may have paid"
+            raise FixError(refusal.code, message, field=refusal.field) from refusal
         payment = earlier.payment
         is_same = (earlier.wallet, payment.stated_amount, payment.memo) == (order.wallet, order.amount, order.memo)
         if not (is_same and is_same_address(earlier.chain, order.recipient or payment.recipient, payment.recipient)):

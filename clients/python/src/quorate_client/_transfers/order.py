@@ -1,6 +1,5 @@
 """Validates a transfer as the caller wrote it, and checks the coordinator's conversion against it."""
 
-import re
 from dataclasses import KW_ONLY, dataclass
 from datetime import timedelta
 
@@ -14,7 +13,10 @@ from .payload import TransferIntent
 
 TEXT = r"[ -~]{1,192}"
 COIN_DECIMALS = {"bitcoin": 8, "ethereum": 18, "solana": 9, "tron": 6}
-BASE_UNIT = r"|base units.*|lamports|satoshi|sun|wei"
+# Base units, or a number and a symbol. Commas separate thousands only.
+FEE_CAP = r"\d+|(\d+|[1-9]\d{0,2}(,\d{3})+)(\.\d+)? [\w.+-]+"
+# The policy names the coin, so any other symbol is read as the coin. These would then be far too large.
+SUBUNIT = r"(?i).* ([gkm]?wei|lamports?|sat(oshi)?s?|sun)"
 # The addresses whose letter case has no meaning.
 SINGLE_CASE = {"bitcoin": r"(BC|TB|BCRT)1[0-9A-Z]+", "ethereum": r"0x([0-9a-f]+|[0-9A-F]+)"}
 
@@ -54,8 +56,9 @@ def check_order(order: TransferOrder) -> None:
         raise malformed("recipient", "must be an address, without spaces")
     if not matches(order.memo, r"[ -~]{0,80}"):
         raise malformed("memo", "must be at most 80 printable ASCII characters")
-    if order.fee_cap is not None and not matches(order.fee_cap, TEXT):
-        raise malformed("fee_cap", 'must be an ASCII string such as "0.002 ETH"')
+    cap = order.fee_cap
+    if cap is not None and not (matches(cap, TEXT) and matches(cap, FEE_CAP) and not matches(cap, SUBUNIT)):
+        raise malformed("fee_cap", 'must be an amount of the chain\'s coin, such as "0.002 ETH"')
 
 
 def recipient_of(order: TransferOrder, wallet: Wallet) -> str:
@@ -101,9 +104,9 @@ def _read_amount(text: str) -> int:
 
 def _coin_amount(chain: str, text: str) -> int:
     """Converts a written amount of the chain's coin to base units."""
-    found = re.fullmatch(r"([\d,]+)(?:\.(\d+))?(?: (.+))?", text)
-    whole, fraction, unit = found.groups("") if found else ("", "", "")
-    decimals = 0 if matches(unit.lower(), BASE_UNIT) else COIN_DECIMALS[chain.partition(":")[0]]
+    number, _, symbol = text.partition(" ")
+    whole, _, fraction = number.partition(".")
+    decimals = COIN_DECIMALS[chain.partition(":")[0]] if symbol else 0
     digits = fraction.rstrip("0")
-    ensure(bool(whole) and len(digits) <= decimals, f"it accepts the invalid fee cap {text}")
+    ensure(len(digits) <= decimals, f"it accepts the invalid fee cap {text}")
     return int(whole.replace(",", "") + digits.ljust(decimals, "0"))

@@ -14,7 +14,7 @@ class TransferStatus(schema.TransferStatus):
     """A transfer. The payment is verified against `id`; the state is a claim of the party in `vouched_by`.
 
     Attributes:
-        state: Only `void` means that the transfer can never be paid.
+        state: Only `void` and `failed` can never be paid.
         intent: Decoded locally from the bytes that hash to `id`.
         payment: Decoded locally from `intent`.
     """
@@ -36,10 +36,18 @@ def read_transfer(transfer: str, answer: schema.TransferStatus) -> TransferStatu
             and (answer.recipient, answer.memo or "") == (payment.recipient, payment.memo)
         )
         ensure(agrees, "it contradicts its intent")
-    # A newer coordinator may have more states.
-    state = answer.state if answer.state in STATES else "unknown"
-    local = {"wallet": intent.wallet, "state": state, "intent": intent, "payment": payment}
-    return TransferStatus.model_validate({**dict(answer), **local})
+        is_signed = any(attempt.state == "released" for attempt in answer.attempts)
+        ensure(not (is_signed and answer.state == "void"), "a void transfer has a signed transaction")
+    local = {"wallet": intent.wallet, "amount_text": payment.stated_amount or answer.amount_text}
+    return TransferStatus.model_validate(
+        {**dict(answer), **local, "state": _state_of(answer), "intent": intent, "payment": payment}
+    )
+
+
+def _state_of(answer: schema.TransferStatus) -> str:
+    """A state of a newer coordinator is `unknown`, and so is a failure that observers have not confirmed."""
+    is_known = answer.vouched_by == "observers" if answer.state == "failed" else answer.state in STATES
+    return answer.state if is_known else "unknown"
 
 
 def has_reached(status: TransferStatus, goal: str) -> bool:
