@@ -46,7 +46,14 @@ run_exchange() {
 # Checks the installed package from CommonJS, with TypeScript's old and new module resolution.
 check_commonjs() {
   local module
-  echo 'import { Client } from "quorate-client"; import { fetchWithTls } from "quorate-client/node"; [Client.name, fetchWithTls.name];' >commonjs.cts
+  cat >commonjs.cts <<'END'
+import { type Signer } from "ethers";
+import { Client } from "quorate-client";
+import { QuorateSigner } from "quorate-client/ethers";
+import { fetchWithTls } from "quorate-client/node";
+const signer = (client: Client): Signer => new QuorateSigner(client, "hot");
+[Client.name, fetchWithTls.name, QuorateSigner.name, signer];
+END
   for module in commonjs node16; do npx tsc --strict --skipLibCheck --target es2022 --module "$module" commonjs.cts; done
   node commonjs.cjs
 }
@@ -65,9 +72,9 @@ check_typescript() {
   npm install --ignore-scripts
   npm run --silent build
   pays_once node dist/withdrawal.js
-  check_commonjs
-  # The exchange example reuses the packages that are already installed.
+  # The remaining checks reuse the packages that are already installed.
   ln -s "$work/clients/typescript/node_modules/ethers" node_modules/
+  check_commonjs
   cd "$work/examples/exchange"
   ln -s ../typescript/node_modules .
   npm run --silent build

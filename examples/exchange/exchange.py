@@ -44,7 +44,7 @@ for number, address in addresses.items():
     deposit = usdc.mint(address, 40_000_000).transact({"from": chain.eth.accounts[0]})
     chain.eth.wait_for_transaction_receipt(deposit)
     # The key names the deposit, so it is swept once. The relayer sends the address its gas.
-    sweep_key = f"sweep-{deposit.to_0x_hex()}"
+    sweep_key = f"sweep-{number}-{deposit.to_0x_hex()}"
     sweeps.append(TransferOrder(f"{deposits}/{number}", "40 USDC", hot.address, idempotency_key=sweep_key))
 settle(sweeps)
 assert all(usdc.balanceOf(address).call() == 0 for address in addresses.values())

@@ -35,7 +35,7 @@ const sweeps: TransferOrder[] = [];
 for (const { id, address } of customers) {
   const deposit = await (await usdc.mint(address, 40_000_000n)).wait();
   // The key names the deposit, so it is swept once. The relayer sends the address its gas.
-  sweeps.push({ wallet: id, amount: "40 USDC", recipient: hot.address, idempotencyKey: `sweep-${deposit.hash}` });
+  sweeps.push({ wallet: id, amount: "40 USDC", recipient: hot.address, idempotencyKey: `sweep-${id}-${deposit.hash}` });
 }
 await Promise.all(sweeps.map(settle));
 for (const { address } of customers) assert.equal(await usdc.balanceOf(address), 0n);

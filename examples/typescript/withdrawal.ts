@@ -11,7 +11,7 @@ const demo = parse(readFileSync(file, "utf8")) as Record<string, string>;
 const key = await localKey(readFileSync(demo.initiator_key, "utf8"));
 // A real backend adds `pins: { [wallet]: address }`, and asks its Ethereum node for nonce and fees.
 const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key });
-const nonce = BigInt(randomInt(100_000, 200_000));
+const nonce = BigInt(randomInt(100_000, 130_000));
 const rawTx = Transaction.prepare({
   chainId: 31337n,
   nonce,
