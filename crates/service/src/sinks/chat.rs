@@ -13,7 +13,7 @@ const MAX_VALUE: usize = 300;
 const FULLWIDTH_OFFSET: u32 = 0xfee0;
 
 /// The members of an event's data that a message shows, with their labels.
-const LINES: [(&str, &str); 14] = [
+const LINES: [(&str, &str); 15] = [
     ("Amount", "amount_text"),
     ("Recipient", "recipient"),
     ("Summary", "lines"),
@@ -28,6 +28,7 @@ const LINES: [(&str, &str); 14] = [
     ("Next step", "next_step"),
     ("Transaction", "transaction_hash"),
     ("ID", "id"),
+    ("Retry to approve", "retry_id"),
 ];
 
 /// Builds the message for an event. Its only link is the console's, which comes from the settings.

@@ -115,6 +115,20 @@ async fn chat_messages_keep_user_text_from_becoming_mentions_links_or_markup() {
 }
 
 #[tokio::test]
+async fn the_chat_message_for_a_retry_warns_and_names_the_request_to_approve() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    let retry = "cd".repeat(32);
+    host.log.append(entry("payment-needs-approval").with("retry", retry.as_str()));
+    host.log.flush().await.unwrap();
+    caught_up(&host.hook(&server, &format!("format = 'slack'\n{CONSOLE}"))).await;
+    let message = bodies(&server)[0]["text"].to_string();
+    let (id, link) = (format!("Retry to approve: {retry}"), format!("/requests/{retry}|"));
+    for part in ["may already be paid", &id, &link] {
+        assert!(message.contains(part), "no {part} in {message}");
+    }
+}
+
+#[tokio::test]
 async fn events_selects_the_types_to_send() {
     let (host, server) = (Host::new(), Server::start([], None).await);
     append_events(&host, "wd-7").await;
