@@ -1,5 +1,6 @@
 """A JSON server on a free loopback port, for the test chains."""
 
+import contextlib
 import json
 import sys
 import threading
@@ -17,6 +18,11 @@ def serve(answer: Callable[[str, Json], Json]) -> None:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         disable_nagle_algorithm = True
+
+        def handle(self) -> None:
+            # Tests kill their clients.
+            with contextlib.suppress(ConnectionError):
+                super().handle()
 
         def do_POST(self) -> None:
             request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))

@@ -33,6 +33,7 @@ class Executed:
     error: str | None
     accounts: list[Pubkey]
     balances_before: list[int]
+    balances_after: list[int]
 
 
 class Chain:
@@ -41,6 +42,7 @@ class Chain:
         self.started = time.monotonic()
         self.executed: dict[str, Executed] = {}
         self.priority_fee = 0
+        self.skipped_seconds = 0
         # While this is a list, it collects the transactions that are sent, and none is executed.
         self.held: list[VersionedTransaction] | None = None
 
@@ -50,6 +52,11 @@ class Chain:
 
     def value(self, value: Json, config: Json = None) -> Json:
         return {"context": {"slot": self.slot((config or {}).get("commitment", "confirmed"))}, "value": value}
+
+    def update_clock(self) -> None:
+        clock = self.svm.get_clock()
+        clock.unix_timestamp = int(time.time()) + self.skipped_seconds
+        self.svm.set_clock(clock)
 
     def account(self, address: str) -> Json:
         account = self.svm.get_account(Pubkey.from_string(address))
@@ -72,9 +79,10 @@ class Chain:
         before = [self.svm.get_balance(it) or 0 for it in accounts]
         result = self.svm.send_transaction(transaction)
         error = str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
+        after = [self.svm.get_balance(it) or 0 for it in accounts]
         # A transaction is in a block exactly if it paid its fee.
-        if self.svm.get_balance(accounts[0]) != before[0]:
-            self.executed[str(transaction.signatures[0])] = Executed(self.slot(), error, accounts, before)
+        if after[0] != before[0]:
+            self.executed[str(transaction.signatures[0])] = Executed(self.slot(), error, accounts, before, after)
 
     def simulate(self, transaction: VersionedTransaction) -> Json:
         """Ignores signatures and the blockhash, as `replaceRecentBlockhash` does."""
@@ -110,6 +118,7 @@ class Chain:
             case ["isBlockhashValid", blockhash, config]:
                 return self.value(blockhash == str(self.svm.latest_blockhash()), config)
             case ["getMultipleAccounts", addresses, config]:
+                self.update_clock()
                 return self.value([self.account(it) for it in addresses], config)
             case ["getRecentPrioritizationFees", _]:
                 return [{"slot": self.slot(), "prioritizationFee": self.priority_fee}]
@@ -120,7 +129,8 @@ class Chain:
             case ["getTransaction", signature, _]:
                 it = self.executed[signature]
                 message = {"accountKeys": [{"pubkey": str(account)} for account in it.accounts]}
-                return {"slot": it.slot, "transaction": {"message": message}, "meta": {"preBalances": it.balances_before}}
+                meta = {"preBalances": it.balances_before, "postBalances": it.balances_after}
+                return {"slot": it.slot, "transaction": {"message": message}, "meta": meta}
             case ["simulateTransaction", transaction, _]:
                 return self.value(self.simulate(VersionedTransaction.from_bytes(base64.b64decode(transaction))))
             case ["sendTransaction", transaction, config]:
@@ -134,8 +144,8 @@ class Chain:
             case ["testAirdrop", address, lamports]:
                 before = self.svm.get_balance(key(address)) or 0
                 self.svm.airdrop(key(address), lamports)
-                signature = f"airdrop{len(self.executed)}"
-                self.executed[signature] = Executed(self.slot(), None, [self.svm.airdrop_pubkey(), key(address)], [1, before])
+                accounts = [self.svm.airdrop_pubkey(), key(address)]
+                self.executed[f"airdrop{len(self.executed)}"] = Executed(self.slot(), None, accounts, [1, before], [1, before + lamports])
             case ["testBalance", address]:
                 return self.svm.get_balance(key(address)) or 0
             case ["testSetTokens", owner, mint, program, amount, is_frozen]:
@@ -145,6 +155,8 @@ class Chain:
                 return state.amount if state else None
             case ["testSetPriorityFee", micro_lamports]:
                 self.priority_fee = micro_lamports
+            case ["testSkipSeconds", seconds]:
+                self.skipped_seconds += seconds
             case ["testExpireBlockhash"]:
                 self.svm.expire_blockhash()
             case ["testHold"]:

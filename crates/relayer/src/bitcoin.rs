@@ -6,8 +6,11 @@
 mod coins;
 mod node;
 mod planner;
+mod scan;
 mod selection;
 mod spends;
+#[cfg(test)]
+mod tests;
 mod transaction;
 
 use std::collections::BTreeMap;
@@ -65,9 +68,12 @@ impl BitcoinDriver {
         })
     }
 
+    fn final_depth(&self) -> u64 {
+        self.account.settings.confirmations.unwrap_or(DEFAULT_CONFIRMATIONS)
+    }
+
     fn is_final(&self, spend: &Spend, tip: BlockId) -> bool {
-        let required = self.account.settings.confirmations.unwrap_or(DEFAULT_CONFIRMATIONS);
-        tip.height.saturating_add(1).saturating_sub(spend.block.height) >= required
+        tip.confirmations_of(spend.block.height) >= self.final_depth()
     }
 
     /// Updates the state of the jobs' conflict keys and returns the tip.
@@ -164,7 +170,7 @@ impl Driver for BitcoinDriver {
             if *asset != Asset::Native {
                 return Ok((Amount::ZERO, tip.height));
             }
-            self.coins.update(&self.node, tip).await?;
+            self.coins.update(&self.account, &self.node, tip).await?;
             Ok((Amount::from_u64(coins::total(self.coins.iter())), tip.height))
         })
     }

@@ -3,25 +3,27 @@
 //! Every attempt of a round first creates the same marker account, so at most one succeeds. A new
 //! attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
 
+mod history;
 mod message;
 mod node;
 mod planner;
 mod progress;
 mod reclaim;
-
-use std::collections::BTreeMap;
+#[cfg(test)]
+mod tests;
 
 use futures_util::future::BoxFuture;
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
-    internal::transfers::Marker,
+    internal::transfers::{MARKER_LAMPORTS, Marker},
 };
 
 use self::node::Node;
 use crate::{
-    driver::{Account, Digest, Driver, DriverFactory, Job, Plan, Progress, Workload},
-    rpc::RpcError,
+    agreement::agreed_progress,
+    driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
+    rpc::{Endpoint, RpcError},
 };
 
 pub(crate) const FACTORY: DriverFactory = DriverFactory {
@@ -30,12 +32,13 @@ pub(crate) const FACTORY: DriverFactory = DriverFactory {
     create: |account| Ok(Box::new(SolanaDriver::new(account)?)),
 };
 
+/// An account without data must keep this balance, or none.
+const MIN_BALANCE: u64 = MARKER_LAMPORTS;
+
 struct SolanaDriver {
     account: Account,
     sender: Address,
     node: Node,
-    /// For each attempt, a slot that is later than its blockhash.
-    first_slots: BTreeMap<Digest, u64>,
     /// The time of the next check for markers to reclaim.
     next_reclaim_ms: u64,
 }
@@ -48,7 +51,6 @@ impl SolanaDriver {
         Ok(Self {
             sender: Address::from_bytes(key),
             node: Node::new(account.endpoints.clone()),
-            first_slots: BTreeMap::new(),
             next_reclaim_ms: 0,
             account,
         })
@@ -60,7 +62,9 @@ impl Driver for SolanaDriver {
         &'a mut self,
         jobs: &'a [Job],
     ) -> BoxFuture<'a, Result<Vec<Progress>, RpcError>> {
-        Box::pin(self.read_progress(jobs))
+        let sender = self.sender;
+        let view = move |it: Endpoint| async move { progress::view(&it, sender, jobs).await };
+        Box::pin(agreed_progress(&self.account.endpoints, jobs.len(), view))
     }
 
     fn plan<'a>(&'a mut self, work: &'a Workload) -> BoxFuture<'a, Result<Plan, RpcError>> {

@@ -6,6 +6,8 @@
 mod node;
 mod planner;
 mod progress;
+#[cfg(test)]
+mod tests;
 mod transaction;
 
 use futures_util::future::BoxFuture;

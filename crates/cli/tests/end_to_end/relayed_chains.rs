@@ -108,7 +108,7 @@ impl TestWallet<'_> {
         let key = hex::encode(cluster.create_key_of(id, scheme).await.expect("a key").id);
         let kinds = tokens.as_ref().map_or_else(String::new, |(kind, _)| format!(", \"{kind}\""));
         let mut text = format!(
-            "[[wallet]]\nid = \"{id}\"\nkey_id = \"{key}\"\npath = \"m/0\"\nchildren = \"m/1/0-99\"\n\
+            "[[wallet]]\nid = \"{id}\"\nkey_id = \"{key}\"\npath = \"m/0\"\nchildren = \"m/0/0/0-99\"\n\
              chain = \"{chain}\"\nkinds = [\"transfer\"{kinds}]\nmax_fee = \"{max_fee}\"\n"
         );
         let limit = |asset: &str| {

@@ -7,8 +7,11 @@ use std::{
 
 use ::bitcoin::{Block, OutPoint, ScriptBuf};
 
-use super::node::{BlockId, Node};
-use crate::rpc::RpcError;
+use super::{
+    node::{BlockId, Node},
+    scan,
+};
+use crate::{driver::Account, rpc::RpcError};
 
 /// The most blocks that are downloaded in place of a new scan.
 const MAX_NEW_BLOCKS: u64 = 12;
@@ -50,9 +53,14 @@ impl CoinSet {
         self.coins.get(outpoint).copied()
     }
 
-    pub(super) async fn update(&mut self, node: &Node, tip: BlockId) -> Result<(), RpcError> {
+    pub(super) async fn update(
+        &mut self,
+        account: &Account,
+        node: &Node,
+        tip: BlockId,
+    ) -> Result<(), RpcError> {
         if !self.follow(node, tip).await? {
-            let (block, coins) = node.scan(&self.script).await?;
+            let (block, coins) = scan::coins_of(account, &self.script).await?;
             self.coins = coins.into_iter().map(|coin| (coin.outpoint, coin)).collect();
             self.position = Some((block, Instant::now()));
         }

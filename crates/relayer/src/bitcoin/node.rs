@@ -1,15 +1,14 @@
 //! Calls to Bitcoin Core's JSON-RPC API.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use ::bitcoin::{
-    Amount, Block, BlockHash, OutPoint, Script, Transaction, Txid,
+    Amount, Block, BlockHash, OutPoint, Script, ScriptBuf, Transaction, Txid,
     consensus::encode::deserialize_hex, constants::genesis_block,
 };
 use quorate_policy::chain::{Chain, Network};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
-use tokio::sync::Mutex;
 
 use super::coins::Coin;
 use crate::rpc::{Endpoint, Endpoints, RpcError};
@@ -24,14 +23,18 @@ const NOT_FOUND: i64 = -5;
 /// `RPC_VERIFY_ALREADY_IN_UTXO_SET`.
 const ALREADY_CONFIRMED: i64 = -27;
 
-/// Bitcoin Core runs one `scantxoutset` at a time.
-static SCAN: Mutex<()> = Mutex::const_new(());
-
 /// A block's position and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlockId {
     pub(super) height: u64,
     pub(super) hash: BlockHash,
+}
+
+impl BlockId {
+    /// Returns the confirmations of a block at this height, if this block is the tip.
+    pub(super) const fn confirmations_of(self, height: u64) -> u64 {
+        self.height.saturating_add(1).saturating_sub(height)
+    }
 }
 
 /// Fee rates in satoshi per 1,000 virtual bytes.
@@ -137,11 +140,11 @@ impl Node {
             .await
     }
 
-    /// Returns whether a quorum has the coin confirmed, mature and unspent in the mempool.
-    pub(super) async fn is_spendable(&self, coin: Coin) -> Result<bool, RpcError> {
+    /// Returns whether a quorum has the coin at this depth, mature and unspent in the mempool.
+    pub(super) async fn is_spendable(&self, coin: Coin, depth: u64) -> Result<bool, RpcError> {
         let check = |it: Endpoint| async move {
             Ok(unspent(&it, coin.outpoint, true).await?.is_some_and(|output| {
-                let depth = if output.coinbase { COINBASE_MATURITY } else { 1 };
+                let depth = if output.coinbase { COINBASE_MATURITY } else { depth };
                 output.confirmations >= depth && satoshi(output.value) == Some(coin.value)
             }))
         };
@@ -195,9 +198,12 @@ impl Node {
         Ok(FeeRates { market, incremental })
     }
 
-    /// Returns the confirmed coins of a script according to one endpoint, and the block at which it
-    /// read them. This takes minutes on the main network.
-    pub(super) async fn scan(&self, script: &Script) -> Result<(BlockId, Vec<Coin>), RpcError> {
+    /// Returns the confirmed coins of each script according to one endpoint, and the block at which
+    /// it read them.
+    pub(super) async fn scan(
+        &self,
+        scripts: &[&Script],
+    ) -> Result<(BlockId, BTreeMap<ScriptBuf, Vec<Coin>>), RpcError> {
         #[derive(Deserialize)]
         struct Scan {
             success: bool,
@@ -209,24 +215,28 @@ impl Node {
         struct Unspent {
             txid: String,
             vout: u32,
+            #[serde(rename = "scriptPubKey")]
+            script: String,
             amount: f64,
             height: u64,
         }
-        let coin = |it: &Unspent| {
+        let add = |mut all: BTreeMap<ScriptBuf, Vec<Coin>>, it: Unspent| {
             let outpoint = OutPoint { txid: it.txid.parse().ok()?, vout: it.vout };
-            Some(Coin { outpoint, value: satoshi(it.amount)?, height: it.height })
+            let coin = Coin { outpoint, value: satoshi(it.amount)?, height: it.height };
+            all.entry(ScriptBuf::from_hex(&it.script).ok()?).or_default().push(coin);
+            Some(all)
         };
-        let params = &json!(["start", [format!("raw({})", script.to_hex_string())]]);
+        let descriptors = scripts.iter().map(|script| format!("raw({})", script.to_hex_string()));
+        let params = &json!(["start", Vec::from_iter(descriptors)]);
         let scan = |it: Endpoint| async move {
             let scan = it.call_within(SCAN_TIMEOUT, "scantxoutset", params.clone()).await;
             let Scan { success, height, bestblock, unspents } = scan.map_err(fail_over)?;
-            let coins: Option<Vec<Coin>> = unspents.iter().map(coin).collect();
+            let coins = unspents.into_iter().try_fold(BTreeMap::new(), add);
             match (success, bestblock.parse(), coins) {
                 (true, Ok(hash), Some(coins)) => Ok((BlockId { height, hash }, coins)),
                 _ => Err(invalid(&it, "scantxoutset was aborted or is malformed")),
             }
         };
-        let _one_at_a_time = SCAN.lock().await;
         self.0.first(scan).await
     }
 }

@@ -5,7 +5,6 @@ mod replacement;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use ::bitcoin::{OutPoint, TxOut};
@@ -21,6 +20,7 @@ use super::{
     transaction::{AttemptTransaction, conflict_key},
 };
 use crate::{
+    cluster::to_ms,
     driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Plan, Problem, Progress, Workload},
     obstacle::{Obstacle, saturating_u64},
     rpc::RpcError,
@@ -28,6 +28,9 @@ use crate::{
 
 /// The pause before an unusable coin or a refused cancellation is tried again.
 const AVOID_MS: u64 = 10 * 60 * 1000;
+/// The confirmations that a coin needs, unless fewer are final. If a reorg replaces the transaction
+/// that created a conflict key, the round can neither be paid nor be shown to be unpaid.
+const COIN_DEPTH: u64 = 3;
 /// The longest PSBT, which leaves room for the transfers in the same request.
 const MAX_PSBT: usize = MAX_RAW_TX / 4 * 3;
 
@@ -51,8 +54,8 @@ struct Step<'a> {
     rates: FeeRates,
     /// The coins that no attempt uses, largest first.
     free: Vec<Coin>,
-    /// The change that unconfirmed attempts return to the sender.
-    expected_change: u64,
+    /// The value of recent coins, and of the change that unconfirmed attempts return to the sender.
+    incoming: u64,
     plan: Plan,
 }
 
@@ -62,10 +65,6 @@ struct Batch<'a> {
     jobs: Vec<&'a Job>,
     /// Their attempts and cancellations, oldest first.
     attempts: Vec<(&'a AttemptRecord, AttemptTransaction)>,
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Batch<'_> {
@@ -101,13 +100,16 @@ impl BitcoinDriver {
         }
 
         let tip = self.node.tip().await?;
-        self.coins.update(&self.node, tip).await?;
+        self.coins.update(&self.account, &self.node, tip).await?;
         let mut rates = self.node.fee_rates().await?;
         rates.market = rates.market.max(self.account.settings.min_fee_rate.saturating_mul(1_000));
-        let free = self.free_coins(&batches, work.now_ms);
+        let coins = self.free_coins(&batches, work.now_ms).into_iter();
+        let (free, recent): (Vec<Coin>, Vec<Coin>) =
+            coins.partition(|coin| tip.confirmations_of(coin.height) >= self.coin_depth());
         let pending = || batches.iter().filter(|batch| batch.is_pending());
-        let expected_change = pending().map(|it| self.change_of(it)).fold(0, u64::saturating_add);
-        let mut step = Step { work, tip, rates, free, expected_change, plan };
+        let change = pending().map(|batch| self.change_of(batch));
+        let incoming = change.fold(total(&recent), u64::saturating_add);
+        let mut step = Step { work, tip, rates, free, incoming, plan };
         for batch in &batches {
             if let Err(obstacle) = self.continue_batch(batch, &mut step).await {
                 step.block(&batch.jobs, &obstacle);
@@ -116,6 +118,10 @@ impl BitcoinDriver {
         let capacity = self.account.settings.max_in_flight.saturating_sub(pending().count());
         self.start_batches(&ready, capacity, &mut step).await;
         Ok(step.plan)
+    }
+
+    fn coin_depth(&self) -> u64 {
+        COIN_DEPTH.min(self.final_depth())
     }
 
     fn batches<'a>(&self, work: &'a Workload) -> Vec<Batch<'a>> {
@@ -149,7 +155,7 @@ impl BitcoinDriver {
         let (state, settings) = (&mut self.planner, &self.account.settings);
         let new = jobs.iter().filter(|job| !state.overdue.contains(&job.id)).count();
         let since_ms = state.waiting_since_ms.take().unwrap_or(work.now_ms);
-        let has_waited = work.now_ms.saturating_sub(since_ms) >= millis(settings.batch_wait);
+        let has_waited = work.now_ms.saturating_sub(since_ms) >= to_ms(settings.batch_wait);
         if new > 0 && new < settings.max_batch && !has_waited {
             state.waiting_since_ms = Some(since_ms);
             jobs.retain(|job| state.overdue.contains(&job.id));
@@ -219,10 +225,10 @@ impl BitcoinDriver {
         let amount = payments.iter().fold(0, |sum, it| it.value.to_sat().saturating_add(sum));
         match self.spending(&payments, step.fee_cap(jobs), step).select() {
             Ok(selection) => self.draft(jobs, &payments, (&selection, 0), step).await,
-            // The next block returns the change, so nobody has to act.
+            // The next blocks bring the funds, so nobody has to act.
             Err(Obstacle { problem: Problem::NoFunds | Problem::NoGas, .. })
-                if step.expected_change > 0
-                    && total(&step.free).saturating_add(step.expected_change) > amount =>
+                if step.incoming > 0
+                    && total(&step.free).saturating_add(step.incoming) > amount =>
             {
                 Ok(())
             }
@@ -259,7 +265,7 @@ impl BitcoinDriver {
     ) -> Result<(), Obstacle> {
         let mut is_spendable = true;
         for coin in selection.coins.iter().skip(reused) {
-            if !self.node.is_spendable(*coin).await? {
+            if !self.node.is_spendable(*coin, self.coin_depth()).await? {
                 self.planner
                     .avoided
                     .insert(coin.outpoint, step.work.now_ms.saturating_add(AVOID_MS));
@@ -278,8 +284,7 @@ impl BitcoinDriver {
         step.plan.drafts.push(Draft { transaction, number: 0, claims });
         step.free.retain(|coin| !selection.coins.contains(coin));
         if reused == 0 && self.keys.change.script == self.keys.sender.script {
-            step.expected_change =
-                step.expected_change.saturating_add(selection.change.unwrap_or(0));
+            step.incoming = step.incoming.saturating_add(selection.change.unwrap_or(0));
         }
         Ok(())
     }

@@ -25,6 +25,9 @@ const MAX_ACCOUNTS: usize = 100;
 const MINT_DECIMALS: usize = 44;
 /// The offset of `amount` in a token account, after its mint and owner.
 const TOKEN_AMOUNT: usize = 64;
+const CLOCK_SYSVAR: &str = "SysvarC1ock11111111111111111111111111111111";
+/// The offset of `unix_timestamp` in the clock, after four other 64-bit numbers.
+const CLOCK_TIMESTAMP: usize = 32;
 
 /// A result with the slot at which it was read.
 #[derive(Deserialize)]
@@ -45,6 +48,13 @@ pub(super) struct AccountInfo {
     owner: String,
     /// The data and the name of its encoding.
     data: (String, IgnoredAny),
+}
+
+/// A slot and its time according to the validators.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    pub(super) slot: u64,
+    pub(super) time_ms: u64,
 }
 
 /// A token.
@@ -118,6 +128,16 @@ pub(super) async fn accounts(
         all.extend(found.value);
     }
     Ok((all, slot))
+}
+
+/// Returns the clock of an endpoint's latest finalized slot.
+pub(super) async fn final_clock(endpoint: &Endpoint) -> Result<Clock, RpcError> {
+    let address = Address::parse(CLOCK_SYSVAR).ok();
+    let (mut found, slot) = accounts(endpoint, address.as_slice(), FINALIZED).await?;
+    let timestamp = found.pop().flatten().and_then(|it| it.bytes_at(CLOCK_TIMESTAMP));
+    let seconds = timestamp.and_then(|it| u64::try_from(i64::from_le_bytes(it)).ok());
+    let malformed = || RpcError::Invalid(format!("{}: malformed clock sysvar", endpoint.name()));
+    Ok(Clock { slot, time_ms: seconds.ok_or_else(malformed)?.saturating_mul(1_000) })
 }
 
 pub(super) fn check_count(endpoint: &Endpoint, got: usize, asked: usize) -> Result<(), RpcError> {

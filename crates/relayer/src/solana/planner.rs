@@ -1,6 +1,6 @@
 //! Builds the next attempt of each round.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use quorate_policy::{
     amount::Amount,
@@ -12,7 +12,7 @@ use quorate_policy::{
 };
 
 use super::{
-    SolanaDriver, marker_of,
+    MIN_BALANCE, SolanaDriver, marker_of,
     message::{AttemptTerms, fee, max_unit_price},
     node::{Mint, Simulation},
     progress::next_number,
@@ -29,12 +29,15 @@ const MAX_DRAFTS: usize = 32;
 const SIMULATED_UNITS: u32 = 400_000;
 /// The unit price from which later attempts double, in micro-lamports.
 const MIN_RETRY_PRICE: u64 = 1_000;
-/// An account without data must keep this balance, or none.
-const MIN_BALANCE: u64 = MARKER_LAMPORTS;
+/// The lamports that a top-up adds, so that the deposit address can pay to reclaim its marker.
+const RECLAIM_FEE: u64 = 4 * LAMPORTS_PER_SIGNATURE;
 
 /// The funds that earlier attempts leave for the next one.
+#[derive(Default)]
 struct Budget {
     lamports: u64,
+    /// The mints read in this step, with the sender's balances.
+    tokens: BTreeMap<Asset, (Mint, u64)>,
     /// The tokens that attempts in flight will spend, by mint.
     reserved_tokens: BTreeMap<Asset, u64>,
     /// The lamports that token transfers lack.
@@ -100,7 +103,7 @@ impl SolanaDriver {
             return Ok(plan);
         }
         let (lamports, _) = self.node.lamports(self.sender).await?;
-        let mut budget = Budget { lamports, reserved_tokens: BTreeMap::new(), shortfall: 0 };
+        let mut budget = Budget { lamports, ..Budget::default() };
         for (job, fee) in &in_flight {
             budget.reserve(job, fee.saturating_add(MARKER_LAMPORTS));
         }
@@ -118,7 +121,8 @@ impl SolanaDriver {
                 Err(obstacle) => obstacle.report(job, &mut plan),
             }
         }
-        plan.top_up = (budget.shortfall > 0).then(|| Amount::from_u64(budget.shortfall));
+        let top_up = Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE));
+        plan.top_up = (budget.shortfall > 0).then_some(top_up);
         if checked.is_empty() {
             return Ok(plan);
         }
@@ -152,7 +156,7 @@ impl SolanaDriver {
             {
                 let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
                 let detail = format!(
-                    "marker {marker} exists, so the transfer may be paid, but the endpoints' history does not show by what; use endpoints with full history, and do not pay again"
+                    "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
                 );
                 Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
             }
@@ -184,10 +188,6 @@ impl SolanaDriver {
         market_price: u64,
         budget: &mut Budget,
     ) -> Result<Checked<'a>, Obstacle> {
-        if self.node.is_owned_by_token_program(job.payment.recipient).await? {
-            let detail = "the recipient is a token account or a mint, and funds sent to it would be lost; cancel the transfer and pay the owner's address";
-            return Err(Obstacle::new(Problem::WouldRevert, detail));
-        }
         let (token, rent) = match job.payment.asset {
             Asset::SplMint(mint) => {
                 let (mint, rent) = self.check_token(job, Address::from_bytes(mint), budget).await?;
@@ -202,6 +202,10 @@ impl SolanaDriver {
             job,
             deposits.saturating_add(fee(MIN_COMPUTE_UNITS, price(MIN_COMPUTE_UNITS)?)),
         )?;
+        if self.node.is_owned_by_token_program(job.payment.recipient).await? {
+            let detail = "the recipient is a token account or a mint, and funds sent to it would be lost; cancel the transfer and pay the owner's address";
+            return Err(Obstacle::new(Problem::WouldRevert, detail));
+        }
         let options =
             SolanaOptions { blockhash: [1; 32], unit_limit: SIMULATED_UNITS, unit_price: 0 };
         let units = match self.node.simulate(&self.message(job, token, options)?).await? {
@@ -226,14 +230,20 @@ impl SolanaDriver {
         &self,
         job: &Job,
         address: Address,
-        budget: &Budget,
+        budget: &mut Budget,
     ) -> Result<(Mint, u64), Obstacle> {
-        let mint = self.node.mint(address).await?.ok_or_else(|| {
-            let detail = format!("{address} is not a mint on this cluster; cancel the transfer and check the policy's asset");
-            Obstacle::new(Problem::WouldRevert, detail)
-        })?;
+        let (mint, balance) = match budget.tokens.entry(job.payment.asset) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(entry) => {
+                let mint = self.node.mint(address).await?.ok_or_else(|| {
+                    let detail = format!("{address} is not a mint on this cluster; cancel the transfer and check the policy's asset");
+                    Obstacle::new(Problem::WouldRevert, detail)
+                })?;
+                *entry.insert((mint, self.node.tokens(self.sender, mint).await?.0))
+            }
+        };
         let reserved = budget.reserved_tokens.get(&job.payment.asset).copied().unwrap_or(0);
-        let balance = self.node.tokens(self.sender, mint).await?.0.saturating_sub(reserved);
+        let balance = balance.saturating_sub(reserved);
         let amount = job.payment.amount;
         if Amount::from_u64(balance) < amount {
             let detail = format!(

@@ -5,10 +5,11 @@ use quorate_policy::{
     internal::transfers::{
         MARKER_LAMPORTS, MIN_COMPUTE_UNITS, Marker, SolanaOptions, solana_reclaim,
     },
+    solana::LAMPORTS_PER_SIGNATURE,
 };
 
 use super::{
-    SolanaDriver,
+    MIN_BALANCE, SolanaDriver,
     message::{AttemptTerms, max_unit_price},
 };
 use crate::{
@@ -43,9 +44,17 @@ impl SolanaDriver {
         let Some(fee_cap) = work.cancellation_fee_cap.filter(|_| !funded.is_empty()) else {
             return Ok(());
         };
+        // The chain takes the fee first, and that must leave the minimum balance.
+        let spare = self.node.lamports(self.sender).await?.0.saturating_sub(MIN_BALANCE);
+        let is_deposit_address = self.account.wallet.address != self.account.main.address;
+        if spare < LAMPORTS_PER_SIGNATURE && is_deposit_address {
+            // Waiting would keep a worker running for every emptied deposit address.
+            plan.finished_cleanups.extend(funded.iter().map(|marker| Vec::from(marker.seed())));
+            return Ok(());
+        }
         // A fee above the lamports of one marker could exceed what the transaction returns.
-        let max_price =
-            max_unit_price(MIN_COMPUTE_UNITS, saturating_u64(fee_cap).min(MARKER_LAMPORTS));
+        let max_fee = saturating_u64(fee_cap).min(MARKER_LAMPORTS).min(spare);
+        let max_price = max_unit_price(MIN_COMPUTE_UNITS, max_fee);
         let unit_price = self.market_price().await?;
         if max_price.is_none_or(|max| max < unit_price) {
             return Ok(());

@@ -123,6 +123,15 @@ pub(super) async fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> Result<(),
     Err(RpcError::Rejected { code: 0, message, data: None })
 }
 
+/// Returns the cause of a failed simulation, if it lies with the node and not with the contract.
+fn node_fault(message: &str) -> Option<&'static str> {
+    let faults = [
+        ("does not support constant", "simulations are off; set vm.supportConstant = true"),
+        ("OutOfTimeException", "a simulation timed out"),
+    ];
+    faults.into_iter().find_map(|(text, cause)| message.contains(text).then_some(cause))
+}
+
 fn number_in(object: &Value, name: &str) -> u64 {
     object.get(name).and_then(Value::as_u64).unwrap_or(0)
 }
@@ -208,14 +217,16 @@ impl Node {
             let has_run = found.pointer("/result/result").is_some_and(|it| *it == true);
             let has_failed =
                 found.pointer("/transaction/ret/0/ret").is_some_and(|it| it == "FAILED");
-            let message = bytes("/result/message");
+            let message =
+                bytes("/result/message").map(|it| printable(&String::from_utf8_lossy(&it)));
+            if let Some(cause) = message.as_deref().and_then(node_fault) {
+                return Err(RpcError::Unavailable(format!("{}: {cause}", it.name())));
+            }
             Ok(if has_run && !has_failed && message.is_none() {
                 let output = bytes("/constant_result/0").unwrap_or_default();
                 Simulation::Succeeded { energy: number_in(&found, "energy_used"), output }
             } else {
-                Simulation::Failed(printable(&String::from_utf8_lossy(
-                    &message.unwrap_or_default(),
-                )))
+                Simulation::Failed(message.unwrap_or_default())
             })
         };
         self.0.ranked(read).await

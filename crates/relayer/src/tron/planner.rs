@@ -1,6 +1,6 @@
 //! Builds the transaction of each round. It cannot be replaced, so everything is checked first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use quorate_policy::{amount::Amount, chain::Asset};
 
@@ -29,6 +29,8 @@ const OVERHEAD_BYTES: u64 = 3 + (2 + 65) + 64;
 struct Budget {
     sun: u64,
     resources: Resources,
+    /// The token balances read in this step.
+    tokens: BTreeMap<TronAddress, Amount>,
     /// The tokens that transactions in flight will spend.
     reserved_tokens: BTreeMap<Asset, Amount>,
     /// The sun that token transfers lack.
@@ -105,6 +107,7 @@ impl TronDriver {
         let mut budget = Budget {
             sun: self.node.account(self.sender).await?.unwrap_or_default().sun,
             resources: self.node.resources(self.sender).await?,
+            tokens: BTreeMap::new(),
             reserved_tokens: BTreeMap::new(),
             shortfall: 0,
             prices: self.node.prices().await?,
@@ -145,6 +148,8 @@ impl TronDriver {
         let token = TronAddress::of_token(job.payment.asset);
         let (energy, activation) = match token {
             Some(token) => (self.estimate_energy(job, (token, recipient), budget).await?, 0),
+            // A long queue of unfunded transfers must not cost a call each.
+            None if sun_of(job) > budget.sun => (0, 0),
             None => (0, self.activation_fee(recipient, budget.prices).await?),
         };
         let fee_limit =
@@ -215,12 +220,16 @@ impl TronDriver {
         &self,
         job: &Job,
         (token, recipient): (TronAddress, TronAddress),
-        budget: &Budget,
+        budget: &mut Budget,
     ) -> Result<u64, Obstacle> {
         let amount = job.payment.amount;
         let reserved =
             budget.reserved_tokens.get(&job.payment.asset).copied().unwrap_or(Amount::ZERO);
-        let balance = self.node.token_balance(token, self.sender).await?.saturating_sub(reserved);
+        let balance = match budget.tokens.entry(token) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(it) => *it.insert(self.node.token_balance(token, self.sender).await?),
+        };
+        let balance = balance.saturating_sub(reserved);
         if balance < amount {
             let detail = format!(
                 "the sender has {balance} base units of the token and needs {amount}; fund it"

@@ -15,13 +15,13 @@ use crate::{
 };
 
 /// The time by which a solidified block must be later than an expiration. It covers a load balancer
-/// whose nodes are a few blocks apart.
-const EXPIRY_MARGIN_MS: u64 = 60_000;
+/// whose nodes are some minutes apart.
+const EXPIRY_MARGIN_MS: u64 = 10 * 60 * 1000;
 /// The longest time from a transaction's inclusion to its expiration.
 const MAX_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
 const BLOCK_INTERVAL_MS: u64 = 3_000;
 
-/// `TransactionInfo`. It is empty for an unknown transaction.
+/// `TransactionInfo`.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Receipt {
@@ -125,19 +125,19 @@ async fn progress(
 }
 
 async fn receipt(endpoint: &Endpoint, api: &str, id: &str) -> Result<Option<Receipt>, RpcError> {
-    let found: Receipt =
+    let found: Map<String, Value> =
         post(endpoint, (api, "gettransactioninfobyid"), json!({"value": id})).await?;
-    match found.id.as_str() {
-        "" => Ok(None),
-        same if same == id => Ok(Some(found)),
-        _ => {
-            Err(RpcError::Invalid(format!("{}: a receipt of another transaction", endpoint.name())))
-        }
+    // Only an empty object means an unknown transaction. Proxies send errors in other forms.
+    if found.is_empty() {
+        return Ok(None);
     }
+    let receipt = serde_json::from_value::<Receipt>(found.into()).ok().filter(|it| it.id == id);
+    let malformed = || RpcError::Invalid(format!("{}: malformed receipt", endpoint.name()));
+    receipt.map(Some).ok_or_else(malformed)
 }
 
 /// Checks that a missing receipt means a missing transaction. A node can be configured to keep no
-/// receipts, and a lite node lacks older blocks.
+/// receipts, a lite node lacks older blocks, and a load balancer may switch to a node that is behind.
 async fn check_history(
     endpoint: &Endpoint,
     solid: Block,
@@ -152,6 +152,9 @@ async fn check_history(
         };
     let body = json!({"value": hex::encode(transaction.id)});
     let found: Map<String, Value> = post(endpoint, (SOLID, "gettransactionbyid"), body).await?;
+    if block(endpoint, SOLID, None).await?.timestamp_ms <= transaction.expiration_ms {
+        return Err(RpcError::Unavailable(format!("{}: the node is behind", endpoint.name())));
+    }
     (has_blocks && found.is_empty()).then_some(()).ok_or_else(|| {
         let name = endpoint.name();
         RpcError::Invalid(format!("{name}: old blocks or receipts are missing; use a full node"))

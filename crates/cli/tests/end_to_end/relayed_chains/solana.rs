@@ -1,5 +1,7 @@
 //! Solana's own runtime, behind `.ci/solana_rpc.py`.
 
+use std::time::Duration;
+
 use quorate_client::TransferState;
 use quorate_policy::{
     chain::Address,
@@ -105,4 +107,17 @@ pub(super) async fn pay(backend: &Backend, chain: &Server) {
         );
     }
     backend.has_balance("sol", &format!("spl:{mint}"), 175_000_000).await;
+
+    // An expired transfer is unpaid once its blockhash has expired too, by the chain's clock.
+    chain.call("testHold", &json!([]));
+    let mut order = transfer("sol", "1 SOL", &address(4), "sol-expired");
+    order.lifetime = Duration::from_secs(12);
+    let expiry = tokio::time::sleep(order.lifetime);
+    let expired = backend.send(&order).await;
+    held_markers(chain, 1).await;
+    expiry.await;
+    chain.call("testExpireBlockhash", &json!([]));
+    chain.call("testSkipSeconds", &json!([600]));
+    let unpaid = backend.reaches(&expired, TransferState::Unknown).await;
+    assert_eq!(unpaid.problem.as_deref(), Some("expired"));
 }

@@ -1,6 +1,6 @@
 //! Replaces or cancels the transaction of a batch that has started.
 
-use super::{AVOID_MS, Batch, Step, millis, payments};
+use super::{AVOID_MS, Batch, Step, payments};
 use crate::{
     bitcoin::{
         BitcoinDriver, may_pay,
@@ -8,6 +8,7 @@ use crate::{
         selection::{Replaced, Spending, rate_of},
         spends::KeyState,
     },
+    cluster::to_ms,
     driver::{AttemptRecord, AttemptState, Job, Problem, Progress},
     obstacle::{Obstacle, saturating_u64},
 };
@@ -55,9 +56,11 @@ impl BitcoinDriver {
                 Some(Replaced { rate: paid, fees, incremental_rate: step.rates.incremental });
             rate = rate.max(paid.saturating_add(paid / 4));
         }
-        let (jobs, fee_cap) = match (is_cancelled, sent.and(step.work.cancellation_fee_cap)) {
-            (true, Some(cap)) => (Vec::new(), saturating_u64(cap)),
-            (true, None) => return Ok(()),
+        let (jobs, fee_cap) = match (is_cancelled, step.work.cancellation_fee_cap) {
+            (true, Some(cap)) if sent.is_some() || self.may_cancel_refused(batch, step).await? => {
+                (Vec::new(), saturating_u64(cap))
+            }
+            (true, _) => return Ok(()),
             (false, _) => {
                 let Some(jobs) = jobs_to_pay(batch, sent.map(|(record, _)| *record))? else {
                     return Ok(());
@@ -70,6 +73,22 @@ impl BitcoinDriver {
         let spending = self.spending(&payments, fee_cap, step);
         let selection = Spending { required: &required, rate, replaces, ..spending }.select()?;
         self.draft(&jobs, &payments, (&selection, required.len()), step).await
+    }
+
+    /// Returns whether to cancel a batch whose attempts were all reported refused. If no waiver has
+    /// ended its round, a signature may exist, and only spending the conflict key ends it. A coin
+    /// that another request uses is left alone.
+    async fn may_cancel_refused(
+        &self,
+        batch: &Batch<'_>,
+        step: &Step<'_>,
+    ) -> Result<bool, Obstacle> {
+        let wait_ms = to_ms(self.account.settings.cancel_after);
+        let is_due = batch.attempts.iter().all(|(record, _)| {
+            record.state == (AttemptState::Refused { is_conflict: false })
+                && step.work.now_ms.saturating_sub(record.created_ms) >= wait_ms
+        });
+        Ok(is_due && !self.node.is_spent(batch.key, true).await?)
     }
 
     /// Returns whether the conflict key is unspent, or the reason that an operator must look at it.
@@ -108,7 +127,7 @@ impl BitcoinDriver {
         let first_height = *self.planner.first_heights.entry(sent.id).or_insert(step.tip.height);
         let is_passed_over = step.tip.height.saturating_sub(first_height) >= TARGET_BLOCKS;
         let age_ms = step.work.now_ms.saturating_sub(sent.created_ms);
-        age_ms >= millis(self.account.settings.replace_after) && (is_outbid || is_passed_over)
+        age_ms >= to_ms(self.account.settings.replace_after) && (is_outbid || is_passed_over)
     }
 
     /// Returns the fees that a replacement evicts. Another party's transaction is never replaced.
